@@ -21,7 +21,7 @@ from packaging.version import Version
 from cluster import code_identity
 from cluster.code_identity import Subject
 from cluster.pip_requirements import INSTALLED, is_folder, normalized_name, project, split_extras
-from cluster.venvs import interpreters, resolution, wheels
+from cluster.venvs import interpreters, project_settings, resolution, wheels
 from cluster.venvs.cache import cache_folder, key, locked, publish
 from cluster.venvs.installer import InstallError, uv
 from cluster.venvs.interpreters import Interpreter
@@ -82,7 +82,7 @@ def build(
     """Return an environment with `packages`. Raises InstallError.
 
     If `packages` is just `INSTALLED`, return the environment that Fencepost itself runs in. `pins` are the versions
-    that an earlier run resolved. `substitute` is the path of a wheel, sdist or folder to install in place of the
+    and stored wheels of an earlier run. `substitute` is the path of a wheel, sdist or folder to install in place of the
     package of the same name. It is ignored if that package is not required, directly or indirectly.
     """
     if tuple(packages) == (INSTALLED,):
@@ -94,17 +94,28 @@ def build(
     # Before 3.12 every environment had setuptools, and some libraries import it without declaring it.
     implicit = ["setuptools<81"] if Version(interpreter.version).release < (3, 12) else []
     remote = [package for package in packages if not is_folder(package)]
+    versions = [pin for pin in pins if not is_folder(pin)]
+    settings = project_settings.uv_root(Path(split_extras(one)[0]) for one in packages if is_folder(one))
 
     def wheel(package: str) -> Wheel:
         path, extras = split_extras(package)
         return replace(wheels.of(Path(path), interpreter, root, say), extras=extras)
 
     def resolve() -> tuple[str, ...]:
-        wanted = [*remote, *(one.requirement for one in local.values())]
-        return resolution.resolve(wanted, implicit, pins, interpreter, root, say)
+        built = [one.requirement for one in local.values()]
+        if settings is not None and substitute not in local:
+            return (*sources.requirements, *built)
+        return resolution.resolve([*remote, *built], implicit, versions, interpreter, root, say)
 
     try:
         local = {package: wheel(package) for package in packages if is_folder(package)}
+        if settings is not None:
+            sources = project_settings.resolve(settings, [*packages, *implicit], versions, interpreter)
+        else:
+            sources = project_settings.recorded(packages, pins)
+        remote += [line for line in sources.requirements if " @ " in line]
+        listed = {split_extras(path)[0] for path in local}
+        local |= {path: wheel(path) for path in sources.paths if path not in listed}
         if substitute is not None:
             new = wheel(substitute)
             name = new.subject.name
@@ -123,10 +134,13 @@ def build(
         folder = root / "libraries" / key(interpreter, resolved, resolution.sources(), *contents)
         with locked(folder):
             if not (folder / _DONE).exists():
-                names = ", ".join([*(one.subject.release for one in local.values()), *remote]) or "no packages"
+                listed_remote = (package for package in remote if package in packages)
+                names = ", ".join([*(one.subject.release for one in local.values()), *listed_remote]) or "no packages"
                 say(f"installing {names} into {folder}")
                 failure = f"{names} could not be installed on Python {interpreter.version}"
-                _install(folder, interpreter, resolved, failure, mutable=bool(contents or resolution.linked_files()))
+                # uv's cache goes by names and timestamps.
+                options = ["--no-cache"] if contents or resolution.linked_files() else []
+                _install(folder, interpreter, resolved, failure, [*options, *sources.options])
     except OSError as problem:
         reason = f"{problem.filename or root}: {problem.strerror or problem}"
         raise InstallError(f"the clients' environment cannot be built: {reason}") from problem
@@ -150,12 +164,11 @@ def _distributions(python: Path) -> Iterable[metadata.Distribution]:
     return (one for one in metadata.distributions(path=path) if one.name)
 
 
-def _install(folder: Path, interpreter: Interpreter, resolved: Sequence[str], failure: str, *, mutable: bool) -> None:
+def _install(folder: Path, interpreter: Interpreter, resolved: Sequence[str], failure: str, options: list[str]) -> None:
     shutil.rmtree(folder, ignore_errors=True)
     uv(["venv", "--quiet", "--no-project", "--python", interpreter.path, folder], failure)
     command = ["pip", "install", "--quiet", "--no-deps", "--python", str(folder / "bin" / "python"), "-r", "-"]
-    if mutable:  # uv's cache goes by names and timestamps
-        command.append("--no-cache")
+    command += options
     # Compile now, so that a lazy import does not slow a client's call. setuptools is large and rarely used.
     tools = [line for line in resolved if normalized_name(line) == "setuptools"]
     if libraries := [line for line in resolved if line not in tools]:

@@ -55,13 +55,14 @@ def run_containing(root: Path) -> RunFolder | None:
 
 
 def pins(run: RunFolder) -> list[str]:
-    """Return the exact versions of published packages that a run used."""
+    """Return the exact versions of published packages that a run used, and the paths of its stored wheels."""
     try:
         lines = run.requirements.read_text("utf-8-sig").splitlines()
     except (OSError, UnicodeError):
         packages = run.section(LIBRARY).get("packages")
         return [f"{name}=={version}" for name, version in packages.items()] if isinstance(packages, dict) else []
-    return [line for line in lines if line[:1].isalnum()]
+    stored = [str(run.path.absolute() / line) for line in lines if line.startswith("./")]
+    return [*(line for line in lines if line[:1].isalnum()), *stored]
 
 
 def _recorded_location(run: RunFolder, part: str) -> dict[str, Any]:
