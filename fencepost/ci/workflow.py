@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import math
 import os
+import re
 import shlex
 import sys
 from collections.abc import Iterator, Sequence
@@ -15,10 +17,14 @@ import yaml
 
 from cluster import systems
 from cluster.code_identity import git, repository_of, source_files
+from cluster.places.base import Capability
+from cluster.systems import version_selection
+from cluster.systems.base import Feature, features
+from cluster.systems.server import Server
 from fencepost import command_hints
-from fencepost.ci import install_source
+from fencepost.ci import gitlab_pipeline, install_source
 from fencepost.exits import UserError
-from fencepost.scenario import Scenario, ScenarioError, adapters, load, suite_file
+from fencepost.scenario import Scenario, ScenarioError, adapters, fault_plan, load, suite_file
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from fencepost.scenario.syntax.yaml_document import open_yaml
@@ -65,10 +71,12 @@ def _is_ignored(root: Path, name: Path) -> bool:
 
 def _files(provider: str, folder: Path) -> tuple[dict[Path, bytes], list[str]]:
     target, files, notes = WORKFLOWS[provider], {}, []
+    pipeline = gitlab_pipeline.Pipeline()
     if provider == "gitlab":
         notes.append("create a nightly pipeline schedule in GitLab")
         if target.exists() and str(SUITE).encode() not in target.read_bytes():
-            notes.append(f"add `include: {_GITLAB_INCLUDE}` to {target}")
+            pipeline = gitlab_pipeline.read(target)
+            notes += [f"add `include: {_GITLAB_INCLUDE}` to {target}", *pipeline.notes]
             target = _GITLAB_INCLUDE
     if target.exists():
         raise UserError(f"new ci: {target} already exists; nothing was written")
@@ -85,11 +93,15 @@ def _files(provider: str, folder: Path) -> tuple[dict[Path, bytes], list[str]]:
         entries = [*(os.path.relpath(file, SUITE.parent) for file in found), *({"test": one} for one in tests)]
         listed = {"suite": "nightly", "scenarios": entries}
         files[SUITE] = yaml.safe_dump(listed, sort_keys=False, allow_unicode=True).encode()
+    needed = {extra for scenario in scenarios for extra in _extras(scenario)}
+    extras = f"[{','.join(sorted(needed))}]" if needed else ""
     if (source := install_source.url()) is None:
         name, content = install_source.wheel()
         files[SUITE.parent / name] = content
-        source = f"./{SUITE.parent / name}"
-    files[target] = _render(provider, scenarios, source).encode()
+        source = f"./{SUITE.parent / name}{extras}"
+    elif extras:
+        source = f"fencepost{extras} @ {source}"
+    files[target] = _render(provider, scenarios, source, pipeline.stage).encode()
     return files, notes
 
 
@@ -122,11 +134,24 @@ def _scenario_files(folder: Path) -> Iterator[Path]:
                     yield file
 
 
-def _render(provider: str, scenarios: Sequence[Scenario], source: str) -> str:
+def _extras(scenario: Scenario) -> Iterator[str]:
+    """Yield the extras of Fencepost that a scenario needs on a machine that has only the job's Debian packages."""
+    system = systems.create(scenario.system)
+    if scenario.place in ("local", "docker") and scenario.deployment is None and isinstance(system, Server):
+        wanted = scenario.server_version or (None if system.packages else system.default_version)
+        if system.conda_packages and re.fullmatch(version_selection.NUMBER, wanted or ""):
+            yield "conda"
+    if Capability.BREAK_DISKS in fault_plan.needs(scenario) and Feature.DISK not in features(system):
+        yield "fuse"
+
+
+def _render(provider: str, scenarios: Sequence[Scenario], source: str, stage: str) -> str:
     packages, pythons = {"iproute2", "nftables"}, set()
     for scenario in scenarios:
         if scenario.place == "local":
             packages |= set(getattr(systems.create(scenario.system), "packages", ()))
+        if "fuse" in _extras(scenario):
+            packages.add("fuse3")
         if scenario.place == "docker":
             packages |= {"mmdebstrap", "debian-archive-keyring"}
         if (adapter := adapters.for_scenario(scenario)) is not None and (python := scenario.python or adapter.python):
@@ -148,5 +173,6 @@ def _render(provider: str, scenarios: Sequence[Scenario], source: str) -> str:
         pythons=shlex.join(sorted(pythons)),
         source=shlex.quote(source),
         suite=SUITE,
+        stage=json.dumps(stage),
         minutes=max(_MINUTES_MIN, math.ceil(seconds / 60)),
     )

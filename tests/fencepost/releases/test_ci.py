@@ -1,6 +1,7 @@
 """The workflows that `fencepost new ci` writes."""
 
 import os
+import shlex
 import shutil
 import ssl
 import subprocess
@@ -12,6 +13,7 @@ import yaml
 
 from cluster.places.docker import image_build
 from cluster.venvs.installer import index_settings
+from fencepost.ci import gitlab_pipeline, workflow
 from fencepost.ci.workflow import SUITE, WORKFLOWS
 from tests.docker_engine import engine
 from tests.fencepost.releases.repository import git, make
@@ -137,3 +139,43 @@ def test_the_shell_steps_run_in_a_fresh_container(tmp_path, provider, user):
         assert "  ongoing  " in shell(suite)
     finally:
         container.remove(force=True)
+
+
+@pytest.mark.parametrize(
+    ("fields", "extras"),
+    [
+        ("library: redis-py", ""),
+        ("library: valkey", "[conda]"),
+        ('library: redis-py\nversion: {server: "8.8"}', "[conda]"),
+        ("library: redis-py\nnemesis: [{fault: disk-full, target: n1, at: 1s, for: 1s}]", "[fuse]"),
+    ],
+)
+def test_the_job_installs_the_extras_that_its_scenarios_need(tmp_path, fields, extras):
+    workload = "{kind: mutex, clients: 2, keys: 1, rate: 20/s, lease: 2s, hold: 50ms}"
+    (tmp_path / "s.yaml").write_text(f"{fields}\ntime_limit: 5s\nworkload: {workload}\n")
+    workflow.write("github", tmp_path)
+    (_, install, _), _ = job(tmp_path, "github")
+    assert shlex.split(install)[-1].endswith(f".whl{extras}")
+
+
+@pytest.mark.parametrize(
+    ("pipeline", "stage", "unscheduled"),
+    [
+        ("deploy: {script: [x]}", "test", ["deploy"]),
+        (
+            "stages: [.pre, build, deploy]\n.t: {rules: [x]}\na: {extends: .t}\nb: {script: !reference [.t]}",
+            "build",
+            ["b"],
+        ),
+        ("spec: {inputs: {}}\n---\ninclude: {local: /stages.yml}\nvariables: {A: b}", "lint", []),
+        (".t: &t {only: [main]}\nstages: [[build], test]\na: {<<: *t, script: [x]}", "test", []),
+    ],
+)
+def test_the_gitlab_job_uses_a_stage_that_the_pipeline_has(tmp_path, pipeline, stage, unscheduled):
+    (tmp_path / "s.yaml").write_text(CALM)
+    (tmp_path / "stages.yml").write_text("stages: [lint]")
+    (tmp_path / ".gitlab-ci.yml").write_text(pipeline)
+    workflow.write("gitlab", tmp_path)
+    written = yaml.safe_load((tmp_path / "ci/fencepost.gitlab-ci.yml").read_text())["fencepost"]
+    assert (written["stage"], written["needs"]) == (stage, [])
+    assert list(gitlab_pipeline.read(tmp_path / ".gitlab-ci.yml").jobs_without_rules) == unscheduled
