@@ -151,6 +151,8 @@ def _version(scenario: Scenario, system: System) -> Iterator[RuleViolation]:
         )
     elif (form := version_selection.expected_form(scenario.place, wanted)) is not None:
         yield RuleViolation("version.server", f"{wanted} at the place {scenario.place}", form, ("place",))
+    elif (oldest := version_selection.oldest_if_too_old(system, wanted)) is not None:
+        yield RuleViolation("version.server", wanted, f"{scenario.system} {oldest} or later")
 
 
 def _library(scenario: Scenario) -> Iterator[RuleViolation]:
