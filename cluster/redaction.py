@@ -11,6 +11,8 @@ import re
 from urllib.parse import quote
 
 MASK = "***"
+#: A secret may occur in a file by chance if it is very short, or if it is a plain word.
+UNIQUE_LENGTH_MIN, WORD_LENGTH_MAX = 7, 12
 
 _SECRET_NAME = re.compile(r"(PASSWORD|PASSWD|PASS|SECRET|(?<!CLUSTER_)TOKEN|SECRET_KEY|ACCESS_KEY)$", re.IGNORECASE)
 _SWITCHES = ("", "yes", "no", "true", "false", "0", "1", "none", "simple")
@@ -41,6 +43,21 @@ def redact(text: str) -> str:
 
 def redact_bytes(data: bytes) -> bytes:
     return redact(data.decode(errors="surrogateescape")).encode(errors="surrogateescape")
+
+
+def discloses(data: bytes) -> bool:
+    """Return whether a file's content gives away a registered secret.
+
+    A password such as "redis" is also an ordinary word. It counts only on a line of its own, in a URL, or after a name
+    like `password`.
+    """
+    for spelling in _spellings:
+        secret = re.escape(spelling.encode(errors="surrogateescape"))
+        if len(spelling) < WORD_LENGTH_MAX and (spelling.isalpha() or len(spelling) < UNIQUE_LENGTH_MIN):
+            secret = rb"^\W{0,3}%b\s*$|:%b@|(?i:pass|pwd|secret|auth)\w*[\"']?[ =:]+[\"']?%b\b" % ((secret,) * 3)
+        if re.search(secret, data, re.MULTILINE):
+            return True
+    return False
 
 
 def active() -> bool:

@@ -20,7 +20,7 @@ from typing import NoReturn
 
 from fencepost import option_defaults, startup
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.terminal_escaping import escape_controls
+from fencepost.terminal_escaping import escape_controls, indented
 
 #: How long the interpreter may take to shut down after the command has finished.
 END_S_MAX = 10.0
@@ -56,7 +56,7 @@ def main() -> NoReturn:
 
 def _warning(message: Warning | str, *_: object, **__: object) -> str:
     """Format a warning without its source location."""
-    return escape_controls(f"fencepost: warning: {message}") + "\n"
+    return indented(f"fencepost: warning: {message}") + "\n"
 
 
 def _leave(number: int, frame: object) -> NoReturn:  # noqa: ARG001
@@ -127,7 +127,7 @@ def _explain(problem: Exception) -> int:
 
 def _report_error(message: str, code: Exit) -> Exit:
     with contextlib.suppress(BrokenPipeError):  # as after `2>&1 | head`
-        print(escape_controls(f"fencepost: {message}"), file=sys.stderr)
+        print(indented(f"fencepost: {message}"), file=sys.stderr)
         _as_json(message, code)
     return code
 

@@ -31,3 +31,11 @@ def _in_shell(found: re.Match[str]) -> str:
 def escape_controls(text: str) -> str:
     """Replace control characters with Python escapes, such as \\x1b."""
     return _CONTROL.sub(lambda found: found[0].encode("unicode_escape").decode(), text)
+
+
+def indented(text: str) -> str:
+    """Escape one entry of a listing, and indent its further lines so that none passes for an entry of its own.
+
+    GitHub Actions also obeys an indented line that starts with `::`, so that is escaped.
+    """
+    return re.sub(r"\n( *)::", r"\n\1\\x3a:", re.sub(r"\n(?=.)", "\n    ", escape_controls(text)))

@@ -35,6 +35,7 @@ OUTPUT_LINES_AT_EACH_END = 20
 COMMAND_NOT_FOUND = 127
 
 _IN_PATH = r"""[^\s"':;=]"""
+_WORD_BREAK = re.compile(r"[\s\"';:=]+")
 _VERSION = re.compile(r"\d+(?:\.\d+)+(?:[-+][\w.]+)?")
 
 
@@ -87,11 +88,17 @@ class Program:
         elif self.build is not None:
             roots = [folder]
         else:
-            named = [folder / word for word in re.split(r"[\s\"';:=]+", self.command) if os.path.isfile(folder / word)]
+            named = [folder / word for word in _WORD_BREAK.split(self.command) if os.path.isfile(folder / word)]
             local = [path for path in named if path.is_relative_to(folder)]
             roots = [*local, *(one for path in local if path.suffix for one in path.parent.glob(f"*{path.suffix}"))]
         files = (file for root in roots for file in (code_identity.source_files(root) if root.is_dir() else [root]))
         return sorted({self.file, *(Path(os.path.normpath(file)) for file in files)})
+
+    def named_files(self) -> set[Path]:
+        """Return the paths that the commands mention, directly or by a pattern."""
+        folder, words = self.file.parent, _WORD_BREAK.split(f"{self.command} {self.build or ''}")
+        relative = (word for word in words if word and not os.path.isabs(word) and "**" not in word)
+        return {Path(os.path.normpath(folder / name)) for word in relative for name in matches(word, folder)}
 
     def argv(self) -> list[str]:
         python = [sys.executable, "-I", "-S"]

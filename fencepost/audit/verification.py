@@ -23,6 +23,7 @@ from fencepost.exits import UserError
 from fencepost.locktest.results import result as lock_test
 from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.run_folder import RunFolder
+from fencepost.runs.provenance import stored_secrets
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun
@@ -78,6 +79,10 @@ def verify(folder: Path, signers: Path | None = None, identity: str | None = Non
         return Verification([f"{folder}: is not a complete audit ({problem})"])
     subject = statement.subject[0]
     found.facts.append(("subject", f"{subject.name} sha256:{subject.digest.get('sha256')}"))
+    found.facts += [
+        ("warning", f"{file.relative_to(folder)} {why}: {stored_secrets.ADVICE}")
+        for file, why in stored_secrets.find(folder)
+    ]
     if not found.problems:  # otherwise these are not the histories that the statement is about
         _derive(folder, statement, found)
     try:

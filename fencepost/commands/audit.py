@@ -14,7 +14,7 @@ from fencepost.commands.app import EPILOG, make_console
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.scenario import release_artefacts
 from fencepost.suites import tables
-from fencepost.terminal_escaping import escape_controls
+from fencepost.terminal_escaping import indented
 
 
 class _DefaultToRun(TyperGroup):
@@ -61,7 +61,7 @@ def audit_run(
         ("audit", f"{audit.headline}: {out / checksums.PAGE}"),
     ]
     for label, text in lines:
-        console.print(Text(escape_controls(f"{label:<12}{text}")), soft_wrap=True)
+        console.print(Text(indented(f"{label:<12}{text}")), soft_wrap=True)
     raise Finished(audit.summary.exit)
 
 
@@ -81,7 +81,7 @@ def audit_verify(
         raise UserError("--signers and --identity must be given together")
     found = verification.verify(folder, signers, identity)
     for label, text in [*found.facts, *(("problem", problem) for problem in found.problems)]:
-        print(escape_controls(f"{label:<12}{text}"))
+        print(indented(f"{label:<12}{text}"))
     state = "does not verify" if found.problems else "intact, signed" if found.signed else "intact, not signed"
     print(f"{folder}: {state}")
     raise Finished(Exit.VIOLATED if found.problems else Exit.VALID)

@@ -23,7 +23,7 @@ from fencepost.report import explanation as story
 from fencepost.report import explanation_text, timeline_drawing
 from fencepost.run_folder import RunFolder
 from fencepost.scenario.reader import clock_error_of
-from fencepost.terminal_escaping import escape_controls
+from fencepost.terminal_escaping import indented
 
 app = typer.Typer()
 
@@ -63,7 +63,7 @@ def explain(
         print_json(asdict(explanation))
         raise Finished(Exit.VIOLATED)
     console = make_console(False)
-    console.print(escape_controls(explanation.headline), style="bold red", highlight=False, markup=False)
+    console.print(indented(explanation.headline), style="bold red", highlight=False, markup=False)
     console.print()
     for line in timeline_drawing.lines(explanation, min(console.width, 120)):
         console.print(line, no_wrap=True, crop=True)
@@ -95,7 +95,7 @@ def _failure(
         raise UserError(f"--finding: found {number}; expected at most {len(failures)}, the number of failures")
     failure = failures[number - 1]
     if failure.folder is None:
-        make_console(as_json).print(escape_controls(f"{failure.title}: {failure.message}"), markup=False)
+        make_console(as_json).print(indented(f"{failure.title}: {failure.message}"), markup=False)
         raise Finished(Exit.VIOLATED)
     return folder / failure.folder, failure.claim
 

@@ -19,7 +19,7 @@ from fencepost.exits import Exit, Finished, UserError, worst
 from fencepost.histories import certificates, check_recordings, external_formats
 from fencepost.histories import check as checking
 from fencepost.histories.check_options import Request
-from fencepost.terminal_escaping import escape_controls
+from fencepost.terminal_escaping import escape_controls, indented
 
 app = typer.Typer()
 
@@ -207,7 +207,7 @@ def check(
             lines.append(verdicts.verdict_line(results))
         if request.cut_short is not None:
             document["cut_short"] = request.cut_short
-            lines.append(escape_controls(f"cut short   {request.cut_short}"))
+            lines.append(indented(f"cut short   {request.cut_short}"))
         verdicts.show(lines, err=as_json)
         extras: list[Callable[[], Iterable[str]]] = []
         if report is not None:
@@ -254,6 +254,7 @@ def verify(
     """Verify a certificate from `check` without trusting the checker.
 
     Exits with 0 if the certificate proves that the claims hold, 1 if it proves a violation, and 254 if it is rejected.
+    Claims without a proof are listed, and do not change the exit code.
     """
     with external_formats.opened(history) as path:
         proved = certificates.verify(path, certificate)
@@ -303,5 +304,5 @@ def lint(history: HistoryArgument, format: FormatOption = "auto") -> None:
     with external_formats.opened(history) as path:
         found = external_formats.suspicions(path, format)
     for line in found or ["nothing suspicious"]:
-        print(escape_controls(f"{history}: {line}"))
+        print(indented(f"{history}: {line}"))
     raise Finished(Exit.VALID)

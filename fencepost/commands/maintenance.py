@@ -11,7 +11,15 @@ import typer
 from cluster import places
 from cluster.places.docker import engine as docker_engine
 from cluster.places.docker import image_build
-from fencepost.commands.app import EPILOG, AcceptOption, JsonOption, VerboseOption, make_console, print_json
+from fencepost.commands.app import (
+    EPILOG,
+    AcceptOption,
+    JsonOption,
+    StoreOption,
+    VerboseOption,
+    make_console,
+    print_json,
+)
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.maintenance import cleanup as upkeep
 from fencepost.maintenance import doctor as doctors
@@ -70,9 +78,10 @@ def doctor(
     place: Annotated[
         str | None, typer.Option(metavar="NAME", help="Exit with 255 if no node can run at this place.")
     ] = None,
+    store: StoreOption = Path("store"),
     as_json: JsonOption = False,
 ) -> None:
-    """Show what this machine supports and what is missing.
+    """Show what this machine supports and what is missing, and any secrets in stored runs, findings and audits.
 
     Exits with 255, as a run would, if no node can run at --place or on one of the --hosts. Otherwise exits with 0, even
     if something is missing.
@@ -80,7 +89,7 @@ def doctor(
     if place is not None and place not in places.names():
         raise UserError(f"--place: found {place!r}; expected one of {', '.join(places.names())}")
     named = () if hosts is None else hosts_file.load(hosts)
-    report = doctors.examine(named, accept_new_host_keys=accept_new_host_keys)
+    report = doctors.examine(named, accept_new_host_keys=accept_new_host_keys, store=store)
     if as_json:
         print_json(report.to_dict())
     else:

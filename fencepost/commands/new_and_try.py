@@ -25,7 +25,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.scenario import adapters
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.store import layout
-from fencepost.terminal_escaping import escape_controls
+from fencepost.terminal_escaping import indented
 
 app = typer.Typer()
 
@@ -98,7 +98,7 @@ def try_adapter(
     marks: set[CheckStatus] = set()
 
     def say(line: str) -> None:
-        console.print(Text(escape_controls(line), style="dim"), soft_wrap=True)
+        console.print(Text(indented(line), style="dim"), soft_wrap=True)
 
     async def tried() -> AdapterChecks:
         async with try_session.open_session(scenario, RunFolder(folder), say) as clients:
@@ -106,7 +106,7 @@ def try_adapter(
             async for answer in trial.run():
                 marks.add(answer.mark)
                 mark = Text(f"{answer.mark:<5} ", style=colours.get(answer.mark, "yellow"))
-                console.print(mark + Text(escape_controls(f"{answer.tried}: {answer.found}"), style=""), soft_wrap=True)
+                console.print(mark + Text(indented(f"{answer.tried}: {answer.found}"), style=""), soft_wrap=True)
             return trial
 
     try:

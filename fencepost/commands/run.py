@@ -32,7 +32,7 @@ from fencepost.runs.results.stored_run import RunState, StoredRun
 from fencepost.runs.results.violation_rate import Repetition
 from fencepost.scenario import adapters, release_artefacts
 from fencepost.store import index
-from fencepost.terminal_escaping import escape_controls
+from fencepost.terminal_escaping import indented
 from nemesis import kinds
 
 app = typer.Typer()
@@ -98,7 +98,7 @@ def run(
 def _print_failures(outcomes: list[Outcome]) -> None:
     """Print each distinct harness failure on stderr, because `--quiet` hides the summary that contains it."""
     for failure in dict.fromkeys(outcome.failure for outcome in outcomes if outcome.failure is not None):
-        print(escape_controls(f"the harness failed: {failure}"), file=sys.stderr)
+        print(indented(f"the harness failed: {failure}"), file=sys.stderr)
 
 
 @app.command(epilog=EPILOG)
@@ -167,7 +167,7 @@ def repro(
         print(result.describe())
         _print_failures(outcomes)
         for warning in tested_code.differences(plan, outcomes[0].folder):
-            print(escape_controls(f"warning: {warning}"), file=sys.stderr)
+            print(indented(f"warning: {warning}"), file=sys.stderr)
     if result.exit is Exit.COVERAGE and any(spec.fault in kinds.MESSAGE_FAULTS for spec in plan.nemesis):
         print(_OTHER_REQUESTS, file=sys.stderr)
     if bisect and result.exit not in (Exit.VALID, Exit.VIOLATED):

@@ -16,7 +16,7 @@ import typer
 from checker.unknown_outcomes import SETTLED_NUMBERS
 from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Results, Verdict
 from fencepost.exits import Exit
-from fencepost.terminal_escaping import escape_controls
+from fencepost.terminal_escaping import escape_controls, indented
 
 #: The number of findings printed per claim. The report shows more.
 FINDINGS_MAX = 3
@@ -56,12 +56,12 @@ def results_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str
     yield row("operations", ", ".join(f"{name} {count:,}" for name, count in results.operations.items()))
     yield from _settled(results)
     for rule, count in results.matched.items():
-        yield row("matched", escape_controls(f"{count:,} line{'s' * (count != 1)}: {rule}"))
+        yield row("matched", indented(f"{count:,} line{'s' * (count != 1)}: {rule}"))
     names = [*minimums, *(name for name, found in results.coverage.items() if found and name not in minimums)]
     if names:
         yield row("coverage", ", ".join(_covered(results, name, minimums.get(name)) for name in names))
     for warning in results.warnings:
-        yield typer.style("warning     ", fg="yellow") + escape_controls(warning)
+        yield typer.style("warning     ", fg="yellow") + indented(warning)
 
 
 def _below_floor(results: Results) -> Iterator[str]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -13,7 +13,7 @@ from checker.certificates import write as certificates
 from checker.verifier import Certificate
 from fencepost.exits import UserError
 from fencepost.run_folder import RunFolder
-from fencepost.terminal_escaping import escape_controls
+from fencepost.terminal_escaping import indented
 
 
 def write(history: Path, path: Path, results: checker.Results, options: checker.Options) -> Certificate:
@@ -31,10 +31,11 @@ def write(history: Path, path: Path, results: checker.Results, options: checker.
 
 @dataclass(frozen=True, slots=True)
 class ProvedVerdicts:
-    """The verdicts that a certificate proves, by claim."""
+    """The verdicts that a certificate proves, by claim. `unproved` gives the reason for each other claim."""
 
     verdicts: Mapping[str, str]
     certificate: Certificate
+    unproved: Mapping[str, str]
 
     @property
     def verdict(self) -> str:
@@ -45,7 +46,7 @@ class ProvedVerdicts:
             "verdict": self.verdict,
             "claims": dict(self.verdicts),
             "given": self._given(),
-            "unproved": dict(self.certificate.unproved),
+            "unproved": dict(self.unproved),
         }
 
     def lines(self, history: Path) -> Iterator[str]:
@@ -54,8 +55,8 @@ class ProvedVerdicts:
                 yield f"proved: {history} is {'' if verdict == 'valid' else 'not '}linearizable"
             else:
                 yield f"proved: {claim} is {verdict}"
-        for claim, why in self.certificate.unproved.items():
-            yield escape_controls(f"no proof: {claim} ({why})")
+        for claim, why in self.unproved.items():
+            yield indented(f"no proof: {claim} ({why})")
         if given := self._given():
             yield f"given: {', '.join(given)}"
 
@@ -75,6 +76,31 @@ def verify(history: Path, path: Path) -> ProvedVerdicts:
         history = RunFolder(history).history
     try:
         certificate = verifier.load(path)
-        return ProvedVerdicts(verifier.verify(history, certificate), certificate)
+        verdicts = verifier.verify(history, certificate)
     except verifier.Rejected as problem:
         raise UserError(f"{path}: the certificate is rejected: {problem}") from None
+    return ProvedVerdicts(verdicts, certificate, _unproved(history, certificate))
+
+
+def _unproved(history: Path, certificate: Certificate) -> dict[str, str]:
+    """Return why each claim has no proof, for the claims of the history's run, or else the default claims.
+
+    The certificate's own list is not enough: its author chose which claims to check.
+    """
+    run = RunFolder(history.parent)
+    claims: Sequence[str] = checker.DEFAULT_CLAIMS
+    violated: Sequence[str] = ()
+    if history == run.history and (run.results.exists() or run.record.exists()):
+        from fencepost.runs.results.stored_run import StoredRun  # slow to import
+
+        stored = StoredRun(run)
+        claims, violated = (
+            stored.planned_rules.claims if stored.results is None else [*stored.results.claims],
+            stored.violated,
+        )
+    reasons = dict.fromkeys(claims, "the certificate does not mention this claim") | certificate.unproved
+    return {
+        claim: f"{why}; the run's own verdict is INVALID" if claim in violated else why
+        for claim, why in reasons.items()
+        if claim not in certificate.proofs
+    }

@@ -36,6 +36,7 @@ _PROGRAMS = {
     ),
     "sh": ({"client.sh": "MODULE_client/client.sh"}, "command: sh MODULE_client/client.sh"),
 }
+_SOURCES = "sources: [MODULE_client]  # what each run stores; a change here triggers a build"
 LANGUAGES = ("python", *_PROGRAMS)
 
 
@@ -61,7 +62,7 @@ def program(name: str, folder: Path, language: str) -> Skeleton:
     templates, commands = _PROGRAMS[language]
     adapter = f"{module}.yaml"
     files = {
-        adapter: _filled("program.yaml", module).replace("COMMANDS", _named(commands, module)),
+        adapter: _filled("program.yaml", module).replace("COMMANDS", _named(f"{commands}\n{_SOURCES}", module)),
         **{_named(file, module): _filled(template, module) for template, file in templates.items()},
         f"{module}-calm.yaml": _scenario(module).replace(f"library: {module}", f"library: {adapter}"),
     }

@@ -29,7 +29,8 @@ from fencepost.locktest.scheduler import Findings, Scheduler
 from fencepost.run_folder import RunFolder
 from fencepost.runs import event_loop, userns_fork
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable
-from fencepost.runs.results import record
+from fencepost.runs.provenance import code_copy
+from fencepost.runs.results import record, tables
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError
@@ -84,6 +85,8 @@ def _run(
         except OSError as problem:
             raise UserError(unwritable(folder.path, problem)) from problem
     terminal.show(done, console)
+    if (files := code_copy.left_out(folder, "secrets", "others")) is not None:
+        console.print(tables.row("not stored", files), soft_wrap=True)
     return done, outcome
 
 

@@ -39,13 +39,19 @@ from cluster.systems.base import packages
 from cluster.systems.server import Server, missing
 from fencepost import scenario as scenarios
 from fencepost.maintenance import machine_capabilities
+from fencepost.runs.provenance import stored_secrets
 from fencepost.scenario import ScenarioError
+from fencepost.terminal_escaping import indented
 
 #: Each check normally answers at once. A hung engine or tool must not hang the doctor.
 TRIAL_BUDGET_S = 10.0
 
 #: Five nodes with all their links and clients need far fewer open files.
 FILES_WANTED = 4_096
+
+#: Audits and findings are recognized by these files.
+_OUTPUT_MARKERS = ("statement.json", "finding.json")
+OUTPUT_DEPTH_MAX, SECRETS_SHOWN_MAX = 3, 20
 
 #: The names of the check for one SSH host, and of the check that replaces them if none can be examined.
 HOST_CHECK, HOSTS_CHECK = "host", "hosts"
@@ -123,9 +129,11 @@ class Report:
             )
 
 
-def examine(hosts: Sequence[Host] = (), *, accept_new_host_keys: bool = False) -> Report:
-    """Run all checks on this machine and on the given SSH hosts."""
+def examine(hosts: Sequence[Host] = (), *, accept_new_host_keys: bool = False, store: Path = Path("store")) -> Report:
+    """Run all checks on this machine, on the given SSH hosts, and on the output of earlier runs."""
     checks = [look() for look in CHECKS]
+    if outputs := _outputs(store):
+        checks.append(_secrets(outputs))
     if hosts:
         checks += _hosts(hosts, accept_new_host_keys)
     unable: dict[str, str] = {}
@@ -322,6 +330,23 @@ CHECKS: Sequence[Callable[[], Check]] = (
     _python, _files, _docker, _image, _mmdebstrap, _root, _namespaces, _nft, _iptables, _netem, _memory, _faketime,
     _fuse, _paramiko, _servers,
 )  # fmt: skip
+
+
+def _outputs(store: Path) -> list[Path]:
+    """Return the store, and the audits and findings that lie up to OUTPUT_DEPTH_MAX below the current directory."""
+    markers = (f"{'*/' * depth}{name}" for depth in range(1, OUTPUT_DEPTH_MAX + 1) for name in _OUTPUT_MARKERS)
+    others = {file.parent for pattern in markers for file in Path().glob(pattern)}
+    outside = sorted(path for path in others if not path.resolve().is_relative_to(store.resolve()))
+    return [store, *outside] if store.is_dir() else outside
+
+
+def _secrets(outputs: Sequence[Path]) -> Check:
+    found = [f"{file} {why}" for output in outputs for file, why in stored_secrets.find(output)]
+    if len(found) > SECRETS_SHOWN_MAX:
+        found[SECRETS_SHOWN_MAX:] = [f"and {len(found) - SECRETS_SHOWN_MAX} more"]
+    says = indented("\n".join(found)) or "no private key or password file was found in the stored code"
+    remedy = f"delete them; {stored_secrets.ADVICE}"
+    return Check("no secrets", not found, says, "earlier versions stored such files", remedy)
 
 
 def _in_namespace(steps: Sequence[Step]) -> str | None:

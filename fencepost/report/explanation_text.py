@@ -6,12 +6,12 @@ from collections.abc import Iterator
 
 from fencepost.report import timeline_drawing
 from fencepost.report.explanation import Explanation
-from fencepost.terminal_escaping import escape_controls
+from fencepost.terminal_escaping import indented
 
 
 def lines(story: Explanation, width: int) -> Iterator[str]:
     """Yield a violation's explanation as text: headline, timeline, steps, recorded requests and consequences."""
-    yield escape_controls(story.headline)
+    yield indented(story.headline)
     yield ""
     yield from (line.plain.rstrip()[:width] for line in timeline_drawing.lines(story, width))
     yield from steps(story)
@@ -27,4 +27,4 @@ def requests(story: Explanation) -> Iterator[str]:
 
 def steps(story: Explanation) -> Iterator[str]:
     for position, step in enumerate(story.steps, 1):
-        yield escape_controls(f"{position}. {step.time / 1e9:.3f} s  {step.what}{step.more}")
+        yield indented(f"{position}. {step.time / 1e9:.3f} s  {step.what}{step.more}")

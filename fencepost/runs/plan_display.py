@@ -10,7 +10,7 @@ from cluster.quantities import format_duration
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import analysis
 from fencepost.scenario import Scenario, adapters, fault_plan
-from fencepost.terminal_escaping import escape_controls
+from fencepost.terminal_escaping import indented
 from nemesis.schedule import PlannedFault
 
 #: A long run has hundreds of planned faults, so only the first are printed.
@@ -37,7 +37,7 @@ def show(scenario: Scenario, folder: RunFolder, console: Console) -> None:
         lines.append(("", f"and {len(planned) - FAULTS_SHOWN_MAX} more"))
     lines += [("folder", str(folder.path)), ("again", analysis.replay_command(scenario, folder))]
     for name, change in lines:
-        console.print(Text.assemble((f"{name:<12}", "dim"), escape_controls(change)), soft_wrap=True)
+        console.print(Text.assemble((f"{name:<12}", "dim"), indented(change)), soft_wrap=True)
 
 
 def describe_fault(planned: PlannedFault) -> str:

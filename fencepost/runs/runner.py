@@ -32,7 +32,7 @@ from fencepost.runs import event_loop, loopback_fallback, phases, plan_display, 
 from fencepost.runs.event_loop_stalls import StallDetector
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable, watchdog
 from fencepost.runs.live_check import InProcessMonitor, SubprocessMonitor
-from fencepost.runs.provenance.tested_code import Provenance, differences
+from fencepost.runs.provenance.tested_code import Provenance, differences, withheld
 from fencepost.runs.provenance.versions import versions
 from fencepost.runs.results import analysis, bug_report, judging, node_evidence, record, tables
 from fencepost.runs.results.outcome import Outcome
@@ -165,6 +165,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
             warnings = (
                 *analysis.version_warning(scenario, end.version),
                 *differences(scenario, folder),
+                *withheld(folder),
                 *end.breaches,
             )
             results = replace(results, warnings=(*results.warnings, *warnings))

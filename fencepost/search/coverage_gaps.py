@@ -14,7 +14,7 @@ from typing import Any
 from checker.run_warnings import message_kind
 from cluster.plurals import counted
 from fencepost.runs.results.caveats import below_floor, caveats
-from fencepost.terminal_escaping import escape_controls
+from fencepost.terminal_escaping import indented
 
 #: Kinds of caveat that are printed; `--json` lists them all.
 PRINTED_MAX = 10
@@ -67,10 +67,8 @@ class Gaps:
 
     def lines(self) -> Iterator[str]:
         """Yield the summary for a terminal."""
-        yield from (escape_controls(f"not tested  {cause}") for cause in self.below_floor())
+        yield from (indented(f"not tested  {cause}") for cause in self.below_floor())
         kinds = list(self.caveats().items())
-        yield from (
-            escape_controls(f"caveat      in {counted(runs, 'run')}: {line}") for line, runs in kinds[:PRINTED_MAX]
-        )
+        yield from (indented(f"caveat      in {counted(runs, 'run')}: {line}") for line, runs in kinds[:PRINTED_MAX])
         if len(kinds) > PRINTED_MAX:
             yield f"caveat      and {len(kinds) - PRINTED_MAX} more; --json lists them all"

@@ -1,8 +1,8 @@
 """The pages of `fencepost serve`.
 
-They expose only the files of one store. A run is looked up in the index by name, so no path from a browser is opened.
-The templates escape users' text. To prevent DNS rebinding, only requests for the listening addresses are answered;
-beyond loopback, a token is required as well.
+They expose only the files of one store. A run is looked up in the index by name, and a case among its run's, so no path
+from a browser is opened. The templates escape users' text. To prevent DNS rebinding, only requests for the listening
+addresses are answered; beyond loopback, a token is required as well.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ from fencepost.findings import storage as findings
 from fencepost.findings.accepted import Accepted
 from fencepost.findings.finding import Finding, State
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results.stored_run import StoredRun
 from fencepost.store.index import Run
 from fencepost.suites import comparison, journal
 from fencepost.terminal_escaping import quoted
@@ -41,7 +42,7 @@ SUITE_RUNS_MAX = 14
 #: Columns on the releases page.
 VERSIONS_MAX = 6
 #: Files of a run that can be read in the browser.
-FILES = ("report.html", "repro.yaml", "results.json", "history.jsonl", "harness.log", "scenario.yaml")
+FILES = ("report.html", "repro.yaml", "run.json", "results.json", "history.jsonl", "harness.log", "scenario.yaml")
 _TOKEN = "fencepost_token"
 
 #: Pages load nothing from elsewhere, and cannot be framed.
@@ -81,6 +82,7 @@ class Pages:
             "/releases": self.releases,
             "/runs": self.runs,
             "/runs/{scenario}/{time}/{file}": self.file,
+            "/runs/{scenario}/{time}/cases/{case}/{file}": self.file,
             "/live": self.live,
         }
         # Reports ask for an icon, as pages without one do.
@@ -184,7 +186,13 @@ class Pages:
         name = request.path_params["file"]
         if run is None or name not in FILES:
             raise HTTPException(404)
-        path = self._store / run.folder / name
+        folder = RunFolder(self._store / run.folder)
+        if (case := request.path_params.get("case")) is not None:
+            cases = {one.folder.path.name: one.folder for one in StoredRun(folder).cases}
+            if case not in cases:
+                raise HTTPException(404)
+            folder = cases[case]
+        path = folder.path / name
         if not path.is_file() or path.is_symlink():
             raise HTTPException(404)
         if name == "report.html":  # it has its own content security policy

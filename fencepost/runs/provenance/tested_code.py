@@ -24,12 +24,10 @@ from cluster.systems.base import Launch, NodeView
 from cluster.systems.server import Server
 from fencepost.atomic_files import write_text
 from fencepost.run_folder import RunFolder
-from fencepost.runs.provenance import source_files
+from fencepost.runs.provenance import code_copy, source_files
 from fencepost.scenario import Scenario, adapters, release_artefacts, replay_code_lookup
 from fencepost.scenario.replay_code_lookup import LIBRARY, SYSTEM
 
-#: A program's sources are copied into each run directory only up to this size.
-PROGRAM_BYTES_MAX = 20_000_000
 #: The subject is the first component of the earliest kind.
 _PRECEDENCE = (("wheel", "sdist", "folder"), ("program",), ("image",), ("package",), ("file", "server"))
 
@@ -47,6 +45,11 @@ class Provenance:
     _system_files: list[Subject] = field(default_factory=list)
     _program: Subject | None = None
     _locations: dict[str, Any] = field(default_factory=dict)
+    _copy: code_copy.CodeCopy = field(init=False)
+
+    def __post_init__(self) -> None:
+        password_file = self.scenario.auth.password_file
+        self._copy = code_copy.CodeCopy(self.folder, [] if password_file is None else [Path(password_file)])
 
     def add_library(self, adapter: Adapter, environment: venvs.Environment) -> dict[str, Any]:
         """Store the adapter and its packages. Return the `library` section of versions.json. Raises OSError."""
@@ -56,7 +59,7 @@ class Provenance:
         stored = {}
         for source, wheel in environment.wheels.items():
             # Not "wheels", which the usual .gitignore for Python would leave out of a committed finding.
-            source_files.copy([wheel.file], wheel.file.parent, self.folder.code / "built")
+            self._copy.add_wheel("built", wheel.file)
             stored[source] = f"./{self.folder.code.name}/built/{wheel.file.name}{wheel.extras}"
             self._clients.append(wheel.subject)
         lines = [_without_credentials(pin) for pin in environment.pins]
@@ -83,11 +86,15 @@ class Provenance:
     def _add_program(self, adapter: Adapter, client: Program) -> dict[str, Any]:
         identity = prepare(client, lambda _: None)
         local = [file for file in client.sources() if file.is_relative_to(adapter.root)]
-        # Hidden files, such as .env, may hold secrets.
-        files = [file for file in local if "/." not in f"/{file.relative_to(adapter.root)}"]
-        if sum(file.stat().st_size for file in files) > PROGRAM_BYTES_MAX:
-            files = [adapter.file]
-        source_files.copy(files, adapter.root, self.folder.code / LIBRARY)
+        declared, named = bool(client.source_patterns), client.named_files()
+        kept = self._copy.add(LIBRARY, adapter.root, adapter.file, local, declared=declared, named=named)
+        stored_sha256 = code_identity.combined(
+            (file.relative_to(adapter.root).as_posix(), code_identity.digest(file)) for file in kept
+        )
+        # A copy that lacks some files has another digest than the program that it was taken from.
+        earlier = replay_code_lookup.run_containing(adapter.root)
+        if earlier and client.artefact is None and earlier.section(LIBRARY).get("stored_sha256") == stored_sha256:
+            identity = next((one for one in earlier.components() if one.release == identity.release), identity)
         self._locations[LIBRARY] = replay_code_lookup.location(adapter.root)
         self._clients.append(identity)
         return {
@@ -96,6 +103,7 @@ class Provenance:
             "promises": adapters.promised(adapter).to_dict(),
             "packages": {identity.name: identity.version} if identity.version else {},
             "adapter": adapter.module,
+            "stored_sha256": stored_sha256,
             "shipped": adapter.root == adapters.SHIPPED.resolve(),
         }
 
@@ -122,7 +130,7 @@ class Provenance:
             self._program = replace(self._system_files[0], kind="server", name=name, sha256=code)
 
     def to_dict(self, server_version: str, place: object) -> dict[str, Any]:
-        """Return the `subject`, `components` and `locations` sections of versions.json."""
+        """Return the `subject`, `components`, `locations` and `left_out` sections of versions.json."""
         server = replace(self._program or Subject("server", self.scenario.system), version=server_version)
         if server.kind == "program":
             server = replace(server, version=server_version.removeprefix(server.name).strip() or None)
@@ -131,7 +139,12 @@ class Provenance:
         components = [self._as_first_recorded(one) for one in (*parts, *reported, *self._system_files)]
         chosen = next(one for kinds in _PRECEDENCE for one in components if one.kind in kinds)
         listed = [one.to_dict() for one in components]
-        return {"subject": chosen.to_dict(), "components": listed, "locations": self._locations}
+        return {
+            "subject": chosen.to_dict(),
+            "components": listed,
+            "locations": self._locations,
+            "left_out": self._copy.to_dict(),
+        }
 
     def _watch_launches(self, system: Server) -> None:
         """Wrap `system.launch` so that versions.json does not name a server executable that never ran.
@@ -149,9 +162,11 @@ class Provenance:
         system.launch = watched  # type: ignore[method-assign]
 
     def _store(self, part: str, files: Sequence[Path], root: Path) -> list[Subject]:
-        source_files.copy(files, root, self.folder.code / part)
+        first = files[0]
+        self._copy.add(part, root, first, files)
         self._locations[part] = replay_code_lookup.location(root)
-        first, *others = files
+        # A digest would let a reader test guesses of a secret.
+        others = [file for file in files[1:] if f"{part}/{file.relative_to(root)}" not in self._copy.secrets]
         helpers = [Subject("file", str(file.relative_to(root)), sha256=code_identity.digest(file)) for file in others]
         return [Subject.of_path("file", first), *helpers]
 
@@ -188,6 +203,12 @@ def differences(scenario: Scenario, folder: RunFolder) -> Iterator[str]:
             yield f"the environment differs from what was recorded: {name} {new[name]} ran instead of {old[name]}"
     if adapters.uses_stored_code(scenario) and not Path.cwd().is_relative_to(earlier.path.resolve()):
         yield f"this run tested the code stored in {earlier.code}, not a working copy"
+
+
+def withheld(folder: RunFolder) -> tuple[str, ...]:
+    """Return a warning if secrets lay among the code that a run stored."""
+    files = code_copy.left_out(folder, "secrets")
+    return () if files is None else (f"left out of the stored code: {files}",)
 
 
 def _environment(run: RunFolder) -> dict[str, str]:

@@ -12,9 +12,10 @@ from rich.text import Text
 from checker.verdict import Verdict
 from fencepost import command_hints
 from fencepost.console import verdicts
+from fencepost.runs.provenance import code_copy
 from fencepost.runs.results.outcome import Outcome
 from fencepost.store.index import Run
-from fencepost.terminal_escaping import escape_controls
+from fencepost.terminal_escaping import indented
 
 _STYLES = {
     Verdict.VALID: "bold green",
@@ -56,8 +57,10 @@ def outcome_table(outcome: Outcome) -> RenderableType:
         parts.append(row("report", str(outcome.folder.report)))
     if outcome.folder.repro.exists():
         parts.append(row("again", command_hints.command(["repro", str(outcome.folder.repro)])))
+    if (files := code_copy.left_out(outcome.folder, "others")) is not None:
+        parts.append(row("not stored", files))
     if outcome.failure is not None:
-        parts.append(Text(escape_controls(f"the harness failed: {outcome.failure}"), style="bold magenta"))
+        parts.append(Text(indented(f"the harness failed: {outcome.failure}"), style="bold magenta"))
         parts.append(row("log", str(outcome.folder.log)))
     return Group(*parts)
 
@@ -71,11 +74,11 @@ def runs_table(runs: Sequence[Run], states: Mapping[str, str], store: Path) -> R
         verdict = run.verdict or states.get(run.folder)
         values = [run.time, run.scenario, run.seed, run.place, verdict, run.exit_code, store / run.folder]
         style = _STYLES.get(Verdict(run.verdict), "") if run.verdict in tuple(Verdict) else ""
-        cells = [Text("-" if word is None else escape_controls(str(word))) for word in values]
+        cells = [Text("-" if word is None else indented(str(word))) for word in values]
         cells[4].stylize(style)
         table.add_row(*cells)
     return table
 
 
 def row(name: str, text: str) -> Text:
-    return Text.assemble((f"{name:<12}", "dim"), escape_controls(text))
+    return Text.assemble((f"{name:<12}", "dim"), indented(text))

@@ -201,6 +201,17 @@ def test_nothing_else_is_served(address, path):
     assert status(address, path) == 404
 
 
+def test_the_cases_of_a_lock_test_are_served(address, store):
+    cases = store / "partitions/2026-12-01T00-00-00Z/cases"
+    (cases / "give-up.2").mkdir(parents=True)
+    for name in ("scenario.yaml", "report.html", "other.txt"):
+        (cases / "give-up.2" / name).write_text("")
+    (cases / "link").symlink_to(cases / "give-up.2")
+    paths = ("give-up.2/report.html", "give-up.2/other.txt", "link/report.html", "%2e%2e/report.html", "no/report.html")
+    found = [status(address, f"/runs/partitions/2026-12-01T00-00-00Z/cases/{path}") for path in paths]
+    assert found == [200, 404, 404, 404, 404]
+
+
 def test_only_its_own_names_are_answered(address):
     assert status(address, "/") == 200
     assert status(address, "/", host="evil.example") == 400

@@ -1,0 +1,127 @@
+"""A run directory describes itself: nothing outside it changes its verdict."""
+
+import json
+import shutil
+from dataclasses import replace
+
+import pytest
+
+from cluster.places.ownership_markers import Harness
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.stored_run import RunState, StoredRun
+from fencepost.terminal_escaping import indented
+from tests.checker import script
+from tests.fencepost import everyones_lock
+from tests.fencepost.typed import fencepost, written
+
+
+@pytest.fixture(scope="module")
+def original(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("project")
+    (folder / "client.py").write_text(everyones_lock.PYTHON)
+    (folder / "scenario.yaml").write_text(everyones_lock.SCENARIO)
+    done = everyones_lock.fencepost("run", "scenario.yaml", cwd=folder)
+    assert done.returncode == 1, done.stdout + done.stderr
+    return folder
+
+
+@pytest.fixture
+def project(original, tmp_path):
+    return shutil.copytree(original, tmp_path / "project", symlinks=True)
+
+
+@pytest.mark.parametrize("recorded", [True, False], ids=["with run.json", "of an earlier version"])
+@pytest.mark.parametrize("adapter", ["ends", "unknown promise", "not python", "deleted"])
+def test_the_adapter_does_not_change_a_stored_verdict(project, adapter, recorded):
+    run = RunFolder(project / "store/latest")
+    stored = json.loads(run.results.read_text())
+    told = fencepost("explain", "--json", cwd=project).stdout
+    if not recorded:
+        run.record.unlink()
+    if adapter == "deleted":
+        (project / "client.py").unlink()
+        shutil.rmtree(run.code)
+    else:
+        text = "def (" if adapter == "not python" else everyones_lock.PYTHON.replace("renewed", adapter)
+        (project / "client.py").write_text(text)
+    checked = fencepost("check", "store/latest", "--json", cwd=project)
+    assert checked.returncode == 1, checked.stderr
+    assert json.loads(checked.stdout)["claims"] == stored["claims"]
+    assert fencepost("explain", "--json", cwd=project).stdout == told
+
+
+def test_the_promises_decide_this_run(project):
+    stored = StoredRun(RunFolder(project / "store/latest"))
+    rules = stored.rules
+    weaker = replace(rules.options, promises=replace(rules.options.promises, lease="ends"))
+    assert stored.violated == stored.judge().violated == ("mutual-exclusion",)
+    assert stored.judge(rules=type(rules)(rules.claims, weaker)).violated == ()
+
+
+@pytest.mark.parametrize("content", ["", "[]", '{"format": 1}', '{"format": 2}', "\udcff"])
+def test_an_unreadable_record_is_refused_rather_than_guessed(project, content):
+    run = RunFolder(project / "store/latest")
+    run.record.write_text(content, errors="surrogateescape")
+    checked = fencepost("check", run.path)
+    assert (checked.returncode, "run.json" in checked.stderr) == (254, True)
+    assert StoredRun(run).state is RunState.FINISHED
+
+
+THIS = Harness.this()
+
+
+@pytest.mark.parametrize("file", ["run.json", "versions.json"])
+@pytest.mark.parametrize(
+    ("ending", "harness", "state"),
+    [
+        ({}, THIS, RunState.FINISHED),
+        ({"interrupted": "SIGINT"}, THIS, RunState.INTERRUPTED),
+        ({"failure": "no port", "interrupted": "SIGINT"}, THIS, RunState.FAILED),
+        (None, THIS, RunState.RUNNING),
+        (None, replace(THIS, pid=2**22 + 1), RunState.KILLED),
+        (None, replace(THIS, machine="elsewhere"), RunState.UNKNOWN),
+    ],
+)
+def test_a_directory_says_whether_its_run_finished(tmp_path, file, ending, harness, state):
+    (tmp_path / file).write_text(json.dumps({"harness": str(harness)}))
+    if ending is not None:
+        (tmp_path / "results.json").write_text(json.dumps({"run": ending}))
+    stored = StoredRun(RunFolder(tmp_path))
+    assert stored.state is state
+    assert (stored.cut_short is None) is (state is RunState.FINISHED)
+
+
+HISTORY = """
+0 acquire a lease_ms=1000
+0 ok token=1
+0 release a token=1
+0 ok
+"""
+
+
+def test_verify_names_the_claims_that_a_certificate_does_not_mention(tmp_path):
+    history, proof = written(tmp_path / "history.jsonl", script.events(HISTORY)), tmp_path / "proof.json"
+    assert fencepost("check", history, "--claims", "fencing", "--certificate", proof).returncode == 0
+    verified = fencepost("verify", history, proof, "--json")
+    assert verified.returncode == 0
+    assert json.loads(verified.stdout)["unproved"].keys() == {"linearizable", "mutual-exclusion", "resource"}
+
+    claims = {"fencing": {"verdict": "valid"}, "available": {"verdict": "invalid"}}
+    results = {"claims": claims, "operations": {}, "coverage": {}, "seconds": 0}
+    (tmp_path / "results.json").write_text(json.dumps(results))
+    (line,) = (line for line in fencepost("verify", tmp_path, proof).stdout.splitlines() if "no proof" in line)
+    assert "available" in line
+    assert "INVALID" in line
+
+
+def test_the_further_lines_of_an_exception_cannot_pass_for_output(tmp_path):
+    raising = 'raise RuntimeError("first line\\n::error::second line\\nVALID")'
+    (tmp_path / "lock.py").write_text(everyones_lock.PYTHON.replace("return key", raising))
+    done = everyones_lock.fencepost("try", "lock", cwd=tmp_path)
+    assert done.returncode == 1
+    assert "second line" in done.stdout
+    assert not [line for line in done.stdout.splitlines() if line.startswith("VALID") or line.strip().startswith("::")]
+
+
+def test_indenting_keeps_the_text():
+    assert indented("a\nb\n\n  ::c\x1b").split() == ["a", "b", "\\x3a:c\\x1b"]
