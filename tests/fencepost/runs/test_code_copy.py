@@ -190,7 +190,7 @@ def test_an_audit_does_not_contain_its_signing_key(tmp_path):
     assert holding(b"PRIVATE KEY", tmp_path / "audits") == []
     verified = fencepost("audit", "verify", tmp_path / "audits/1.0")
     assert verified.returncode == 0
-    assert f"release ({secret_files.PRIVATE_KEY})" in verified.stdout
+    assert f"release ({secret_files.PRIVATE_KEY})" in (tmp_path / "audits/1.0/audit.html").read_text()
     assert stored_secrets.ADVICE not in verified.stdout
 
     # The smaller copy is still the same program.
