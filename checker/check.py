@@ -11,9 +11,11 @@ from typing import TYPE_CHECKING
 
 from checker import run_warnings
 from checker.claims import coverage, coverage_floor, fencing
-from checker.claims.catalog import CATALOG, EXCLUSION, of_family
+from checker.claims.catalog import BY_TOKENS, CATALOG, EXCLUSION, of_family
+from checker.claims.claim import GRAPH_OPERATIONS_MAX as GRAPH_OPERATIONS_MAX
 from checker.claims.claim import Case, Family
 from checker.explain.finding_messages import FindingBuilder
+from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import STATE_LOSSES, Exemptions, declaration
 from checker.history import Event, History, Operation, paused_collector, read
 from checker.lock import overlaps, precedence
@@ -65,13 +67,17 @@ def check(
         if coverage_floor.applies(options):
             found |= coverage_floor.measure(history.by_key.values(), history.events, timeline, options)
         settled = _settled(history, options)
-        case = Case(history, settled, timeline, FindingBuilder(timeline), options, promises, found, exemptions, wanted)
+        narrator, disturbed = (
+            FindingBuilder(timeline),
+            DisturbedTime(exemptions, history.operations, options.round_trips),
+        )
+        case = Case(history, settled, timeline, narrator, options, promises, found, exemptions, disturbed, wanted)
         bare = [] if promises.tokens == "none" else [one for one in granted(history) if one.token is None]
         results = {}
         for claim in wanted:
             if (reason := CATALOG[claim].missing(promises)) is not None:
                 results[claim] = _not_promised(claim, reason)
-            elif bare and CATALOG[claim].by_tokens:
+            elif bare and claim in BY_TOKENS:
                 results[claim] = _token_missing(claim, bare, case.narrator, promised=options.promises is not None)
             else:
                 results[claim] = _CHECKS[claim](case)
@@ -81,7 +87,7 @@ def check(
         warnings = (*history.warnings, *_exempted_overlaps(results, promises))
         if options.plan is not None:
             warnings += (*run_warnings.skipped(history.events), *run_warnings.exceptions(history.operations))
-            warnings += run_warnings.hangs(history.operations)
+            warnings += (*run_warnings.hangs(history.operations), *run_warnings.overload(timeline))
     outcomes = dict.fromkeys(("ok", "fail", "info"), 0)
     for operation in history.operations:
         outcomes[operation.outcome] += 1

@@ -11,6 +11,8 @@ from typing import Any, NoReturn
 
 import msgspec
 
+from checker import error_reasons
+from checker.error_reasons import Reason
 from checker.events import NEMESIS, Event, HistoryError
 
 #: The end of an operation of unknown outcome, which may take effect at any later time. Larger than any position.
@@ -49,6 +51,31 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
     def value(self) -> dict[str, Any]:
         return self.invoke.value or {}
 
+    @property
+    def reason(self) -> Reason | None:
+        """Why the call did not succeed; None if it did, is still open, or gives no reason."""
+        if self.outcome == "ok" or self.completion is None:
+            return None
+        return error_reasons.reason_of(self.error, self.completion.value)
+
+    @property
+    def last_time(self) -> int:
+        """The time (ns) of the completion, or of the invoke if there is none."""
+        return (self.completion or self.invoke).time
+
+
+def wait_end(acquire: Operation) -> int:
+    """Return the time (ns) until which the caller was willing to wait; OPEN if it waited without a limit."""
+    wait_ms = acquire.value.get("wait_ms")
+    if not isinstance(wait_ms, int | float):
+        return acquire.invoke.time
+    return OPEN if wait_ms == UNLIMITED else acquire.invoke.time + round(wait_ms * NANOSECONDS_PER_MS)
+
+
+def refused(acquire: Operation) -> bool:
+    """Return whether the answer says that another client held the lock."""
+    return acquire.reason in ((Reason.HELD, Reason.TIMEOUT) if acquire.outcome == "fail" else (Reason.GAVE_UP,))
+
 
 def is_shared(acquire: Operation) -> bool:
     """Return whether the acquire asks for a shared (read) lock."""
@@ -71,17 +98,15 @@ LEASE_MS_MAX = (1 << 60) / NANOSECONDS_PER_MS
 #: means still held. As a notice from the library, it is a single `info` at any time, without an invoke.
 LOST = "lost"
 
-#: The error of a client whose process exited by itself, at some time after its last event.
-ENDED = "the process ended"
-
-#: The error of a release by an elected leader that cannot resign: it has stopped, and its lease is left to expire.
-STEPPED_DOWN = "stepped down"
 #: Set in the value of a successful release by an elected leader that can resign.
 RESIGNED = "resigned"
 
-#: The errors of a waiter that gave up, and of a call that its caller cancelled.
-GAVE_UP = ("gave up", "gave-up")
-CANCELLED = "cancelled"
+#: The `wait_ms` of an acquire that waits without a limit.
+UNLIMITED = -1
+
+# Released names; claims use `Operation.reason`.
+ENDED, STEPPED_DOWN, CANCELLED = error_reasons.ENDED, error_reasons.STEPPED_DOWN, error_reasons.CANCELLED
+GAVE_UP = tuple(error for error, reason in error_reasons.SPELLINGS.items() if reason is Reason.GAVE_UP)
 
 #: The field of an acquire's value that asks for a shared (read) lock.
 SHARED = "shared"
@@ -314,4 +339,4 @@ def was_leading(call: Operation) -> bool:
     """Return whether the call is a release by an elected leader that had not been told to stop."""
     if call.f != "release" or call.completion is None:
         return False
-    return call.error == STEPPED_DOWN or RESIGNED in (call.completion.value or {})
+    return call.reason is Reason.STEPPED_DOWN or RESIGNED in (call.completion.value or {})

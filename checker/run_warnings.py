@@ -7,17 +7,14 @@ import textwrap
 from collections import Counter
 from collections.abc import Iterable
 
+from checker.bounds import HUNG_NS
+from checker.error_reasons import Reason
 from checker.events import NEMESIS, Event
-from checker.operations import Operation
-
-#: Prefix of the error that a history records for an exception of the library under test.
-RAISED = "raised "
+from checker.operations import OPEN, Operation, wait_end
+from checker.timeline import NANOSECONDS, Timeline
 
 #: End of the reason for skipping a transfer whose goal is met. Scripts use such transfers to choose the leader.
 ALREADY_LEADS = "is already the leader"
-
-#: A call that is abandoned at the end of the workload was hanging if it had overrun its wait by this much.
-HUNG_MS = 4000
 
 #: How many kinds of exception a summary names, and how many characters of each.
 EXCEPTIONS_MAX = 5
@@ -47,7 +44,7 @@ def skipped(events: Iterable[Event]) -> tuple[str, ...]:
 
 def exceptions(operations: Iterable[Operation]) -> tuple[str, ...]:
     """Return a warning for each kind of exception that the library raised, the most frequent first."""
-    kinds = frequent_errors(one for one in operations if one.error is not None and one.error.startswith(RAISED))
+    kinds = frequent_errors(one for one in operations if one.reason is Reason.RAISED)
     warnings = [text for text, _ in kinds[:EXCEPTIONS_MAX]]
     if others := sum(count for _, count in kinds[EXCEPTIONS_MAX:]):
         warnings.append(f"the library raised {others:,} more exception{'s' * (others > 1)} of other kinds")
@@ -63,11 +60,21 @@ def hangs(operations: Iterable[Operation]) -> tuple[str, ...]:
 
 def is_hung(one: Operation) -> bool:
     """Return whether the call outlasted its limit and the testbed stopped waiting for it."""
-    if one.completion is None or one.error is None:
-        return False
-    wait_ms = one.value.get("wait_ms", 0)
-    late = isinstance(wait_ms, int | float) and (one.completion.time - one.invoke.time) / 1e6 > wait_ms + HUNG_MS
-    return one.error.startswith("no answer within ") or (one.error == "abandoned" and late)
+    if wait_end(one) == OPEN:
+        return False  # it had no limit; `available` judges whether it waited for a free lock
+    return one.reason is Reason.NO_ANSWER or (
+        one.reason is Reason.ABANDONED and one.last_time > wait_end(one) + HUNG_NS
+    )
+
+
+def overload(timeline: Timeline) -> tuple[str, ...]:
+    """Return a warning if the machine was overloaded, because failures during that time are not judged."""
+    clients_s, servers_s = (
+        sum(end - start for start, end in stalls) / NANOSECONDS for stalls in (timeline.busy, timeline.starved)
+    )
+    clients = f"the machine was too busy for {clients_s:.1f} s: failures that this could have caused are exempted"
+    servers = f"servers were starved of CPU for {servers_s:.1f} s: failures that this could have caused have no verdict"
+    return (*([clients] if clients_s else []), *([servers] if servers_s else []))
 
 
 def frequent_errors(unsuccessful: Iterable[Operation]) -> list[tuple[str, int]]:
@@ -76,7 +83,7 @@ def frequent_errors(unsuccessful: Iterable[Operation]) -> list[tuple[str, int]]:
     counts: Counter[str] = Counter()
     for one in unsuccessful:
         error = one.error or "no answer"
-        text = f"{one.f} {error}" if error.startswith(RAISED) else f"{one.f} ended with {error!r}"
+        text = f"{one.f} {error}" if one.reason is Reason.RAISED else f"{one.f} ended with {error!r}"
         kind = message_kind(text)
         if kind not in examples:
             examples[kind] = textwrap.shorten(text, ERROR_LENGTH_MAX, placeholder=" ...")

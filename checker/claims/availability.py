@@ -7,7 +7,7 @@ free, or a semaphore had a permit left. The claim is violated if, within such ga
 - a client was refused although no other asked within a second (simultaneous attempts may obstruct each other); or
 - clients were refused several times, each while no other acquire was open.
 
-Calls that a fault disturbed are exempt, and CPU starvation does not count as waiting. Nor does the first lease of a
+Only undisturbed time counts as waiting (`checker.faults.disturbed_time`). That excludes the first lease of a
 candidate that wins an election: it may have to watch an abandoned lease for its whole duration.
 `checker.claims.reacquire_after_heal` adds the rules for calls that keep failing and for the final phase.
 """
@@ -20,32 +20,24 @@ from heapq import heapreplace
 from itertools import zip_longest
 from typing import NamedTuple
 
+from checker.bounds import FREE_NS, ISOLATED_NS, LONG_NS, REFUSALS_MIN, RELEASED_NS, SETTLE_NS
 from checker.claims import reacquire_after_heal
-from checker.claims.possible_holds import Span, possible_spans, refused, wait_end
-from checker.claims.reacquire_after_heal import FREE_NS
+from checker.claims.possible_holds import Span, possible_spans
+from checker.error_reasons import Reason
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
-from checker.faults.exemptions import SETTLE_NS, Exemptions
+from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.fault_scope import FOREVER
-from checker.faults.faults_during_calls import DISTURBED, FaultWindows
+from checker.faults.faults_during_calls import DISTURBED
 from checker.history import History, Operation
-from checker.operations import was_leading
+from checker.operations import OPEN, refused, wait_end, was_leading
 from checker.options import Options
-from checker.timeline import NANOSECONDS, Timeline
+from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "available"
 
-#: The errors of a call that was never answered, and the prefix of that error for libraries.
-UNANSWERED = ("timeout", "no-end", "abandoned")
-SILENT = "no answer within "
-
-#: A waiter that eventually got the lock was only slow, unless it waited this long for a free lock.
-LONG_NS = 5 * NANOSECONDS
-#: One refusal is enough if no other client asked within this time.
-ISOLATED_NS = NANOSECONDS
-#: Otherwise this many refusals are needed, each this long after the key became free: a release may be asynchronous.
-REFUSALS_MIN = 3
-RELEASED_NS = NANOSECONDS // 4
+#: The reasons of a call that was never answered.
+UNANSWERED = (Reason.TIMEOUT, Reason.UNENDING, Reason.ABANDONED, Reason.NO_ANSWER)
 
 
 class AcquireAttempt(NamedTuple):
@@ -55,8 +47,9 @@ class AcquireAttempt(NamedTuple):
     since: int
 
 
-def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, options: Options) -> ClaimResult:
-    calm, timeline, permits = FaultWindows(exemptions.impacts), exemptions.timeline, exemptions.promises.permits
+def check(history: History, narrator: FindingBuilder, time: DisturbedTime, options: Options) -> ClaimResult:
+    exemptions = time.exemptions
+    calm, permits = time.faults, exemptions.promises.permits
     findings: list[Finding] = []
     violations = unserved = served = disturbed = 0
     election = any(map(was_leading, history.operations))
@@ -72,12 +65,12 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, op
             continue
         held = list(possible_spans(operations, exemptions, options.late_s_max))
         refusals = [one for one in calls if not _may_hold(one.by)]
-        found = list(_free(refusals, held, _isolated(operations, ISOLATED_NS), permits, timeline))
+        found = list(_free(refusals, held, _isolated(operations, ISOLATED_NS), permits, time))
         for one in calls:
             if _may_hold(one.by):
                 # This call may itself hold the lock, but that does not explain its own wait.
-                found += _free([one], [span for span in held if span.by is not one.by], (), permits, timeline)
-        found = found or list(_repeated(refusals, held, _isolated(operations, 0), exemptions))
+                found += _free([one], [span for span in held if span.by is not one.by], (), permits, time)
+        found = found or list(_repeated(refusals, held, _isolated(operations, 0), time))
         violations += len(found)
         for asked, free, last in found[: FINDINGS_MAX - len(findings)]:
             findings.append(_finding(asked, free, last, narrator, permits))
@@ -86,7 +79,7 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, op
     result = ClaimResult(
         verdict, tuple(findings), numbers, served + unserved, {DISTURBED: disturbed} if disturbed else {}
     )
-    return reacquire_after_heal.add(result, CLAIM, history, narrator, exemptions, options, history.by_key)
+    return reacquire_after_heal.add(result, CLAIM, history, narrator, time, options, history.by_key)
 
 
 def _after_watching(attempt: AcquireAttempt) -> AcquireAttempt:
@@ -108,12 +101,10 @@ def _may_hold(one: Operation) -> bool:
 
 
 def _unanswered(one: Operation) -> bool:
-    """Return whether the acquire waited for its whole time limit without an answer."""
-    if one.completion is None or one.outcome != "info":
+    """Return whether the acquire waited for its whole time limit, or without one, and got no answer."""
+    if one.outcome != "info" or one.reason not in UNANSWERED:
         return False
-    if one.error not in UNANSWERED and not (one.error or "").startswith(SILENT):
-        return False
-    return one.completion.time >= wait_end(one) > one.invoke.time
+    return wait_end(one) == OPEN or one.last_time >= wait_end(one) > one.invoke.time
 
 
 def _asked_until(one: Operation) -> int:
@@ -126,13 +117,14 @@ def _asked_until(one: Operation) -> int:
 
 
 def _repeated(
-    refusals: Sequence[AcquireAttempt], held: Sequence[Span], isolated: Collection[int], exemptions: Exemptions
+    refusals: Sequence[AcquireAttempt], held: Sequence[Span], isolated: Collection[int], time: DisturbedTime
 ) -> Iterator[tuple[Operation, int, Operation | None]]:
     """Find the first period in which a free key was refused `REFUSALS_MIN` times.
 
     Yield the last of these refusals, the start (ns) of the first, and the acquire of the previous holder, if any.
     """
-    gaps = list(_gaps(held, exemptions.promises.permits))
+    promises = time.exemptions.promises
+    gaps = list(_gaps(held, promises.permits))
     starts = [start for start, _, _ in gaps]
     times: dict[int, list[int]] = {}
     for one, since in refusals:
@@ -142,7 +134,9 @@ def _repeated(
             continue
         start, end, last = gaps[place]
         # A session lock may be released by closing a connection, which a starved server notices late.
-        starved = exemptions.promises.lease == "session" and exemptions.timeline.busy_ns(start, one.completion.time)
+        starved = (time.stalled_ns if promises.lease == "session" else time.suspected_ns)(
+            one, start, one.completion.time
+        )
         if one.completion.time <= end and not starved:
             times.setdefault(place, []).append(since)
             if len(times[place]) == REFUSALS_MIN:
@@ -151,7 +145,7 @@ def _repeated(
 
 
 def _free(
-    calls: Sequence[AcquireAttempt], held: Sequence[Span], isolated: Collection[int], permits: int, timeline: Timeline
+    calls: Sequence[AcquireAttempt], held: Sequence[Span], isolated: Collection[int], permits: int, time: DisturbedTime
 ) -> Iterator[tuple[Operation, int, Operation | None]]:
     """Find the periods in which the key was free but clients failed to acquire it.
 
@@ -179,8 +173,8 @@ def _free(
         # A definite refusal, not a late answer, while no other client asked.
         denied = one.error == "held" and one.index in isolated and begin == one.invoke.time
         alone = denied and start <= begin - ISOLATED_NS and over >= end + ISOLATED_NS
-        alone = alone and not timeline.busy_ns(begin - ISOLATED_NS, end)
-        if alone or until - first - timeline.busy_ns(first, until) > (LONG_NS if one.outcome == "ok" else FREE_NS):
+        alone = alone and not time.stalled_ns(one, begin - ISOLATED_NS, end)
+        if alone or time.running_ns(one, first, until) > (LONG_NS if one.outcome == "ok" else FREE_NS):
             reported.add(place)
             yield one, min(first, since), last
 

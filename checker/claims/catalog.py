@@ -26,6 +26,7 @@ from checker.claims import (
     release_answers,
     replica_agreement,
     semaphore_permits,
+    unexpected_exceptions,
 )
 from checker.claims.claim import Case, Claim, Family, Severity
 from checker.lock import overlaps
@@ -65,7 +66,8 @@ def _recovery(case: Case) -> ClaimResult:
     if "available" in case.wanted:
         return result
     keys = reacquire_after_heal.unserved_keys(case.history, case.timeline.final, only_granted="ghosts" in case.wanted)
-    return reacquire_after_heal.add(result, "recovery", case.history, case.narrator, case.exemptions, options, keys)
+    add = partial(reacquire_after_heal.add, result, "recovery", case.history, case.narrator)
+    return case.time.judge(partial(add, options=options, keys=list(keys)))
 
 
 def _unfenced(promises: Promises) -> str | None:
@@ -225,8 +227,8 @@ _RECORDS = (
     ),
     Claim(
         name="progress",
-        check=lambda case: progress.check(
-            case.history, case.narrator, case.timeline, seconds_max=case.options.progress_s_max
+        check=lambda case: case.time.judge(
+            partial(progress.check, case.history, case.narrator, seconds_max=case.options.progress_s_max)
         ),
         severity=Severity.AVAILABILITY,
         family=Family.LIVENESS,
@@ -266,7 +268,9 @@ _RECORDS = (
     ),
     Claim(
         name="available",
-        check=lambda case: availability.check(case.history, case.narrator, case.exemptions, case.options),
+        check=lambda case: case.time.judge(
+            partial(availability.check, case.history, case.narrator, options=case.options)
+        ),
         severity=Severity.AVAILABILITY,
         family=Family.LIVENESS,
         rank=6,
@@ -276,9 +280,7 @@ _RECORDS = (
     ),
     Claim(
         name="told",
-        check=lambda case: case.exemptions.judge(
-            partial(lost_lock.check, case.history, case.narrator, case.exemptions)
-        ),
+        check=lambda case: case.exemptions.judge(partial(lost_lock.check, case.history, case.narrator, case.time)),
         severity=Severity.SAFETY,
         family=Family.ANSWERS,
         rank=7,
@@ -300,12 +302,22 @@ _RECORDS = (
     ),
     Claim(
         name="timely",
-        check=lambda case: acquire_timeouts.check(case.history, case.narrator, case.exemptions),
+        check=lambda case: case.time.judge(partial(acquire_timeouts.check, case.history, case.narrator)),
         severity=Severity.AVAILABILITY,
         family=Family.ANSWERS,
         rank=10,
-        description="Every acquire with a wait limit returned within it.",
+        description="Every acquire returned within its wait limit, and none gave up early.",
         harm="an acquire ignored its wait limit",
+    ),
+    Claim(
+        name="errors",
+        check=lambda case: case.time.judge(partial(unexpected_exceptions.check, case.history, case.narrator)),
+        severity=Severity.AVAILABILITY,
+        family=Family.ANSWERS,
+        rank=UNRANKED,
+        description="Until the first fault, no call raised an exception that the adapter does not declare.",
+        harm="a call raised an exception without a fault",
+        meaning=("While its servers and network are healthy, a lock should work. Here a call raised an exception.",),
     ),
     Claim(
         name="protects",

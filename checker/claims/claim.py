@@ -9,6 +9,7 @@ from enum import StrEnum
 import msgspec
 
 from checker.explain.finding_messages import FindingBuilder
+from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import Exemptions
 from checker.history import History
 from checker.options import Options
@@ -51,6 +52,7 @@ class Case(msgspec.Struct, frozen=True):
     promises: Promises
     found: Mapping[str, int]
     exemptions: Exemptions
+    time: DisturbedTime
     wanted: list[str]
 
     @property

@@ -5,7 +5,7 @@ coverage minimum replaces the default of the same name.
 
 Grants and contention of the final phase do not count: it probes a healed cluster, and would let a run pass whose
 workload never got a lock. Its releases count, because a workload may leave every lease to expire. So do its grants
-after scripted steps, because a script may be about acquires that fail.
+after scripted steps, because a script may be about acquires that fail. A script need not release anything.
 """
 
 from __future__ import annotations
@@ -14,8 +14,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from checker import run_warnings
 from checker.claims.coverage import FAULT_KINDS, FLOOR_KEYS
+from checker.error_reasons import Reason
 from checker.events import NEMESIS, Event
-from checker.operations import OPEN, STEPPED_DOWN, Operation
+from checker.operations import OPEN, Operation
 from checker.options import ANY_FAULT, Options, Plan
 from checker.timeline import Timeline
 from checker.verdict import BELOW_FLOOR, COVERAGE, Finding, Verdict
@@ -38,7 +39,7 @@ def measure(
         workload = [one for one in operations if one.index < final]
         found["grants"] += sum(one.f == "acquire" and one.outcome == "ok" for one in workload)
         found["releases"] += sum(
-            one.f == "release" and (one.outcome == "ok" or one.error == STEPPED_DOWN) for one in operations
+            one.f == "release" and (one.outcome == "ok" or one.reason is Reason.STEPPED_DOWN) for one in operations
         )
         found["contended"] += _contended(workload, plan.clients, expires=expires)
     found["fault_kinds"] = len(_effective_kinds(timeline))
@@ -64,7 +65,8 @@ def shortfalls(
     if missed("grants"):
         causes.append(("grants", f"no lock was granted: {_most_frequent_error(operations, 'acquire')}"))
     # Without a grant there is nothing to release or to compete for.
-    if found["grants"] and missed("releases") and not _ends_while_held(operations, events):
+    unlisted = plan.scripted and all(one.f != "release" for one in operations)
+    if found["grants"] and missed("releases") and not unlisted and not _ends_while_held(operations, events):
         causes.append(("releases", f"no lock was released: {_most_frequent_error(operations, 'release')}"))
     if found["grants"] and missed("contended") and plan.clients != 1 and not plan.scripted:
         causes.append(

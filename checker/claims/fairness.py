@@ -11,14 +11,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from checker.error_reasons import Reason
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
+from checker.operations import OPEN, wait_end
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "order"
-
-MS = 1_000_000
 
 
 def check(history: History, narrator: FindingBuilder, timeline: Timeline, *, margin_s: float) -> ClaimResult:
@@ -45,7 +45,7 @@ def check(history: History, narrator: FindingBuilder, timeline: Timeline, *, mar
 
 def _waited(operation: Operation) -> bool:
     """Return whether the acquire is known to have queued until it was granted or timed out."""
-    return operation.outcome == "ok" or (operation.outcome == "fail" and operation.error == "timeout")
+    return operation.outcome == "ok" or (operation.outcome == "fail" and operation.reason is Reason.TIMEOUT)
 
 
 def _overtaken(
@@ -76,7 +76,7 @@ def _overtaken(
             place += 1
         if place < len(by_invoke):
             other = first_done[place]
-            if _done_ns(other) < _asked_ns(waiter) + waiter.value["wait_ms"] * MS:
+            if _done_ns(other) < (_done_ns(waiter) if wait_end(waiter) == OPEN else wait_end(waiter)):
                 yield waiter, other
 
 

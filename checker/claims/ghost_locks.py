@@ -21,6 +21,7 @@ import math
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from checker.error_reasons import Reason
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.faults.traits import traits
 from checker.history import NEMESIS, History, Operation
@@ -29,8 +30,8 @@ from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "ghosts"
 
-#: The errors that mean that the lock was held throughout the call.
-REFUSALS = ("held", "timeout")
+#: The reasons that mean that the lock was held throughout the call.
+REFUSALS = (Reason.HELD, Reason.TIMEOUT)
 
 #: The most keys that a finding lists; a long run has thousands.
 KEYS_NAMED_MAX = 5
@@ -189,10 +190,10 @@ def _likely_cause(operations: Sequence[Operation], final: int) -> tuple[Operatio
 
 
 def _finding(key: str, last: Operation, culprit: tuple[Operation, str] | None, narrator: FindingBuilder) -> Finding:
-    refused = last.outcome == "fail" and last.error in REFUSALS
+    refused = last.outcome == "fail" and last.reason in REFUSALS
     verdict = Verdict.INVALID if refused else Verdict.UNKNOWN
     if refused:
-        waited_s = last.value.get("wait_ms", 0) / 1000
+        waited_s = max(0, last.value.get("wait_ms", 0)) / 1000
         headline = (
             f"key {key!r}: stuck without a holder: all clients had finished, but an acquire failed after {waited_s:g} s"
         )

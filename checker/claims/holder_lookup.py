@@ -13,11 +13,11 @@ from checker.lock.token_order_exclusion import Hold
 class Holders:
     """The periods in which clients held one key, sorted by when each grant was first observed.
 
-    Set `alone` for an exclusive lock, where each grant ends the previous one.
+    `permits` is the number of clients that may hold a semaphore at once.
     """
 
-    def __init__(self, operations: Sequence[Operation], terms: LeaseTerms, *, alone: bool = True) -> None:
-        self._alone = alone
+    def __init__(self, operations: Sequence[Operation], terms: LeaseTerms, *, permits: int = 1) -> None:
+        self._permits = permits
         self._operations = operations
         self._uses = calls_by_grant(operations)
         self.holds = sorted(by_time(operations, terms), key=lambda hold: hold.shown)
@@ -34,24 +34,27 @@ class Holders:
     def after(self, hold: Hold, during: Operation) -> Operation | None:
         """Return the acquire of another client that certainly held the lock throughout the call `during`, or None.
 
-        Only grants observed after `hold` count. The result is always None if the lock is not exclusive.
+        Only grants that exclude `hold` count: they were observed after it, are not read locks beside a read lock, and
+        together took all permits of a semaphore.
         """
-        if not self._alone:
-            return None
         assert during.completion is not None
         began, ended = (during.invoke.time, during.index), (during.completion.time, during.end)
+        taken = 0
         for other in self.holds[bisect_right(self._shown, hold.shown) : bisect_left(self._shown, began)]:
             grant = self.grant(other)
-            if other.over(other.asked) > ended and grant.process != self.grant(hold).process:
+            rival = grant.process != self.grant(hold).process and not (hold.shared and other.shared)
+            taken += rival and other.over(other.asked) > ended
+            if taken == self._permits:
                 return grant
         return None
 
     def successor(self, hold: Hold, before: Operation) -> Operation | None:
         """Return another client's acquire that proves that `hold` had ended when the call `before` began, or None.
 
-        That acquire began after `hold` was observed, and its grant was observed before the call began.
+        That acquire began after `hold` was observed, and its grant was observed before the call began. The lock must be
+        exclusive.
         """
         began = before.invoke.time, before.index
         later = self.holds[bisect_right(self._shown, hold.shown) : bisect_left(self._shown, began)]
         grants = (self.grant(other) for other in later if other.asked > hold.shown)
-        return next((one for one in grants if self._alone and one.process != self.grant(hold).process), None)
+        return next((one for one in grants if one.process != self.grant(hold).process), None)

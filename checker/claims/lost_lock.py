@@ -7,16 +7,17 @@ nor have been released before the answer.
 Some libraries acquire an expired lock again when asked to renew it. With fixed leases and no renewals, a loss is final:
 a positive answer is wrong once any later grant is known, even if that grant has ended too.
 
-An elected leader does not ask: it leads until its library's callback says otherwise, and its release shows whether it
-was still leading. A callback takes time, so that is a violation only after another client has led for a whole lease
-during which the old leader was able to run.
+An elected leader leads until its library's callback says otherwise; a question or its release shows whether it was
+still leading. A callback takes time, so that is a violation only after another client has led for a whole lease during
+which the old leader was able to run.
 """
 
 from __future__ import annotations
 
 from checker.claims.holder_lookup import Holders
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
-from checker.faults.exemptions import Exemptions, lifetime_ns
+from checker.faults.disturbed_time import DisturbedTime
+from checker.faults.exemptions import lifetime_ns
 from checker.history import History, Operation
 from checker.lock.grant_intervals import LeaseTerms
 from checker.operations import LOST, was_leading
@@ -25,9 +26,10 @@ from checker.verdict import ClaimResult, Finding, Verdict
 CLAIM = "told"
 
 
-def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, terms: LeaseTerms) -> ClaimResult:
+def check(history: History, narrator: FindingBuilder, time: DisturbedTime, terms: LeaseTerms) -> ClaimResult:
     findings: list[Finding] = []
     violations = asked = denied = 0
+    election = any(map(was_leading, history.operations))
     for operations in history.by_key.values():
         holders = Holders(operations, terms)
         final = not terms.endless and all(one.f != "renew" for one in operations)
@@ -35,9 +37,11 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, te
             for question in holders.uses(hold):
                 if _confirms_hold(question):
                     other = holders.after(hold, question) or (holders.successor(hold, question) if final else None)
+                    if election and other is not None and not _overdue(holders.grant(hold), question, other, time):
+                        continue
                 elif was_leading(question):
                     other = holders.after(hold, question)
-                    if other is None or not _overdue(holders.grant(hold), question, other, exemptions):
+                    if other is None or not _overdue(holders.grant(hold), question, other, time):
                         continue
                 else:
                     denied += question.f != "release" and (question.outcome == "ok" or question.error == "not-held")
@@ -58,16 +62,16 @@ def _confirms_hold(question: Operation) -> bool:
     return question.f == "renew" and question.outcome == "ok"
 
 
-def _overdue(grant: Operation, release: Operation, other: Operation, exemptions: Exemptions) -> bool:
-    """Return whether the leader could run for a whole lease between the grant `other` and its own `release`."""
+def _overdue(grant: Operation, question: Operation, other: Operation, time: DisturbedTime) -> bool:
+    """Return whether the leader could run for a whole lease between the grant `other` and its own `question`."""
     assert other.completion is not None
-    until = release.invoke.time
+    until, exemptions = question.invoke.time, time.exemptions
     faults = exemptions.impacts.affecting(grant)
     since = max(
         [other.completion.time, *(one.end for one in faults if one.kind == "client-pause" and one.start < until)]
     )
     lease_ns = lifetime_ns(exemptions.promises, grant.lease_ns)
-    return until - since > lease_ns and until - since - exemptions.timeline.busy_ns(since, until) > lease_ns
+    return time.running_ns(question, since, until) > lease_ns
 
 
 def _finding(question: Operation, grant: Operation, other: Operation, narrator: FindingBuilder) -> Finding:

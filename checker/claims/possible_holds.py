@@ -17,14 +17,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from checker.faults.exemptions import SETTLE_NS, Exemptions, latest_expiry_ns
+from checker.bounds import GRACE_NS, SETTLE_NS
+from checker.error_reasons import Reason
+from checker.faults.exemptions import Exemptions, latest_expiry_ns
 from checker.faults.fault_scope import CLOCKS, FOREVER
 from checker.lock.grant_intervals import calls_by_grant, is_stray
-from checker.operations import CANCELLED, GAVE_UP, LOST, NANOSECONDS_PER_MS, Operation
+from checker.operations import LOST, Operation, refused, wait_end
 from checker.timeline import NANOSECONDS
-
-#: How long a service may take to notice an expiry, unless the scenario states a bound.
-GRACE_NS = NANOSECONDS
 
 
 class Span(NamedTuple):
@@ -34,17 +33,6 @@ class Span(NamedTuple):
     end: int
     by: Operation
     kept: bool = False
-
-
-def refused(acquire: Operation) -> bool:
-    """Return whether the answer says that another client held the lock."""
-    return acquire.error in (("held", "timeout") if acquire.outcome == "fail" else GAVE_UP)
-
-
-def wait_end(acquire: Operation) -> int:
-    """Return the time (ns) until which the caller was willing to wait."""
-    wait_ms: float = acquire.value.get("wait_ms", 0)
-    return acquire.invoke.time + round(wait_ms * NANOSECONDS_PER_MS)
 
 
 def possible_spans(operations: Sequence[Operation], exemptions: Exemptions, late_s_max: float | None) -> Iterator[Span]:
@@ -63,7 +51,7 @@ def possible_spans(operations: Sequence[Operation], exemptions: Exemptions, late
         elif one.completion is None:
             span = Span(one.invoke.time, FOREVER, one, kept=True)
         else:
-            endless = promises.lease == "never" or (promises.lease == "session" and one.error == CANCELLED)
+            endless = promises.lease == "never" or (promises.lease == "session" and one.reason is Reason.CANCELLED)
             life = 0 if endless else latest_expiry_ns(promises, one.lease_ns)
             turn = max(one.completion.time, min(latest, wait_end(one)) if life else 0)
             span = Span(one.invoke.time, exemptions.expires_by(one, turn, life + grace_ns), one)

@@ -17,9 +17,12 @@ from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, islice, pairwise
 from typing import NamedTuple
 
+from checker.error_reasons import Reason
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.traits import Topology, traits
 from checker.history import NEMESIS, History, Operation
+from checker.operations import wait_end
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ClaimResult, Fault, Finding, Verdict
 
@@ -27,9 +30,6 @@ CLAIM = "progress"
 
 #: Errors that report the state of a lock, and so count as answers.
 ANSWERS = ("held", "not-held")
-
-MS = 1_000_000
-
 
 #: The most cliques of nodes to examine. Real partitions have a handful.
 GROUPS_MAX = 1_000
@@ -64,12 +64,12 @@ class _Span(NamedTuple):
         return next((frozenset(group) for group in groups if len(group) >= self.majority), frozenset())
 
 
-def check(history: History, narrator: FindingBuilder, timeline: Timeline, *, seconds_max: float) -> ClaimResult:
+def check(history: History, narrator: FindingBuilder, time: DisturbedTime, *, seconds_max: float) -> ClaimResult:
     asked = [one for one in history.operations if one.f in ("acquire", "release", "inspect", "renew") and one.node]
     findings: list[Finding] = []
     invoked = [one.invoke.time for one in asked]
     judged_ns = judged = 0
-    for span in _spans(history, timeline):
+    for span in _spans(history, time.exemptions.timeline):
         judged_ns += span.end_ns - span.start_ns
         judged += bisect_left(invoked, span.end_ns) - bisect_left(invoked, span.start_ns)
         for start_ns, end_ns in _silences(asked, span):
@@ -79,7 +79,7 @@ def check(history: History, narrator: FindingBuilder, timeline: Timeline, *, sec
             majority = span.connected({one.node for one in unanswered if one.node})
             own = [one for one in unanswered if one.node in majority]
             silent_ns = max(map(_ended_ns, own), default=start_ns) - start_ns
-            if silent_ns > seconds_max * NANOSECONDS:
+            if own and time.running_ns(own[0], start_ns, start_ns + silent_ns) > seconds_max * NANOSECONDS:
                 findings.append(_finding(majority, own, silent_ns, seconds_max, narrator))
     judged_s = round(judged_ns / NANOSECONDS, 3)
     numbers = {"judged_s": judged_s, "seconds_max": seconds_max, "violations": len(findings)}
@@ -148,7 +148,7 @@ def _silences(asked: Sequence[Operation], span: _Span) -> Iterator[tuple[int, in
 
 
 def _answered(operation: Operation) -> bool:
-    if operation.outcome == "fail" and operation.error == "timeout":
+    if operation.outcome == "fail" and operation.reason is Reason.TIMEOUT:
         return bool(operation.value.get("wait_ms"))  # it queued until its wait was over
     return operation.outcome == "ok" or (operation.outcome == "fail" and operation.error in ANSWERS)
 
@@ -157,8 +157,7 @@ def _unanswered(operation: Operation, start_ns: int, end_ns: int) -> bool:
     """Return whether the operation began and ended within the interval, without an answer."""
     if operation.completion is None or _answered(operation) or "abandon_ms" in operation.value:
         return False
-    patient_ns = operation.value.get("wait_ms", 0) * MS
-    return operation.invoke.time >= start_ns and operation.invoke.time + patient_ns <= _ended_ns(operation) <= end_ns
+    return operation.invoke.time >= start_ns and wait_end(operation) <= _ended_ns(operation) <= end_ns
 
 
 def _ended_ns(operation: Operation) -> int:

@@ -18,30 +18,26 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby
 
+from checker.bounds import FAILURES_MIN, FREE_NS, GRACE_NS, LONG_LEASE_NS, SETTLE_NS
 from checker.claims.holder_lookup import Holders
-from checker.claims.possible_holds import GRACE_NS, Span, possible_spans, refused, wait_end
+from checker.claims.possible_holds import Span, possible_spans
+from checker.error_reasons import Reason
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
-from checker.faults.exemptions import SETTLE_NS, Exemptions, latest_expiry_ns
+from checker.faults.disturbed_time import DisturbedTime
+from checker.faults.exemptions import latest_expiry_ns
 from checker.faults.fault_scope import FOREVER, nanoseconds
-from checker.faults.faults_during_calls import FaultWindows
 from checker.history import History, Operation
-from checker.operations import CANCELLED, STEPPED_DOWN
+from checker.operations import refused, wait_end
 from checker.options import Options
 from checker.promises import Promises
 from checker.run_warnings import is_hung
 from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
 
-#: How long a free key may be refused: waiters poll, and a busy service answers late.
-FREE_NS = 3 * NANOSECONDS
-#: The final phase does not wait for leases of over ten minutes. One with this much left was meant to outlast the run.
-LONG_LEASE_NS = 300 * NANOSECONDS
-#: Fewer failures can be stale connections, each of which fails once.
-FAILURES_MIN = 3
 #: Outcomes that the workload or the testbed caused.
-_STAGED = ("killed", "died", "request-lost", "reply-lost", "unable", "its process is gone", CANCELLED, STEPPED_DOWN)
-#: The prefixes of the errors after which a library's process may be replaced.
-_OF_PROCESS = ("no answer within ", "the process ended", "raised ")
+_STAGED = (Reason.STAGED, Reason.CANCELLED, Reason.STEPPED_DOWN)
+#: After these, a library's process may be replaced.
+_OF_PROCESS = (Reason.NO_ANSWER, Reason.ENDED, Reason.RAISED)
 
 
 def patience_ns(promises: Promises, lease_ns: int) -> int:
@@ -55,7 +51,7 @@ def add(
     claim: str,
     history: History,
     narrator: FindingBuilder,
-    exemptions: Exemptions,
+    time: DisturbedTime,
     options: Options,
     keys: Iterable[str],
 ) -> ClaimResult:
@@ -68,12 +64,10 @@ def add(
     findings = []
     for name in keys:
         if name not in reported:
-            key = _Key(claim, history.by_key[name], narrator, exemptions, options)
+            key = _Key(claim, history.by_key[name], narrator, time, options)
             found = [*key.failing(worked), *key.unrecovered(exempted), *key.hung()]
             findings += sorted(found, key=_violations_first)[:1]
-    if "release" not in worked and any(
-        (one.error or "").startswith("raised ") for one in history.operations if one.f == "release"
-    ):
+    if "release" not in worked and any(one.reason is Reason.RAISED for one in history.operations if one.f == "release"):
         findings = [replace(one, verdict=Verdict.UNKNOWN) for one in findings]
     verdict = Verdict.worst([result.verdict, *(one.verdict for one in findings)]) if findings else result.verdict
     findings = sorted([*result.findings, *findings], key=_violations_first)[:FINDINGS_MAX]
@@ -99,16 +93,17 @@ class _Key:
         claim: str,
         operations: Sequence[Operation],
         narrator: FindingBuilder,
-        exemptions: Exemptions,
+        time: DisturbedTime,
         options: Options,
     ) -> None:
         self._claim = claim
         self._operations = operations
         self._narrator = narrator
-        self._exemptions = exemptions
-        self._calm = FaultWindows(exemptions.impacts)
+        self._time = time
+        self._exemptions = time.exemptions
+        self._calm = time.faults
         self._bound_ns = nanoseconds(options.recovery_s_max)
-        self._spans = list(possible_spans(operations, exemptions, options.late_s_max))
+        self._spans = list(possible_spans(operations, time.exemptions, options.late_s_max))
         self._acquires = [one for one in operations if one.f == "acquire" and _counts(one)]
 
     def failing(self, worked: set[str]) -> Iterator[Finding]:
@@ -138,12 +133,12 @@ class _Key:
         for hold in holders.holds:
             release = next((one for one in holders.uses(hold) if one.f == "release"), None)
             until, _ = hold._replace(given_up=terms.ends(holders.grant(hold))).over(hold.asked)
-            if release is not None and _counts(release) and (release.outcome == "ok" or _end(release) < until):
+            if release is not None and _counts(release) and (release.outcome == "ok" or release.last_time < until):
                 found.append(release)
         return found
 
     def _streak(self, calls: Sequence[Operation], *, ended: bool) -> Iterator[Finding]:
-        if len(calls) < FAILURES_MIN or (ended and _end(calls[-1]) - calls[0].invoke.time < self._bound_ns):
+        if len(calls) < FAILURES_MIN or (ended and calls[-1].last_time - calls[0].invoke.time < self._bound_ns):
             return
         # Each fault may break the client's connection again, so the bound starts again after it.
         quiet: list[list[Operation]] = []
@@ -159,7 +154,9 @@ class _Key:
             first, last = part[0], certain[-1]
             headline = f"every {last.f} failed {_period(first, last)} although no fault was active: {last.error}"
             roles = [(first, "the first failure"), (last, f"the last of {len(part):,} failures")]
-            if _end(last) - first.invoke.time >= self._bound_ns:
+            # Clients retry, so their own stalls do not explain failures.
+            start, end = first.invoke.time, last.last_time
+            if end - start - self._time.suspected_ns(last, start, end) >= self._bound_ns:
                 yield self._finding(Verdict.INVALID, "keeps-failing", headline, roles)
             elif not ended and not self._retested(last):
                 headline += f"; the history ends before the {self._bound_ns / NANOSECONDS:g} s allowed for recovery"
@@ -168,10 +165,10 @@ class _Key:
     def _without_restarts(self, failures: Sequence[Operation]) -> list[Operation]:
         """Drop the calls that failed only because the harness was still replacing a library's process."""
         kept: list[Operation] = []
-        for unsent, group in groupby(failures, lambda one: one.error == "not-connected"):
+        for unsent, group in groupby(failures, lambda one: one.reason is Reason.NOT_CONNECTED):
             calls = list(group)
-            replaced = unsent and bool(kept) and (kept[-1].error or "").startswith(_OF_PROCESS)
-            if not replaced or _end(calls[-1]) - calls[0].invoke.time >= self._bound_ns:
+            replaced = unsent and bool(kept) and kept[-1].reason in _OF_PROCESS
+            if not replaced or calls[-1].last_time - calls[0].invoke.time >= self._bound_ns:
                 kept += calls
         return kept
 
@@ -196,22 +193,24 @@ class _Key:
             first, last = attempts[0], attempts[-1]
             # Only the first failure may leave a grant behind, or a client could exempt itself for ever.
             own = {one.index for one in (*attempts[1:], last)}
-            spans = [span for span in self._spans if span.by.index not in own and span.start <= _end(last)]
+            spans = [span for span in self._spans if span.by.index not in own and span.start <= last.last_time]
             holder = self._last_holder(spans)
             healed = [one.end + SETTLE_NS for one in self._calm.during(last, first.invoke.time - SETTLE_NS)]
             free = max(first.invoke.time, 0 if holder is None else holder.end, *healed)
             repeated = sum(refused(one) and one.invoke.time >= free for one in attempts) > 1
-            busy = 0 if repeated else self._exemptions.timeline.busy_ns(free, _end(last))
+            stalled = (self._time.suspected_ns if repeated else self._time.stalled_ns)(last, free, last.last_time)
             headline = f"no acquire succeeded after healing, {_period(first, last)}"
             roles = [
                 *([] if holder is None else [(holder.by, last_holder_role(holder.by))]),
                 (last, "the last attempt"),
             ]
-            if refused(last) and _end(last) - free - busy >= FREE_NS:
+            if refused(last) and last.last_time - free - stalled >= FREE_NS:
                 yield self._finding(Verdict.INVALID, "stuck", f"{headline}, although no client held the lock", roles)
-            elif holder is None or holder.end + FREE_NS < _end(last):
+            elif holder is None or holder.end + FREE_NS < last.last_time:
                 yield self._finding(Verdict.UNKNOWN, "unrecovered", f"{headline}: {last.error}", roles)
-            elif holder.kept if holder.end == FOREVER else refused(last) and holder.end - _end(last) > LONG_LEASE_NS:
+            elif (
+                holder.kept if holder.end == FOREVER else refused(last) and holder.end - last.last_time > LONG_LEASE_NS
+            ):
                 exempted["key still held at the end"] += 1
             elif holder.end == FOREVER:
                 headline += ": the lock never expires, and its holder died or could not release it"
@@ -224,13 +223,14 @@ class _Key:
     def hung(self) -> Iterator[Finding]:
         """Yield a finding for each call that hung while no fault was active and no other client held the key."""
         for call in filter(is_hung, self._operations):
-            spans = [span for span in self._spans if span.start <= _end(call) and not is_hung(span.by)]
+            spans = [span for span in self._spans if span.start <= call.last_time and not is_hung(span.by)]
             holder = self._last_holder(spans) if call.f == "acquire" else None
             healed = [one.delivered + SETTLE_NS for one in self._calm.during(call)]
             since = max(wait_end(call), 0 if holder is None else holder.end, *healed)
-            if _end(call) - since - self._exemptions.timeline.busy_ns(since, _end(call)) >= FREE_NS:
+            if self._time.running_ns(call, since, call.last_time) >= FREE_NS:
+                free_s = (call.last_time - since) / NANOSECONDS
                 headline = (
-                    f"{call.f} hung {_period(call, call)}, and for the last {(_end(call) - since) / NANOSECONDS:.1f} s"
+                    f"{call.f} hung {_period(call, call)}, and for the last {free_s:.1f} s"
                     " there was no fault or other holder; the client was replaced"
                 )
                 yield self._finding(Verdict.UNKNOWN, "hung", headline, [(call, "never returned")])
@@ -241,7 +241,7 @@ class _Key:
         return sorted(spans, key=lambda span: span.end)[-permits] if len(spans) >= permits else None
 
     def _blocker(self, spans: Sequence[Span], call: Operation) -> Span | None:
-        return self._last_holder([one for one in spans if one.start <= _end(call) and one.end >= call.invoke.time])
+        return self._last_holder([one for one in spans if one.start <= call.last_time and one.end >= call.invoke.time])
 
     def _by_client(self, calls: Sequence[Operation]) -> list[list[Operation]]:
         found: dict[int, list[Operation]] = {}
@@ -262,19 +262,15 @@ def last_holder_role(acquire: Operation) -> str:
 
 
 def _counts(call: Operation) -> bool:
-    return call.completion is not None and call.error not in _STAGED and "abandon_ms" not in call.value
+    return call.completion is not None and call.reason not in _STAGED and "abandon_ms" not in call.value
 
 
 def _failed(call: Operation) -> bool:
     return call.outcome != "ok" and call.error != "not-held" and not refused(call)
 
 
-def _end(call: Operation) -> int:
-    return (call.completion or call.invoke).time
-
-
 def _period(first: Operation, last: Operation) -> str:
-    return f"from {first.invoke.time / NANOSECONDS:.3f} s to {_end(last) / NANOSECONDS:.3f} s"
+    return f"from {first.invoke.time / NANOSECONDS:.3f} s to {last.last_time / NANOSECONDS:.3f} s"
 
 
 def _violations_first(finding: Finding) -> bool:

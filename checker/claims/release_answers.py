@@ -16,11 +16,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from checker.bounds import EARLY_NS
 from checker.claims.holder_lookup import Holders
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.faults.exemptions import Exemptions
-from checker.faults.fault_scope import CLOCKS, DELAYING_FAULTS, DROPS
+from checker.faults.fault_scope import CLOCKS, DELAYING_FAULTS
 from checker.faults.faults_during_calls import FaultWindows
+from checker.faults.traits import Effect, kinds_with
 from checker.history import History, Operation
 from checker.lock.grant_intervals import LeaseTerms
 from checker.lock.token_order_exclusion import NEVER, Hold
@@ -30,16 +32,16 @@ from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "answers"
 
-#: A library may report a loss slightly early: some subtract the round trip and a margin for clock error.
-EARLY_NS = NANOSECONDS // 10
+#: Faults after which a library may retry a request.
+_RETRIED = kinds_with(Effect.DROPS, Effect.REJECTS)
 
 
 def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, terms: LeaseTerms) -> ClaimResult:
-    alone, session = not exemptions.promises.several, exemptions.promises.lease == "session"
+    permits, session = exemptions.promises.permits, exemptions.promises.lease == "session"
     findings: list[Finding] = []
     violations = judged = disturbed = 0
     for operations in history.by_key.values():
-        holders = Holders(operations, terms, alone=alone)
+        holders = Holders(operations, terms, permits=permits)
         for hold in holders.holds:
             grant, answer = holders.grant(hold), _first_answer(holders.uses(hold))
             if answer is None or answer.completion is None:
@@ -69,8 +71,8 @@ def _disturbed(grant: Operation, answer: Operation, exemptions: Exemptions) -> b
     since_grant = FaultWindows(impacts).during(answer, grant.invoke.time)
     if answer.f != "release" or not since_grant or any(one.kind in CLOCKS for one in since_grant):
         return bool(since_grant)
-    return bool(FaultWindows(impacts, DROPS | DELAYING_FAULTS).during(answer)) or FaultWindows(
-        impacts, DROPS
+    return bool(FaultWindows(impacts, _RETRIED | DELAYING_FAULTS).during(answer)) or FaultWindows(
+        impacts, _RETRIED
     ).ends_during_fault(answer)
 
 

@@ -22,10 +22,12 @@ from dataclasses import replace
 from functools import cached_property
 from typing import NamedTuple
 
+from checker.bounds import DETECTION_NS, SETTLE_NS
+from checker.error_reasons import Reason
 from checker.faults.fault_scope import CLOCKS, FOREVER, Impact, Impacts, nanoseconds
 from checker.lock.grant_intervals import LeaseTerms, calls_by_grant
 from checker.lock.token_order_exclusion import NEVER, Moment
-from checker.operations import GAVE_UP, LOST, OPEN, Operation
+from checker.operations import LOST, OPEN, Operation
 from checker.promises import EVERYTHING, Promises
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ClaimResult, Fault, Finding, Verdict
@@ -34,10 +36,6 @@ from checker.verdict import ClaimResult, Fault, Finding, Verdict
 CLOCK_ERROR = "clock_error"
 #: Libraries renew a lease or a session with at least this share of it left.
 RENEWED_WITH_LEFT = 0.25
-#: How long clients may take to reconnect, a reply to arrive, or the monitor to see a new leader.
-SETTLE_NS = 2 * NANOSECONDS
-#: No known failure detector reacts to a shorter silence: etcd's election timeout and portalocker's ping are 1 s.
-DETECTION_NS = 9 * NANOSECONDS // 10
 #: How long a session may outlive its client unless the lock declares `session_timeout_s`.
 SESSION_NS = 30 * NANOSECONDS
 
@@ -47,12 +45,14 @@ STATE_LOSSES = frozenset({RESTART, FAILOVER, SERVER_LOSS})
 
 #: The kinds of doubt, as `data["kind"]` of a finding.
 STARVATION, LATE_LOSS, SHORT_SESSION, OTHER_SERVER = "cpu-starvation", "late-loss", "session-timeout", "other-server"
+SLOW_REQUESTS = "slow-requests"
 UNCERTAIN_CAUSES = {
     STARVATION: "only CPU starvation could explain this result; repeat the run on a less busy machine",
     LATE_LOSS: "an earlier fault may have ended the grant, but the history does not show that it did",
     SHORT_SESSION: "a fault explains the lost lock only if the session timeout is shorter than the lease; declare the"
     " promise session_timeout_s",
     OTHER_SERVER: "a fault explains the lost lock only if the holder was not connected to its assigned server",
+    SLOW_REQUESTS: "the call's requests were slow, which may explain this; repeat the test on a less busy machine",
 }
 
 
@@ -145,7 +145,7 @@ class Exemptions:
             doubt = left.pop()
             without = check(self._terms(left))
             if without.verdict is Verdict.INVALID:
-                findings = tuple(_doubted(finding, doubt) for finding in without.findings)
+                findings = tuple(doubted(finding, doubt) for finding in without.findings)
                 return replace(result, verdict=Verdict.UNKNOWN, findings=findings)
         return result
 
@@ -352,7 +352,9 @@ class _Key:
         rivals = [one for one in self._acquires if one.invoke.time < end and _completed(one) > grant.invoke.time]
         busy_until = start
         for one, following in zip(rivals, [*(one.invoke.time for one in rivals[1:]), end], strict=False):
-            refused = one.error in ("held", *GAVE_UP) or (one.outcome == "fail" and one.error == "timeout")
+            refused = one.reason in (Reason.HELD, Reason.GAVE_UP) or (
+                one.outcome == "fail" and one.reason is Reason.TIMEOUT
+            )
             if one.outcome == "info" and not refused:
                 return
             if (
@@ -388,7 +390,8 @@ def _completed(one: Operation) -> int:
     return FOREVER if one.completion is None else one.completion.time
 
 
-def _doubted(finding: Finding, doubt: str) -> Finding:
+def doubted(finding: Finding, doubt: str) -> Finding:
+    """Return the finding as `unknown`, because of one of the `UNCERTAIN_CAUSES`."""
     headline, newline, rest = finding.message.partition("\n")
     message = f"{headline}; {UNCERTAIN_CAUSES[doubt]}{newline}{rest}"
     return replace(finding, verdict=Verdict.UNKNOWN, message=message, data={**finding.data, "kind": doubt})

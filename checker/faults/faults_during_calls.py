@@ -1,16 +1,12 @@
-"""Finds the periods in which no fault disturbed a call. Promises about answers and waiting times hold only then."""
+"""Finds the faults that disturbed a call, for `checker.faults.disturbed_time`."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 
-from checker.faults.exemptions import SETTLE_NS
+from checker.bounds import SETTLE_NS, SHORT_PAUSE_NS
 from checker.faults.fault_scope import DELAYING_FAULTS, Impact, Impacts
 from checker.history import Operation
-from checker.timeline import NANOSECONDS
-
-#: A client pause up to this long, such as a garbage collection, exempts a delay of the same length and nothing more.
-SHORT_PAUSE_NS = 2 * NANOSECONDS
 
 #: The reason under which claims count the calls that they do not judge.
 DISTURBED = "fault during the call"
@@ -37,7 +33,7 @@ class FaultWindows:
 
     def until(self, operation: Operation) -> int:
         """Return the time (ns) at which a fault first affected the call, or the end of the call if none did."""
-        first = min((one.start for one in self.during(operation)), default=_end(operation))
+        first = min((one.start for one in self.during(operation)), default=operation.last_time)
         return max(operation.invoke.time, first)
 
     def since(self, operation: Operation) -> int | None:
@@ -52,22 +48,10 @@ class FaultWindows:
 
     def ends_during_fault(self, operation: Operation) -> bool:
         """Return whether the call ended while a fault that affects it was still in force, before its healing began."""
-        return any(one.heals > _end(operation) for one in self.during(operation))
+        return any(one.heals > operation.last_time for one in self.during(operation))
 
     def during(self, operation: Operation, since: int | None = None) -> list[Impact]:
         """Return the faults from `since` (default: `SETTLE_NS` before the call) to the end of the call."""
-        start, end = operation.invoke.time - SETTLE_NS if since is None else since, _end(operation)
+        start, end = operation.invoke.time - SETTLE_NS if since is None else since, operation.last_time
         felt = self._impacts.affecting(operation)
         return [one for one in felt if one.start <= end and one.end >= start and one.kind not in self._ignored]
-
-
-def _end(operation: Operation) -> int:
-    return (operation.completion or operation.invoke).time
-
-
-def by_process(operations: Sequence[Operation]) -> dict[int, Operation]:
-    """Map each process number to the first of `operations` that the process invoked."""
-    first: dict[int, Operation] = {}
-    for one in operations:
-        first.setdefault(one.process, one)
-    return first

@@ -15,9 +15,10 @@ from typing import Any
 
 import msgspec
 
+from checker.error_reasons import Reason
 from checker.lock.lease_constraints import lease_of
 from checker.lock.token_order_exclusion import NEVER, START, Hold, Moment
-from checker.operations import ENDED, LOST, OPEN, Operation, is_shared, thread_of
+from checker.operations import LOST, OPEN, Operation, is_shared, thread_of
 
 #: Operations that show the token of a grant when they are `ok`.
 PROOFS = ("acquire", "release", "renew", "inspect")
@@ -191,7 +192,11 @@ def _nested(outer: Operation, inner: Operation, own: Sequence[Operation]) -> boo
     It is not if it has a new token: the service has then replaced the outer grant.
     """
     replaced = _bare_token(inner) and inner.token != outer.token
-    return not replaced and inner.settled is None and not any(_reports_loss(one) or one.error == ENDED for one in own)
+    return (
+        not replaced
+        and inner.settled is None
+        and not any(_reports_loss(one) or one.reason is Reason.ENDED for one in own)
+    )
 
 
 def _bare_token(grant: Operation) -> bool:
@@ -232,7 +237,7 @@ def is_stray(call: Operation, grant: Operation, own: Sequence[Operation]) -> boo
     if call.f != "release" or call.outcome == "ok":
         return False
     if thread_of(call) != thread_of(grant):
-        return call.outcome == "fail" or (call.error or "").startswith("raised ")
+        return call.outcome == "fail" or call.reason is Reason.RAISED
     # After an unknown outcome the holder itself goes on under another process number, and never returns to the old one.
     foreign = call.outcome == "fail" and call.process != grant.process
     return foreign and any(one.process == grant.process and one.index > call.index for one in own)
@@ -242,7 +247,7 @@ def _given_up(grant: Operation, own: Iterable[Operation]) -> Moment:
     given_up = NEVER
     heard = _completed(grant)
     for one in own:
-        if one.error == ENDED and given_up == NEVER:
+        if one.reason is Reason.ENDED and given_up == NEVER:
             return heard
         if one.completion is not None:
             heard = max(heard, _completed(one))

@@ -35,7 +35,7 @@ def verify(history: History, _: Promises, proof: Proof) -> None:
             had |= {one.key} if one.outcome == "ok" else set()
     if proof.verdict == "invalid":
         attempt = next((one for one in last.values() if [one.index] == proof.operations and one.key not in had), None)
-        refused = attempt is not None and attempt.outcome == "fail" and attempt.error in ("held", "timeout")
+        refused = attempt is not None and attempt.outcome == "fail" and attempt.reason in ("held", "timeout")
         if attempt is not None and refused and not _may_be_held(history, attempt, calm):
             return
         raise Rejected("the cited operation does not show that a key could not be acquired")

@@ -16,11 +16,11 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from checker import Options, Promises
-from checker.claims.acquire_timeouts import RAISED
-from checker.claims.possible_holds import refused
-from checker.claims.reacquire_after_heal import FAILURES_MIN, patience_ns
+from checker.bounds import FAILURES_MIN
+from checker.claims.reacquire_after_heal import patience_ns
+from checker.error_reasons import Reason
 from checker.history import Event
-from checker.operations import Operation, operation_of
+from checker.operations import Operation, operation_of, refused
 from cluster.libraries.clients import LibraryClients
 from cluster.quantities import NS_PER_MS
 from fencepost.scenario import Scenario, adapters
@@ -98,7 +98,7 @@ class FinalPhase:
     def _observe(self, call: Operation, answer: Event) -> None:
         if call.outcome == "ok":
             self._worked.add(call.f)
-        if call.f == "release" and (call.error or "").startswith(RAISED):
+        if call.f == "release" and call.reason is Reason.RAISED:
             self._release_raised.add(call.key)
         elif call.outcome == "ok":
             self._release_raised.discard(call.key)
@@ -107,7 +107,7 @@ class FinalPhase:
             self._last_acquire[call.key] = call
             if (handle := (names(answer) or {}).get("grant")) is not None:
                 self._unreleased[handle] = call
-        elif self._promises.lease != "never" or not (call.error or "").startswith(RAISED):
+        elif self._promises.lease != "never" or call.reason is not Reason.RAISED:
             acquire = self._unreleased.pop(call.value.get("grant"), call)
         if call.outcome != "ok" and call.error != "not-held" and not refused(call):
             self._orphan(acquire)

@@ -8,11 +8,10 @@ from dataclasses import replace
 import checker
 from checker.history import Event
 from checker.minimal_counterexample import OPERATIONS_MAX_FOR_PARTS, with_parts
-from checker.timeline import NANOSECONDS, Timeline
 from cluster.wire import log
-from fencepost.runs.results import proxy_false_alarms
 from fencepost.runs.results.record import Rules
 from fencepost.scenario import Scenario
+from nemesis.faults.clients import client_name
 
 #: The claim that needs evidence from inside the nodes.
 AGREEMENT = "agreement"
@@ -58,16 +57,20 @@ def judge(
     if not isinstance(history, checker.History):
         history = checker.History.of(history)
     options = rules.options
+    if wire and options.plan is not None and options.plan.clients:
+        options = replace(options, round_trips=_round_trips(wire, options.plan.clients))
     results = checker.check(history, rules.claims, options)
-    if results.violated and wire and options.plan is not None and options.plan.clients:
-        results = proxy_false_alarms.discounted(results, wire, options.plan.clients)
     if parts and sum(results.operations.values()) <= OPERATIONS_MAX_FOR_PARTS:
         results = with_parts(results, history, options)
-    return replace(results, warnings=(*results.warnings, *_overload_warning(history.events)))
+    return results
 
 
-def _overload_warning(events: Sequence[Event]) -> tuple[str, ...]:
-    """Return a warning if the machine was overloaded, because failures during that time are not judged."""
-    seconds = sum(end - start for start, end in Timeline.of(events).busy) / NANOSECONDS
-    message = f"the machine was too busy for {seconds:.1f} s: failures that this could have caused are exempted"
-    return (message,) if seconds else ()
+def _round_trips(wire: Sequence[log.Record], clients: int) -> dict[int, list[tuple[int, int]]]:
+    """Return, by client number, when (ns) each answered request passed the proxy, and when its reply did."""
+    numbers = {client_name(number): number for number in range(clients)}
+    sent = {one.index: one.time for one in wire if one.kind == "request"}
+    trips: dict[int, list[tuple[int, int]]] = {}
+    for one in wire:
+        if one.kind == "reply" and one.of in sent and one.client in numbers:
+            trips.setdefault(numbers[one.client], []).append((sent[one.of], one.time))
+    return trips

@@ -194,9 +194,7 @@ def test_what_stood_still_takes_no_lock_from_anybody() -> None:
 @pytest.mark.parametrize(("took_s", "verdict"), [(2, Verdict.VALID), (16, Verdict.INVALID)])
 def test_a_time_limit_is_kept(took_s: int, verdict: Verdict) -> None:
     assert judge("timely", f"1 inspect a\n1 ok null\n1 acquire a wait_ms=3000\n@ {took_s}\n1 ok") is verdict
-    assert judge("timely", f"1 acquire a wait_ms=3000\n@ {took_s}\n1 ok") is Verdict.NOT_JUDGED, (
-        "the first call connects"
-    )
+    assert judge("timely", f"1 acquire a wait_ms=3000\n@ {took_s}\n1 ok") is verdict
 
 
 def test_who_waits_is_not_left_with_an_exception() -> None:

@@ -1,0 +1,59 @@
+"""The claim `errors`: which exceptions are violations."""
+
+import pytest
+from msgspec.structs import replace
+
+import checker
+from checker import Options, Promises
+from checker.claims.unexpected_exceptions import AFTER_FAULT, DECLARED, MISUSE
+from tests.checker import script
+
+HELD = 'nemesis phase {"name": "main", "clients": 2}\n0 acquire a lease_ms=3000\n0 ok\n'
+RAISES = "info raised InterfaceError: closed"
+FAULT = 'nemesis client-pause {"fault": "f1", "targets": ["client-1"], "action": "%s"}\n'
+
+CASES = {
+    "nothing raised": ("0 release a\n0 ok", "valid"),
+    "release": (f"0 release a\n0 {RAISES}", "invalid"),
+    "renewal": (f"0 renew a\n0 {RAISES}", "invalid"),
+    "question": (f"0 lost a\n0 {RAISES}", "invalid"),
+    "acquire of a free key": (f"1 acquire b\n1 {RAISES}", "invalid"),
+    "undeclared refusal": (f"1 acquire a\n1 {RAISES}", "invalid"),
+    "acquire after a release": (f"0 release a\n0 ok\n0 acquire a\n0 {RAISES}", "invalid"),
+    "before a fault": (f"0 release a\n0 {RAISES}\n{FAULT % 'inject'}", "invalid"),
+    "certain": ("1 acquire a\n1 fail raised Conflict: 409", DECLARED),
+    "after a fault": (f"{FAULT % 'inject'}{FAULT % 'healed'}@ 60\n1 acquire b\n1 {RAISES}", AFTER_FAULT),
+    "lease ran out": (f"@ 4\n0 release a\n0 {RAISES}", MISUSE),
+    "lease was renewed": (f"@ 2\n0 renew a lease_ms=3000\n0 ok\n@ 4\n0 release a\n0 {RAISES}", "invalid"),
+    "second release": (f"0 release a\n0 ok\n0 release a\n0 {RAISES}", MISUSE),
+    "loss was reported": (f"0 lost a\n0 ok\n0 release a\n0 {RAISES}", MISUSE),
+    "another thread's release": (f"0 release a thread=1\n0 {RAISES}", MISUSE),
+    "nested acquire": (f"0 acquire a\n0 {RAISES}", MISUSE),
+    "starved": (f'@ 2\nnemesis busy {{"ms": 1500}}\n0 release a\n0 {RAISES}', "cpu-starvation"),
+    "briefly starved": (f'@ 2\nnemesis busy {{"ms": 300}}\n0 release a\n0 {RAISES}', "invalid"),
+}
+
+
+def outcome(events):
+    result = checker.check(events, ["errors"], Options(promises=Promises())).claims["errors"]
+    if result.verdict == "unknown":
+        return result.findings[0].data["kind"]
+    return next(iter(result.exempted), result.verdict)
+
+
+@pytest.mark.parametrize(("text", "expected"), CASES.values(), ids=CASES)
+def test_an_exception(text, expected):
+    assert outcome(script.events(HELD + text)) == expected
+
+
+def test_an_expected_exception_is_no_violation():
+    *events, last = script.events(f"{HELD}0 release a\n0 {RAISES}")
+    assert outcome([*events, replace(last, value={"expected": True})]) == DECLARED
+
+
+def test_repeats_of_one_exception_are_one_finding():
+    text = "".join(
+        f"{process} acquire k{process}\n{process} info raised Full: {process} in use\n" for process in range(4)
+    )
+    result = checker.check(script.events(text), ["errors"]).claims["errors"]
+    assert (result.numbers["violations"], [one.data["kind"] for one in result.findings]) == (4, ["exception"])
