@@ -10,6 +10,7 @@ import typer
 from rich.table import Table
 from rich.text import Text
 
+from cluster.plurals import counted
 from cluster.quantities import parse_duration_ns
 from fencepost.commands.app import EPILOG, JsonOption, StoreOption, make_console, print_json
 from fencepost.exits import Exit, Finished, UserError
@@ -77,22 +78,31 @@ def gc(
     age: Annotated[str, typer.Option(metavar="DURATION", help="Keep runs younger than this, such as 24h.")] = "720h",
     delete: Annotated[bool, typer.Option("--delete", help="Delete the runs instead of only listing them.")] = False,
     folder: StoreOption = Path("store"),
+    findings: Annotated[
+        Path | None, typer.Option(metavar="DIR", help="The findings directory. Default: in the store.")
+    ] = None,
 ) -> None:
-    """Delete old runs.
+    """Delete old runs, including killed ones, and old suite journals and directories of `try`.
 
-    Findings and runs with an unexpected violation are always kept.
+    Findings are always kept, and so is a run with an unexpected violation that no finding has an example of.
     """
     try:
         young = timedelta(microseconds=parse_duration_ns(age) / 1000)
     except ValueError as problem:
         raise UserError(f"--age: found {age!r}; expected {problem}") from None
     runs = index.runs(folder) if folder.is_dir() else []
-    found = retention.deletable(runs, keep, young, datetime.now(UTC))
+    found = retention.select(folder, runs, findings or folder / "findings", keep, young, datetime.now(UTC))
+    amount = f"{len(found.runs)} of {len(runs)} runs"
+    if found.others:
+        amount += f" and {len(found.others)} other {'directory' if len(found.others) == 1 else 'directories'}"
     if delete:
-        freed = retention.remove(folder, found)
-        print(f"{len(found)} of {len(runs)} runs deleted, {freed / 1e6:,.1f} MB")
+        print(f"{amount} deleted, {retention.remove(folder, found.runs, found.others) / 1e6:,.1f} MB")
     else:
-        for run in found:
-            print(folder / run.folder)
-        print(f"{len(found)} of {len(runs)} runs would be deleted; --delete deletes them")
+        for path in (*(folder / run.folder for run in found.runs), *found.others):
+            print(escape_controls(str(path)))
+        print(f"{amount} would be deleted; --delete deletes them")
+    if found.unfiled:
+        print(f"kept {counted(len(found.unfiled), 'old run')} with a violation that no finding has an example of")
+    for run in found.unhealed:
+        print(escape_controls(f"kept {folder / run.folder}: a killed run with leftovers; `fencepost heal` it first"))
     raise Finished(Exit.VALID)

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Annotated, Literal
+from typing import Annotated
 
 import typer
 
 from cluster.quantities import parse_duration_ns
-from fencepost.atomic_files import write_json, write_text
 from fencepost.commands.app import (
     EPILOG,
     JsonOption,
@@ -22,16 +21,17 @@ from fencepost.commands.app import (
     print_json,
     write_file,
 )
+from fencepost.commands.fail_on import ANY, NEW, SAFETY
+from fencepost.commands.fail_on import parse as parse_fail_on
 from fencepost.commands.simulation_options import EngineOption, engine_named
 from fencepost.exits import Finished, UserError
 from fencepost.findings import accepted as accepted_file
 from fencepost.suites import entry_runner as suites
 from fencepost.suites import findings_update, latest_releases, local_workers, runner, tables
-from fencepost.suites import junit as junit_xml
-from fencepost.suites import markdown as markdown_page
-from fencepost.suites import metrics as open_metrics
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Plan
+from fencepost.suites.reports import Reports
+from fencepost.terminal_escaping import escape_controls
 from fencepost.worker_pools import EngineError
 
 app = typer.Typer()
@@ -66,8 +66,13 @@ def suite(
     ] = False,
     resume: Annotated[bool, typer.Option("--resume", help="Continue the last interrupted run of this suite.")] = False,
     fail_on: Annotated[
-        Literal["new", "any"], typer.Option("--fail-on", help="Fail on any violation, or only on a new finding.")
-    ] = "any",
+        list[str] | None,
+        typer.Option(
+            "--fail-on",
+            metavar="any|new|safety",
+            help="Fail on any violation (the default), or only on a new finding or on safety. Combine as new,safety.",
+        ),
+    ] = None,
     on_new: Annotated[
         str | None,
         typer.Option(
@@ -101,11 +106,14 @@ def suite(
     In JUnit XML, violations, missed expectations and too little coverage are failures of different types. A missing
     verdict, an interrupted run, a harness failure and a bad file are errors.
     """
+    reports = Reports(junit, summary, markdown, metrics)
+    reports.withdraw()
+    for path in filter(None, (junit, summary, markdown, metrics)):
+        expect_writable(path)
+    conditions = parse_fail_on(fail_on, (ANY, NEW, SAFETY))
     cluster = None if engine is None else engine_named(engine, jobs)
     progress = make_console(as_json, quiet=quiet, verbose=verbose)
     console = make_console(as_json)
-    for path in filter(None, (junit, summary, markdown, metrics)):
-        expect_writable(path)
     name = suites.title(scenarios)
     decided = {} if accepted is None else accepted_file.load(accepted)
     where = findings or folder / "findings"
@@ -128,27 +136,29 @@ def suite(
     except EngineError as problem:
         raise UserError(f"--engine: {problem}") from None
     result, found = findings_update.conclude(
-        name, entries, where, decided, journal.name, only_new=fail_on == "new", announce=on_new is not None
+        name,
+        entries,
+        where,
+        decided,
+        journal.name,
+        only_new=NEW in conditions,
+        announce=on_new is not None,
+        only_safety=SAFETY in conditions,
+        interrupted=journal.interrupted,
     )
     journal.end(result.exit)
-    console.print(tables.summary_table(result), soft_wrap=True)
+    console.print(tables.summary_table(result, found.news(result)), soft_wrap=True)
     if found.known:
         console.print(tables.findings_table(found), soft_wrap=True)
-    if found.problem is not None:
-        console.print(f"warning     {found.problem}", style="yellow", markup=False, soft_wrap=True)
-    if junit is not None:
-        write_file(junit, lambda path: junit_xml.write(path, result))
-    if summary is not None:
-        write_file(summary, lambda path: write_json(path, result.to_dict()))
-    if markdown is not None:
-        write_file(markdown, lambda path: write_text(path, markdown_page.page(result, found)))
-    if metrics is not None:
-        write_file(metrics, lambda path: write_text(path, open_metrics.page(result, found)))
+    for warning in filter(None, (found.problem, *found.notes)):
+        console.print(f"warning     {escape_controls(warning)}", style="yellow", markup=False, soft_wrap=True)
+    for path, write in reports.writers(result, found):
+        write_file(path, write)
     if on_new is not None:
         for warning in findings_update.announce(on_new, found, where):
             console.print(f"warning     {warning}", style="yellow", markup=False)
     if as_json:
-        print_json(result.to_dict())
+        print_json(result.to_dict() | found.to_dict())
     raise Finished(result.exit)
 
 

@@ -11,12 +11,15 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import date
+from datetime import UTC, date, datetime
 from pathlib import Path
 
 from packaging.version import InvalidVersion, Version
 
 from fencepost.findings.finding import Finding
+from fencepost.findings.signature import Signature
+from fencepost.findings.violations import Violation
+from fencepost.run_folder import RunFolder
 from fencepost.scenario import Problem, ScenarioError
 from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, open_yaml
 
@@ -83,17 +86,50 @@ def of(findings: Iterable[Finding], accepted: Mapping[str, Accepted], today: dat
 def matched(findings: Sequence[Finding], accepted: Mapping[str, Accepted]) -> dict[str, Accepted]:
     """Return the acceptance that applies to each finding, by the finding's ID.
 
-    IDs changed when the library became part of signatures. An acceptance with an old ID applies to the stored finding
-    with that ID. If there is none, as in a fresh store, it applies to each finding that would have had that ID.
+    An ID of an earlier release applies to the stored finding with that ID. If there is none, as in a fresh store, it
+    applies to each finding that would have had that ID. A stored broad finding is also accepted by the narrower IDs of
+    all the causes that it showed last.
     """
     stored = {finding.id for finding in findings}
     entries = {}
     for finding in findings:
-        legacy = replace(finding.signature, library="").id
-        names = [finding.id, finding.signature.id, *({legacy} - stored)]
+        former = [*finding.former_ids, replace(finding.signature, library="").id]
+        names = [finding.id, finding.signature.id, *(name for name in former if name not in stored)]
+        if all(name in accepted for name in finding.last_seen.causes):
+            names += finding.last_seen.causes
         if (name := next((name for name in names if name in accepted), None)) is not None:
             entries[finding.id] = accepted[name]
     return entries
+
+
+def of_violation(violation: Violation, run: RunFolder, accepted: Mapping[str, Accepted]) -> Accepted | None:
+    """Return the unexpired acceptance of a violation in the directory `run`, or None. No store is consulted."""
+    release, _, server = newest([run])
+    entries = (accepted[name] for name in (violation.signature.id, *violation.former_ids) if name in accepted)
+    return next((one for one in entries if one.holds(datetime.now(UTC).date(), release, server)), None)
+
+
+def line(signature: Signature) -> str:
+    """Return the line of an accepted file that accepts a signature, once its reason is filled in."""
+    return f"- {{signature: {signature.id}, reason: WHY}}"
+
+
+def narrower_ids(old: str, causes: Sequence[Signature]) -> str:
+    """Return a note that the ID `old` is broad, with the IDs of the causes that it stands for."""
+    spans = f"spans {len(causes)} causes" if len(causes) > 1 else "can span several causes"
+    listed = "; ".join(f"{one.id} ({one.cause})" for one in causes)
+    return f"{old} is an ID of an earlier release, and {spans}. To accept no others, replace it with: {listed}"
+
+
+def newest(runs: Sequence[RunFolder]) -> tuple[str, str, str]:
+    """Return the newest tested release, its revision and the newest server version among the runs.
+
+    These determine whether an acceptance has expired.
+    """
+    server = max((str(run.section("system").get("version", "")) for run in runs), key=version_key)
+    subjects = filter(None, (run.subject() for run in runs))
+    subject = max(subjects, key=lambda one: version_key(one.release), default=None)
+    return (server, "", server) if subject is None else (subject.release, subject.revision or "", server)
 
 
 def version_key(release: str) -> Version:

@@ -32,7 +32,8 @@ class State(StrEnum):
 class SuiteRunCounts:
     """How often a finding occurred in one suite run: in `seen` of the `runs` runs that could have shown it.
 
-    `version` and `revision` identify the code under test, and `suite` names the suite run's journal.
+    `version` and `revision` identify the code under test, and `suite` names the suite run's journal. `causes` has the
+    IDs of the narrower signatures that a broad finding showed.
     """
 
     time: str
@@ -42,6 +43,7 @@ class SuiteRunCounts:
     revision: str = ""
     server: str = ""
     suite: str = ""
+    causes: tuple[str, ...] = ()
 
     @property
     def label(self) -> str:
@@ -87,10 +89,21 @@ class Finding:
     unannounced: bool = False
     #: The ID that it got before signatures included the library.
     legacy_id: str | None = None
+    #: The IDs under which earlier releases would have filed its latest violations.
+    former_ids: tuple[str, ...] = ()
+    #: If the signature is broad: the causes that it spanned when this release first saw it. It takes no others.
+    narrower: tuple[Signature, ...] = ()
+    #: The other claims that its violations break as a consequence.
+    also: tuple[str, ...] = ()
 
     @property
     def id(self) -> str:
         return self.legacy_id or self.signature.id
+
+    @property
+    def what(self) -> str:
+        """The headline, and what tells the finding apart from others that have the same one."""
+        return f"{self.headline} ({self.signature.cause})"
 
     @property
     def first(self) -> SuiteRunCounts:
@@ -133,18 +146,11 @@ class Finding:
     @staticmethod
     def parse(document: Mapping[str, Any]) -> Finding:
         """Parse the content of finding.json. Raises KeyError or TypeError if it is not a finding."""
-        signature = document["signature"]
         return Finding(
-            Signature(
-                signature["claim"],
-                signature["kind"],
-                tuple(signature["faults"]),
-                signature["system"],
-                signature.get("library", ""),
-            ),
+            Signature.parse(document["signature"]),
             document["headline"],
             tuple(document["scenarios"]),
-            tuple(SuiteRunCounts(**night) for night in document["nights"]),
+            tuple(SuiteRunCounts(**{**one, "causes": tuple(one.get("causes", ()))}) for one in document["nights"]),
             Size(**document["smallest"]),
             tuple(Step(**step) for step in document.get("steps", ())),
             tuple(document.get("meaning", ())),
@@ -152,4 +158,7 @@ class Finding:
             document.get("has_cause", False),
             document.get("unannounced", False),
             document.get("legacy_id"),
+            tuple(document.get("former_ids", ())),
+            tuple(map(Signature.parse, document.get("narrower", ()))),
+            tuple(document.get("also", ())),
         )

@@ -9,14 +9,12 @@ from __future__ import annotations
 import contextlib
 import shutil
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 
 import msgspec
 
 import checker
 from checker.history import NEMESIS, Event, HistoryError
 from fencepost.exits import UserError
-from fencepost.findings.signature import separate_bugs
 from fencepost.report import explanation
 from fencepost.report.explanation import Explanation
 from fencepost.run_folder import RunFolder
@@ -34,11 +32,11 @@ def write(run: RunFolder, events: Sequence[Event], told: Explanation, target: Ru
     """
     with contextlib.suppress(HistoryError, ScenarioError, UserError):
         stored = StoredRun.of(run)
-        options = replace(stored.options, evidence=None)
+        rules = stored.planned_rules
         for part in _candidates(events, told):
-            results = checker.check(checker.History.of(part), stored.scenario.checks, options)
-            for violation in filter(None, map(explanation.first_violation, separate_bugs(results.to_dict()))):
-                again = explanation.explain_finding(*violation, part, options.clock_error)
+            results = stored.judge(checker.History.of(part), rules)
+            for violation in explanation.violations(results.to_dict(), told.claim):
+                again = explanation.explain_finding(*violation, part, rules.options.clock_error)
                 if (again.claim, again.headline, again.steps) == (told.claim, told.headline, told.steps):
                     target.history.write_bytes(msgspec.json.Encoder().encode_lines(part))
                     return

@@ -1,7 +1,10 @@
-"""What distinguishes one bug from another: claim, kind of violation, fault kinds, system and library.
+"""What distinguishes one bug from another: the violation, what triggered it, and the lock that showed it.
 
 Times, seeds, versions and client counts are left out, so a bug keeps its signature from run to run. Which faults are
-active when it occurs is partly chance, so a finding also covers the same violation under additional faults.
+active when it occurs is partly chance, so a finding also covers the same violation under additional faults. A finding
+without a fault covers nothing else: a violation under a fault may need that fault, and be another bug.
+
+Earlier releases stored signatures without a situation. Those are *broad*: one can span several causes.
 """
 
 from __future__ import annotations
@@ -11,27 +14,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from checker.claims.catalog import EXCLUSION, of_family
+from checker.claims.claim import Family
 from fencepost.report import explanation
+from fencepost.run_folder import RunFolder
 
-#: The violations in one run usually have one cause. But a lock that is granted too often, and at another time
-#: cannot be acquired, has two bugs, and knowing the first must not hide the second.
-_EXCLUSION = frozenset({"alone", "mutual-exclusion", "permits", "read-write"})
-_LIVENESS = frozenset({"available", "ghosts", "progress", "recovery"})
-
-
-def separate_bugs(results: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    """Split a run's `results.json` into one version per distinct bug, with that bug as its main violation.
-
-    A liveness violation in addition to a mutual exclusion violation counts as a second bug.
-    """
-    main = explanation.first_violation(results)
-    claims = results.get("claims") or {}
-    stuck = {**results, "claims": {name: claim for name, claim in claims.items() if name in _LIVENESS}}
-    return (
-        [results, stuck]
-        if main is not None and main[0] in _EXCLUSION and explanation.first_violation(stuck)
-        else [results]
-    )
+NO_FAULT = "no fault"
+#: The `kind` of a failure of `fencepost test`, whose cases can show several kinds of violation.
+TEST_FAILURE = "test failure"
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,28 +32,79 @@ class Signature:
     system: str
     #: The subject's name and its adapter. Empty if the system's own client was used.
     library: str = ""
+    #: What was going on, such as "leader change". Empty only in a broad signature.
+    situation: str = ""
+    #: The client call and the request at fault, where they are known.
+    call: str = ""
+    request: str = ""
 
     @staticmethod
     def of(results: Mapping[str, Any], system: str, library: str = "") -> Signature | None:
-        """Return the signature of the violation that `fencepost explain` shows first, or None if the run has none."""
+        """Return the broad signature of the violation that `fencepost explain` shows first; None if there is none."""
         found = explanation.first_violation(results)
-        if found is None:
-            return None
-        claim, finding = found
+        return None if found is None else Signature.of_violation(*found, system, library)
+
+    @staticmethod
+    def of_violation(claim: str, finding: Mapping[str, Any], system: str, library: str) -> Signature:
+        """Return the broad signature of a violation, given in the form that it has in `results.json`."""
         faults = sorted({str(fault.get("kind")) for fault in finding.get("faults") or () if fault.get("took_effect")})
         kind = str((finding.get("data") or {}).get("kind") or "violation")
         return Signature(claim, kind, tuple(faults), system, library)
 
+    @staticmethod
+    def parse(document: Mapping[str, Any]) -> Signature:
+        """Parse a stored signature. Raises KeyError or TypeError."""
+        return Signature(**{**document, "faults": tuple(document["faults"])})
+
     @property
     def id(self) -> str:
         """A short, stable name. The leading letter keeps YAML from reading it as a number."""
-        parts = (self.claim, self.kind, *self.faults, self.system, *filter(None, [self.library]))
+        optional = filter(None, (self.library, self.situation, self.call, self.request))
+        parts = (self.claim, self.kind, *self.faults, self.system, *optional)
         return "f" + hashlib.sha256("\n".join(parts).encode()).hexdigest()[:7]
+
+    @property
+    def broad(self) -> bool:
+        return not self.situation
 
     def covers(self, other: Signature) -> bool:
         """Return whether a violation with the signature `other` is another occurrence of this finding."""
+        if not self.faults:
+            return other == self
+        if not self.request:  # the request belongs to one of the additional faults
+            other = replace(other, call="", request="")
         return replace(other, faults=self.faults) == self and set(self.faults) <= set(other.faults)
 
+    @property
+    def cause(self) -> str:
+        """The signature in words, without the lock."""
+        at = " in ".join(filter(None, (self.request, self.call)))
+        faults = " + ".join(self.faults) or NO_FAULT * self.broad
+        kind = "" if self.kind == TEST_FAILURE else self.kind
+        return " · ".join(filter(None, (self.claim, kind, at, self.situation, faults)))
+
     def describe(self) -> str:
-        tested = f"{self.library} on {self.system}" if self.library else self.system
-        return " · ".join([self.claim, self.kind, " + ".join(self.faults) or "no fault", tested])
+        return f"{self.cause} · {f'{self.library} on {self.system}' if self.library else self.system}"
+
+
+def lock_of(run: RunFolder) -> tuple[str, str]:
+    """Return the `system` and the `library` of a run's signatures."""
+    system = str(run.section("system").get("name", ""))
+    library, subject = run.section("library"), run.subject()
+    adapter = str(library.get("adapter") or library.get("name") or "")
+    if subject is None or subject.kind in ("file", "server") or not (adapter or subject.kind == "image"):
+        return system, adapter
+    return system, f"{subject.name} via {adapter}" if adapter else subject.name
+
+
+def broad_signatures(results: Mapping[str, Any], system: str, library: str) -> list[Signature]:
+    """Return the signatures that earlier releases filed a whole run under. This rule is fixed by users' accepted files.
+
+    They are that of the main violation and, if that is one of too many holders, that of the first liveness violation.
+    """
+    main = Signature.of(results, system, library)
+    if main is None:
+        return []
+    stuck = {name: claim for name, claim in results["claims"].items() if name in of_family(Family.LIVENESS)}
+    second = Signature.of({"claims": stuck}, system, library) if main.claim in EXCLUSION else None
+    return [main] if second is None else [main, second]

@@ -11,30 +11,27 @@ findings/f7c1e02a/finding.json    signature, counts per suite run, state
 from __future__ import annotations
 
 import contextlib
-import shutil
-import tempfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import groupby
 from pathlib import Path
-from typing import Any
 
-from checker.history import NEMESIS, Event, HistoryError, read
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import document, write_json, write_text
-from fencepost.findings import accepted, history_excerpt
+from fencepost.findings import accepted
+from fencepost.findings.example import Example
 from fencepost.findings.finding import Finding, Size, State, SuiteRunCounts
-from fencepost.findings.signature import Signature, separate_bugs
-from fencepost.report import explanation, timeline_drawing
+from fencepost.findings.sightings import Sighting
+from fencepost.findings.signature import Signature
+from fencepost.findings.violations import Violation
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.bug_report import escaped
-from fencepost.runs.results.caveats import below_floor
-from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.scenario.reader import clock_error_of
 
-#: Runs with these statuses are evidence of whether a bug still exists.
-_VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.COVERAGE})
+#: A violation, and the run that showed it.
+_Seen = tuple[Sighting, Violation]
 
 
 @dataclass
@@ -43,8 +40,8 @@ class Update:
 
     #: All findings, by ID.
     known: dict[str, Finding]
-    #: The IDs of the findings that each violating entry shows, by the entry's position.
-    shown: dict[int, list[str]] = field(default_factory=dict)
+    #: The finding's ID and the claim of each violation, by the position of its entry.
+    shown: dict[int, list[tuple[str, str]]] = field(default_factory=dict)
     #: The IDs of the findings whose scenarios ran.
     counted: list[str] = field(default_factory=list)
     problem: str | None = None
@@ -77,30 +74,24 @@ def update(folder: Path, entries: Sequence[Entry], time: str, suite: str = "", *
 
     If the suite run `suite` was resumed, its earlier counts are replaced. `announce` marks new findings for `--on-new`.
     """
-    runs = {place: RunFolder(entry.folder) for place, entry in enumerate(entries) if entry.folder is not None}
-    libraries = {place: _library(run) for place, run in runs.items()}
-    result = Update({one.id: _migrated(one, folder, entries) for one in load(folder)})
-    bugs = [
-        (place, signature, replace(entries[place], results=part))
-        for place, run in runs.items()
-        if entries[place].status is Status.VIOLATION
-        for part in separate_bugs(entries[place].results or {})
-        if (signature := Signature.of(part, str(run.section("system").get("name", "")), libraries[place]))
-    ]
-    # Signatures with fewer faults come first, because they cover the others.
-    for place, signature, entry in sorted(bugs, key=lambda bug: (len(bug[1].faults), bug[0])):
-        result.shown.setdefault(place, []).append(_add(result, folder, signature, entry, runs[place]))
+    sightings = [Sighting(place, one, RunFolder(one.folder)) for place, one in enumerate(entries) if one.folder]
+    result = Update({one.id: _migrated(one, folder, sightings) for one in load(folder)})
+    filed = _file(result, [(sighting, one) for sighting in sightings for one in sighting.violations()])
+    _keep_examples(result, folder, filed)
     for finding in result.known.values():
-        seen = [place for place, names in result.shown.items() if finding.id in names]
-        same_lock = (place for place in runs if libraries[place] == finding.signature.library and place not in seen)
-        places = [*seen, *(place for place in same_lock if _could_show(entries[place], finding))]
-        if not places:
+        seen = filed.get(finding.id, [])
+        showing, others = [one for one, _ in seen], [one for one in sightings if one.ran_scenario_of(finding)]
+        if not showing and not others:
             continue
-        release, revision, server = _newest([runs[place] for place in seen or places])
+        trials = {one.trial for one in showing}
+        runs = trials | {one.trial for one in others if one.would_show(finding)}
+        release, revision, server = accepted.newest([one.run for one in showing or others])
+        changed, causes = _with_causes(finding, [violation for _, violation in seen])
         replaced = [night for night in finding.nights if suite and night.suite == suite]
         earlier = (night for night in finding.nights if night not in replaced)
-        counts = SuiteRunCounts(time, len(places), len(seen), release, revision, server, suite)
-        changed = replace(finding, nights=(*earlier, counts))
+        counts = SuiteRunCounts(time, len(runs), len(trials), release, revision, server, suite, causes)
+        scenario_names = tuple(sorted({*finding.scenarios, *(one.entry.name for one in showing)}))
+        changed = replace(changed, nights=(*earlier, counts), scenarios=scenario_names)
         if not any(night.seen for night in changed.nights):
             continue  # the run that showed it was deleted before the suite was resumed
         if announce and changed.state is State.NEW and not any(night.seen for night in replaced):
@@ -112,6 +103,11 @@ def update(folder: Path, entries: Sequence[Entry], time: str, suite: str = "", *
     return result
 
 
+def has_example_of(violation: Violation, known: Iterable[Finding]) -> bool:
+    """Return whether one of the findings covers the violation, or did so in the release that stored it."""
+    return any(one.signature.covers(other) for one in known for other in (violation.signature, *violation.former))
+
+
 def page(finding: Finding) -> str:
     """Return the text of `finding.md`."""
     first, last = (
@@ -119,13 +115,14 @@ def page(finding: Finding) -> str:
         for night in (finding.first, finding.last_seen)
     )
     seen, runs = sum(night.seen for night in finding.nights), sum(night.runs for night in finding.nights)
+    also = f"\n- also violates: {escaped(', '.join(finding.also))}" if finding.also else ""
     return f"""# {escaped(finding.headline)}
 
 ![What happened](picture.svg)
 
 {bug_report.steps(finding.steps)}
 
-- signature: {escaped(finding.signature.describe())}
+- signature: {escaped(finding.signature.describe())}{also}
 - first seen {first}
 - last seen {last}
 - seen in {seen} of {runs} runs of {escaped(", ".join(finding.scenarios))}
@@ -137,31 +134,82 @@ To reproduce it:
 """
 
 
-def _newest(runs: Sequence[RunFolder]) -> tuple[str, str, str]:
-    """Return the newest tested release, its revision and the newest server version among the runs.
+def _file(result: Update, seen: Sequence[_Seen]) -> dict[str, list[_Seen]]:
+    """Assign each violation to its finding, adding the new ones to `result`. Return the violations by finding."""
+    filed: defaultdict[str, list[_Seen]] = defaultdict(list)
+    names: dict[int, str] = {}
+    # Signatures with fewer faults come first, because they cover the others.
+    for number, (_, violation) in sorted(enumerate(seen), key=lambda one: (one[1][1].repeat, _faults(one[1][1]))):
+        finding = _finding_of(violation, result.known.values())
+        if finding is None and not violation.repeat:
+            finding = Finding(violation.signature, "", (), (), Size(0, 0, 0))
+            result.known[finding.id] = finding
+        if finding is not None:
+            names[number] = finding.id
+    for number, (sighting, violation) in enumerate(seen):
+        shown = result.shown.setdefault(sighting.place, [])
+        if number in names:
+            filed[names[number]].append((sighting, violation))
+            shown.append((names[number], violation.signature.claim))
+        elif name := next((name for name, claim in shown if claim == violation.follows), None):
+            also = {*result.known[name].also, violation.signature.claim}
+            result.known[name] = replace(result.known[name], also=tuple(sorted(also)))
+    return filed
 
-    These determine whether a finding's acceptance has expired.
-    """
-    server = max((str(run.section("system").get("version", "")) for run in runs), key=accepted.version_key)
-    subjects = filter(None, (run.subject() for run in runs))
-    subject = max(subjects, key=lambda one: accepted.version_key(one.release), default=None)
-    return (server, "", server) if subject is None else (subject.release, subject.revision or "", server)
+
+def _faults(violation: Violation) -> int:
+    return len(violation.signature.faults)
 
 
-def _could_show(entry: Entry, finding: Finding) -> bool:
-    exercised = entry.status in _VERDICTS and not below_floor(entry.results)
-    return entry.name in finding.scenarios and exercised and not entry.planted
+def _finding_of(violation: Violation, known: Iterable[Finding]) -> Finding | None:
+    """Return the finding that covers a violation, or else a broad one that has not been narrowed yet and would have."""
+    known = list(known)
+    covering = (
+        one for one in known if any(cause.covers(violation.signature) for cause in (one.signature, *one.narrower))
+    )
+    unnarrowed = [one for one in known if one.signature.broad and not one.narrower]
+    # A consequence says nothing about the finding of its cause, which has the cause's own violation.
+    former = violation.former[:1] if violation.repeat else violation.former
+    spanning = (one for old in former for one in unnarrowed if one.signature.covers(old))
+    return next(covering, None) or next(spanning, None)
 
 
-def _library(run: RunFolder) -> str:
-    library, subject = run.section("library"), run.subject()
-    adapter = str(library.get("adapter") or library.get("name") or "")
-    if subject is None or subject.kind in ("file", "server") or not (adapter or subject.kind == "image"):
-        return adapter
-    return f"{subject.name} via {adapter}" if adapter else subject.name
+def _with_causes(finding: Finding, violations: Sequence[Violation]) -> tuple[Finding, tuple[str, ...]]:
+    """Return the finding with what its latest violations say about IDs, and the narrower IDs that they showed."""
+    if not violations:
+        return finding, ()
+    if not finding.signature.broad:
+        return replace(finding, former_ids=tuple(dict.fromkeys(n for one in violations for n in one.former_ids))), ()
+    narrower: list[Signature] = list(finding.narrower)
+    causes = []
+    for violation in sorted(violations, key=_faults):
+        cause = next((one for one in narrower if one.covers(violation.signature)), None)
+        if cause is None and not violation.repeat:
+            narrower.append(cause := violation.signature)
+        causes += [] if cause is None else [cause.id]
+    return replace(finding, narrower=tuple(narrower)), tuple(dict.fromkeys(causes))
 
 
-def _migrated(finding: Finding, folder: Path, entries: Sequence[Entry]) -> Finding:
+def _keep_examples(result: Update, folder: Path, filed: dict[str, list[_Seen]]) -> None:
+    """Offer each finding the first violation of its claim in each run, as its example. Each history is read once."""
+    offers: dict[tuple[int, str], _Seen] = {}
+    for name, seen in filed.items():
+        for sighting, violation in seen:
+            if violation.signature.claim == result.known[name].signature.claim and not violation.repeat:
+                offers.setdefault((sighting.place, name), (sighting, violation))
+    for _, keys in groupby(sorted(offers), key=lambda key: key[0]):
+        events = None
+        for key in keys:
+            (sighting, violation), finding = offers[key], result.known[key[1]]
+            events = sighting.events() if events is None else events
+            example, target = Example(violation, sighting.run, events), RunFolder(folder / finding.id)
+            with result.writing(folder):
+                if not finding.headline or example.beats(finding) or not target.versions.exists():
+                    result.known[finding.id] = example.describing(finding)
+                    example.write(target)
+
+
+def _migrated(finding: Finding, folder: Path, sightings: Sequence[Sighting]) -> Finding:
     """Return the finding with the library added to its signature, if it was stored before signatures had one.
 
     The library is taken from a run of the same adapter. The finding keeps its ID.
@@ -173,68 +221,9 @@ def _migrated(finding: Finding, folder: Path, entries: Sequence[Entry]) -> Findi
         adapter = scenarios.read(stored.repro).library
     except scenarios.ScenarioError:
         adapter = None
-    for entry in entries:
-        if entry.folder is not None and (library := _library(run := RunFolder(entry.folder))):
-            same = entry.name in finding.scenarios if adapter is None else run.section("library").get("name") == adapter
-            if same:
+    for one in sightings:
+        if library := one.lock[1]:
+            name = one.run.section("library").get("name")
+            if one.entry.name in finding.scenarios if adapter is None else name == adapter:
                 return replace(finding, signature=replace(finding.signature, library=library), legacy_id=finding.id)
     return finding
-
-
-def _add(result: Update, folder: Path, signature: Signature, entry: Entry, run: RunFolder) -> str:
-    """Add a violating run to its finding, as the example if it is the best so far. Return the finding's ID."""
-    violation = explanation.first_violation(entry.results or {})
-    assert violation is not None
-    try:
-        events: Sequence[Event] = read(run.history).events
-    except (HistoryError, OSError):
-        events = ()
-    told = explanation.explain_finding(*violation, events, clock_error_of(run))
-    nodes = len({event.node for event in events if event.node is not None})
-    faults = len({(event.value or {}).get("fault") for event in events if event.process == NEMESIS} - {None})
-    size = Size(nodes, faults, len(told.cited))
-    covering = (one for one in result.known.values() if one.signature.covers(signature))
-    finding = next(covering, Finding(signature, told.headline, (), (), size))
-    target = RunFolder(folder / finding.id)
-    # An explanation that names a cause cites one more operation, but is worth more than a shorter one.
-    better = (not told.has_cause, size.weight) < (not finding.has_cause, finding.smallest.weight)
-    with result.writing(folder):
-        if not finding.scenarios or better or not target.versions.exists():
-            finding = replace(
-                finding,
-                smallest=size,
-                headline=told.headline,
-                steps=told.steps,
-                meaning=tuple(told.meaning),
-                run=f"{run.path.parent.name}/{run.path.name}",
-                has_cause=told.has_cause,
-            )
-            _keep(run, entry.results or {}, events, told, target)
-    result.known[finding.id] = replace(finding, scenarios=tuple(sorted({*finding.scenarios, entry.name})))
-    return finding.id
-
-
-def _keep(
-    run: RunFolder,
-    results: Mapping[str, Any],
-    events: Sequence[Event],
-    told: explanation.Explanation,
-    target: RunFolder,
-) -> None:
-    """Replace a finding's example run. The files are staged first, so that a full disk leaves the old ones intact."""
-    target.path.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=target.path, prefix=".draft-") as name:
-        draft = RunFolder(Path(name))
-        for file in filter(Path.is_file, (run.repro, run.versions, run.requirements, run.wire)):
-            shutil.copy(file, draft.path)
-        if run.code.is_dir():
-            shutil.copytree(run.code, draft.code)
-        if draft.repro.exists():  # the run's own text may be about its other violation
-            bug_report.write(draft, results, events, clock_error_of(run))
-        write_text(draft.path / "picture.svg", timeline_drawing.svg(told, alone=True))
-        if events:
-            history_excerpt.write(run, events, told, draft)
-        for old in (target.code, target.path / "nodes"):
-            shutil.rmtree(old, ignore_errors=True)
-        for path in list(draft.path.iterdir()):
-            path.replace(target.path / path.name)

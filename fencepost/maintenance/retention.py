@@ -1,49 +1,159 @@
-"""Selects and deletes old runs for `fencepost gc`.
+"""Selects and deletes old directories for `fencepost gc`.
 
-Runs that show a violation are kept, and so are the newest of each scenario and version, which comparisons need.
+Two things are never deleted: the newest runs of each scenario and version, which comparisons need, and the only
+evidence of a bug. A run is such evidence unless each of its violations has a finding with its own stored example.
 """
 
 from __future__ import annotations
 
+import contextlib
 import shutil
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+from cluster.places import leftovers
+from fencepost.atomic_files import document
+from fencepost.exits import UserError
+from fencepost.findings import storage
+from fencepost.findings.finding import Finding
+from fencepost.findings.sightings import Sighting
+from fencepost.locktest.results import result as lock_test
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.results.stored_run import RunState, StoredRun
 from fencepost.store.index import Run
 from fencepost.store.layout import STAMP
+from fencepost.suites import journal, lock_test_failures
+
+#: A run on another machine counts as killed once it has written nothing for this long.
+SILENCE = timedelta(days=1)
 
 
-def deletable(runs: Sequence[Run], keep: int, age: timedelta, now: datetime) -> list[Run]:
-    """Return the runs to delete, given `runs` newest first.
+@dataclass(slots=True)
+class Selection:
+    """What to delete from a store, and which old runs have to stay."""
 
-    These have finished without a violation, are older than `age`, and are not among the `keep` newest of their scenario
-    and version.
+    runs: list[Run] = field(default_factory=list)
+    #: Directories of `fencepost try`, suite journals, and the cases without a violation in an old test that stays.
+    others: list[Path] = field(default_factory=list)
+    #: Old runs with a violation that no stored finding has.
+    unfiled: list[Run] = field(default_factory=list)
+    #: Killed runs whose processes, containers or mounts still exist.
+    unhealed: list[Run] = field(default_factory=list)
+
+
+def select(store: Path, runs: Sequence[Run], findings: Path, keep: int, age: timedelta, now: datetime) -> Selection:
+    """Return what can be deleted from a store, given its `runs` newest first and its directory of findings."""
+    selection = Selection()
+    known = [one for one in storage.load(findings) if RunFolder(findings / one.id).repro.is_file()]
+
+    def is_filed(run: Run) -> bool:
+        if not (filed := _is_filed(RunFolder(store / run.folder), known)):
+            selection.unfiled.append(run)
+        return filed
+
+    selection.runs = deletable(runs, keep, age, now, is_filed)
+    for run in runs:
+        folder = RunFolder(store / run.folder)
+        if run.exit_code is None and _began(run.time) < now - age and _was_killed(folder, now):
+            (selection.unhealed if _has_leftovers(folder) else selection.runs).append(run)
+    for run in selection.unfiled:
+        cases = StoredRun(RunFolder(store / run.folder)).cases
+        selection.others += [case.folder.path for case in cases if not case.violated]
+    selection.others += _trials(store, {store / run.folder for run in runs}, now - age)
+    selection.others += _journals(store, keep, now - age)
+    return selection
+
+
+def deletable(
+    runs: Sequence[Run], keep: int, age: timedelta, now: datetime, is_filed: Callable[[Run], bool] = lambda _: False
+) -> list[Run]:
+    """Return the finished runs to delete, given `runs` newest first.
+
+    These are older than `age`, and are not among the `keep` newest finished runs of their scenario and version. One
+    with an unexpected violation is deleted only if `is_filed` says that it is not the only evidence.
     """
     seen: Counter[tuple[str, str | None, str | None]] = Counter()
     found = []
     for run in runs:
-        seen[run.scenario, run.version, run.server] += 1
-        ended, old = run.exit_code is not None, _began(run) < now - age
-        if ended and old and not run.violated and seen[run.scenario, run.version, run.server] > keep:
-            found.append(run)
+        if run.exit_code is not None:
+            seen[key := (run.scenario, run.version, run.server)] += 1
+            if _began(run.time) < now - age and seen[key] > keep and (not run.violated or is_filed(run)):
+                found.append(run)
     return found
 
 
-def remove(store: Path, runs: Sequence[Run]) -> int:
-    """Delete the runs' directories, ignoring errors. Return their prior size in bytes."""
+def remove(store: Path, runs: Sequence[Run], others: Sequence[Path] = ()) -> int:
+    """Delete the runs' directories and the `others`, ignoring errors. Return the size in bytes that this freed."""
     freed = 0
-    for run in runs:
-        folder = store / run.folder
-        freed += sum(file.lstat().st_size for file in folder.rglob("*") if not file.is_dir())
+    for folder in (*(store / run.folder for run in runs), *others):
+        freed += _size(folder)
         shutil.rmtree(folder, ignore_errors=True)
+        freed -= _size(folder)
+        with contextlib.suppress(OSError):  # it has other runs
+            folder.parent.rmdir()
+    if (latest := store / "latest").is_symlink() and not latest.exists():
+        with contextlib.suppress(OSError):
+            latest.unlink()
     return freed
 
 
-def _began(run: Run) -> datetime:
-    """Return a run's start time. A directory with an unexpected name counts as new, so it is never deleted."""
+def _is_filed(folder: RunFolder, known: Sequence[Finding]) -> bool:
     try:
-        return datetime.strptime(run.time[:20], STAMP).replace(tzinfo=UTC)
+        if (test := lock_test.read(folder.path)) is not None:
+            violations = [lock_test_failures.identify(failure, test, folder) for failure in test.failures]
+        else:
+            entry = Entry(folder.scenario, "", Status.VIOLATION, results=document(folder.results))
+            violations = [one for one in Sighting(0, entry, folder).violations() if not one.repeat]
+    except (UserError, AttributeError, KeyError, TypeError):  # damaged results
+        return False
+    return bool(violations) and all(storage.has_example_of(one, known) for one in violations)
+
+
+def _was_killed(folder: RunFolder, now: datetime) -> bool:
+    state = StoredRun(folder).state
+    if state is not RunState.UNKNOWN:
+        return state is RunState.KILLED
+    with contextlib.suppress(OSError):
+        return max(path.lstat().st_mtime for path in folder.path.iterdir()) < (now - SILENCE).timestamp()
+    return False
+
+
+def _has_leftovers(folder: RunFolder) -> bool:
+    path = folder.path.resolve()
+    found, _ = leftovers.find(path)
+    return any(one.folder is not None and one.folder.is_relative_to(path) for one in found)
+
+
+def _trials(store: Path, runs: set[Path], before: datetime) -> Iterator[Path]:
+    """Yield the old directories of `fencepost try`."""
+    for path in sorted(store.glob("try-*/*/")):
+        if path not in runs and _began(path.name) < before and StoredRun(RunFolder(path)).state is not RunState.RUNNING:
+            yield path
+
+
+def _journals(store: Path, keep: int, before: datetime) -> Iterator[Path]:
+    """Yield the old journals beyond the `keep` newest of each suite. Only the newest can be resumed."""
+    for suite in sorted((store / journal.FOLDER).glob("*/")):
+        folders = sorted(path.parent for path in suite.glob("*/journal.jsonl"))
+        yield from (folder for folder in folders[:-keep] if _began(folder.name) < before)
+
+
+def _size(folder: Path) -> int:
+    size = 0
+    for file in folder.rglob("*"):
+        with contextlib.suppress(OSError):
+            size += 0 if file.is_dir() else file.lstat().st_size
+    return size
+
+
+def _began(name: str) -> datetime:
+    """Return the start time in a directory's name. An unexpected name counts as new, so it is never deleted."""
+    try:
+        return datetime.strptime(name[:20], STAMP).replace(tzinfo=UTC)
     except ValueError:
         return datetime.max.replace(tzinfo=UTC)

@@ -1,4 +1,4 @@
-"""Collects a suite's entries, runs a single entry, and summarizes the results.
+"""Collects a suite's entries, and runs a single entry.
 
 Entries come from files on the command line, from directories (sorted by name) and from suite files. A missing or
 invalid file becomes a failed entry, and the others still run. An entry passes if its run meets the scenario's
@@ -11,63 +11,22 @@ import logging
 import random
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 from checker.faults.exemptions import STARVATION
 from checker.verdict import NEUTRAL, Verdict
-from fencepost.exits import Exit, UserError, worst
-from fencepost.run_folder import RunFolder
+from fencepost.exits import UserError
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import ScenarioError, shipped, suite_file
 from fencepost.scenario.suite_file import SuiteEntry
+from fencepost.suites.summary import Summary as Summary
 
 logger = logging.getLogger(__name__)
 
 
 _SUFFIXES = (".yaml", ".yml")
-
-
-@dataclass(frozen=True, slots=True)
-class Summary:
-    """The results of a suite. `distrust` lists its failed sanity checks (`fencepost.suites.sanity_checks`)."""
-
-    name: str
-    entries: tuple[Entry, ...] = field(default=())
-    distrust: tuple[str, ...] = ()
-
-    @property
-    def exit(self) -> Exit:
-        """The worst exit code of the runs.
-
-        From worst to best: a violation, a harness failure, a bad file, no verdict, too little coverage.
-        """
-        return worst([*(entry.exit for entry in self.entries), *([Exit.UNKNOWN] if self.distrust else [])])
-
-    @property
-    def subjects(self) -> list[str]:
-        """The names and versions of the code that the runs tested."""
-        found = (RunFolder(entry.folder).subject() for entry in self.entries if entry.folder is not None)
-        return sorted({subject.label for subject in found if subject is not None})
-
-    def count(self, status: Status) -> int:
-        return sum(entry.status is status for entry in self.entries)
-
-    @property
-    def seconds(self) -> float:
-        return sum(entry.seconds for entry in self.entries)
-
-    def to_dict(self) -> dict[str, Any]:
-        return {
-            "suite": self.name,
-            "exit_code": int(self.exit),
-            "counts": {str(status): self.count(status) for status in Status},
-            "distrust": list(self.distrust),
-            "seconds": round(self.seconds, 3),
-            "runs": [entry.to_dict() for entry in self.entries],
-        }
 
 
 def collect(paths: Sequence[Path], seed: int = 0, *, network: str | None = None) -> list[SuiteEntry]:

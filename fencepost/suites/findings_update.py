@@ -4,32 +4,36 @@ from __future__ import annotations
 
 import json
 import subprocess
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import Any
 
+from checker.severity import is_safety, worst_first
 from fencepost.findings import accepted, storage
 from fencepost.findings.accepted import Accepted
 from fencepost.findings.finding import Finding, State
+from fencepost.findings.signature import Signature
 from fencepost.runs.results.result_entry import Entry
-from fencepost.suites import sanity_checks
-from fencepost.suites.entry_runner import Summary
+from fencepost.suites import sanity_checks, tolerance
+from fencepost.suites.summary import Summary
 
 
 @dataclass(frozen=True, slots=True)
 class SuiteFindings:
     """The findings of one suite run.
 
-    `shown` maps the index of each run with a violation to its first finding. `known` has every finding for which the
-    suite ran a scenario that has shown it, now or earlier.
+    `known` has every finding for which the suite ran a scenario that has shown it, now or earlier. `notes` name the
+    narrower IDs of each ID from an earlier release that is still in use.
     """
 
-    shown: dict[int, Finding]
     known: Sequence[Finding]
     accepted: frozenset[str]
     #: Why the findings could not be stored.
     problem: str | None = None
+    notes: Sequence[str] = ()
 
     def state(self, finding: Finding) -> State:
         return State.ACCEPTED if finding.id in self.accepted else finding.state
@@ -37,6 +41,23 @@ class SuiteFindings:
     @property
     def new(self) -> list[Finding]:
         return [finding for finding in self.known if self.state(finding) is State.NEW]
+
+    @property
+    def listed(self) -> list[Finding]:
+        """The findings by state (new, ongoing, not seen, resolved, accepted), and then the worst first."""
+        order = list(State)
+        return sorted(self.known, key=lambda one: (order.index(self.state(one)), worst_first(one.signature.claim)))
+
+    def news(self, summary: Summary) -> str | None:
+        """Return how many findings are new. An incomplete suite cannot say that none is."""
+        return f"{len(self.new)} new" if self.new else None if summary.gaps else "nothing new"
+
+    def to_dict(self) -> dict[str, Any]:
+        findings = [
+            {"id": one.id, "state": str(self.state(one)), "signature": asdict(one.signature), "headline": one.headline}
+            for one in self.known
+        ]
+        return {"findings": findings, "notes": list(self.notes)}
 
 
 def conclude(
@@ -48,25 +69,48 @@ def conclude(
     *,
     only_new: bool,
     announce: bool,
+    only_safety: bool = False,
+    interrupted: bool = False,
 ) -> tuple[Summary, SuiteFindings]:
     """Store the findings, and return the suite's summary and its findings.
 
-    Accepted findings do not fail the suite. With `only_new`, findings that were already known do not either.
+    Accepted findings do not fail the suite. With `only_new`, findings that were already known do not either, and
+    with `only_safety`, nor do those about availability.
     """
     now = datetime.now(UTC)
     update = storage.update(findings, entries, now.strftime("%Y-%m-%dT%H:%M:%SZ"), journal, announce=announce)
-    found = SuiteFindings(
-        {place: update.known[ids[0]] for place, ids in update.shown.items()},
-        [update.known[one] for one in sorted(update.counted)],
-        frozenset(accepted.of(update.known.values(), decided, now.date())),
-        update.problem,
-    )
+    known = [update.known[one] for one in sorted(update.counted)]
+    tolerated = frozenset(accepted.of(update.known.values(), decided, now.date()))
+    notes = tuple(_notes(known, accepted.matched(list(update.known.values()), decided)))
+    found = SuiteFindings(known, tolerated, update.problem, notes)
+
+    def is_known(name: str) -> bool:
+        state = found.state(update.known[name])
+        return state is State.ACCEPTED or (only_new and state is not State.NEW)
+
     marked = list(entries)
-    for place, ids in update.shown.items():
-        states = (found.state(update.known[one]) for one in ids)
-        if all(state is State.ACCEPTED or (only_new and state is not State.NEW) for state in states):
-            marked[place] = replace(entries[place], known=", ".join(ids))
-    return Summary(name, tuple(marked), tuple(sanity_checks.problems(entries))), found
+    for place, shown in update.shown.items():
+        names = [*dict.fromkeys(name for name, claim in shown if is_known(name))]
+        if names and all(is_known(name) or (only_safety and not is_safety(claim)) for name, claim in shown):
+            marked[place] = replace(entries[place], known=", ".join(names))
+    if only_safety:
+        marked = [tolerance.safety_only(entry) for entry in marked]
+    problems = tuple(claim for _, claim in {one for shown in update.shown.values() for one in shown})
+    distrust = (*sanity_checks.problems(entries), *tolerance.doubts(marked))
+    return Summary(name, tuple(marked), distrust, problems, interrupted), found
+
+
+def _notes(findings: Sequence[Finding], entries: Mapping[str, Accepted]) -> Iterator[str]:
+    """Yield a note for each broad ID that accepts a finding, or that a stored finding with several causes has."""
+    causes: defaultdict[str, list[Signature]] = defaultdict(list)
+    for finding in (one for one in findings if one.nights[-1].seen):
+        entry = entries.get(finding.id)
+        if not finding.signature.broad:
+            if entry is not None and entry.signature not in (finding.id, finding.signature.id):
+                causes[entry.signature].append(finding.signature)
+        elif len(finding.narrower) > 1 and (entry is None or entry.signature not in finding.last_seen.causes):
+            causes[finding.id] += finding.narrower
+    yield from (accepted.narrower_ids(old, narrower) for old, narrower in causes.items())
 
 
 def announce(command: str, found: SuiteFindings, findings: Path) -> Iterator[str]:

@@ -9,6 +9,8 @@ unknown               error, type "unknown"            there is no verdict
 harness               error, type "harness"            the harness failed, which says nothing about the service
 bad-file              error, type "bad-file"           the scenario cannot be used
 not-run               skipped                          the suite was interrupted before this run
+
+CI servers show skipped cases as green. So an incomplete suite without an error gets one more case, which is one.
 """
 
 from __future__ import annotations
@@ -17,12 +19,13 @@ from pathlib import Path
 
 from junitparser import Error, Failure, Skipped, TestCase
 
+from checker import Verdict, severity
 from fencepost import command_hints
 from fencepost.junit_file import write_suite, xml_safe
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.suites.entry_runner import Summary
+from fencepost.suites.summary import Summary, claims_with, violated
 
 _ELEMENTS: dict[Status, type[Failure] | type[Error] | type[Skipped]] = {
     Status.VIOLATION: Failure,
@@ -37,7 +40,12 @@ _ELEMENTS: dict[Status, type[Failure] | type[Error] | type[Skipped]] = {
 
 def write(path: Path, summary: Summary) -> None:
     """Write the summary to `path`. Raises OSError."""
-    write_suite(path, summary.name, [_case(summary.name, entry) for entry in summary.entries])
+    cases = [_case(summary.name, entry) for entry in summary.entries]
+    erred = any(_ELEMENTS.get(entry.status) is Error for entry in summary.entries)
+    if summary.gaps and not erred:
+        cases.append(TestCase("the suite is complete", classname=xml_safe(_word(summary.name))))
+        cases[-1].result = [Error(message=xml_safe(f"incomplete: {'; '.join(summary.gaps)}"), type_="incomplete")]
+    write_suite(path, summary.name, cases)
 
 
 def _case(suite: str, entry: Entry) -> TestCase:
@@ -50,6 +58,8 @@ def _case(suite: str, entry: Entry) -> TestCase:
     element = Skipped if entry.known is not None else _ELEMENTS.get(entry.status)
     if element is not None:
         message = entry.message if entry.known is None else f"known violation {entry.known}: {entry.message}"
+        if entry.status is Status.VIOLATION and (claims := violated(entry)):
+            message = f"{severity.headline(claims, undecided=claims_with([entry], Verdict.UNKNOWN))}; {message}"
         result = element(message=xml_safe(message), type_=str(entry.status))
         result.text = xml_safe(_findings(entry) or entry.message)
         case.result = [result]

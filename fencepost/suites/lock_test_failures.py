@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 from dataclasses import replace
 from pathlib import Path
 
+import msgspec
+
+from checker import Finding, Verdict
+from checker.verdict import ClaimResult
 from fencepost.atomic_files import document, write_json
+from fencepost.findings import lock_tests
+from fencepost.findings.lock_tests import FailureRecord, Trigger
+from fencepost.findings.violations import Violation
 from fencepost.locktest.results import result
-from fencepost.locktest.results.result import Failure, State
+from fencepost.locktest.results.result import Failure, LockTestResult, State
+from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.store import layout
@@ -23,26 +32,59 @@ def split(entry: Entry, store: Path) -> list[Entry]:
     for failure in test.failures:
         described = replace(rest, message=f"{failure.headline}: {failure.title}: {failure.message}")
         try:
-            entries.append(_with_run(described, failure, entry.folder, store))
+            entries.append(_with_run(described, failure, test, RunFolder(entry.folder), store))
         except (OSError, layout.StoreError):  # a full store must not cost the suite this violation
-            entries.append(described)
+            entries.append(replace(described, results={"claims": _claims(failure)}))
     # Accepting the failures must not hide that other cases have no verdict.
-    undecided = [f"{case.title}: {case.reason}" for case in test.cases if case.state in (State.UNKNOWN, State.ERROR)]
-    if reasons := [*test.problems, *undecided]:
+    if reasons := _gaps(test):
         entries.append(replace(rest, status=Status.UNKNOWN, message=reasons[0]))
     return [replace(entries[0], seconds=entry.seconds), *entries[1:]]
 
 
-def _with_run(entry: Entry, failure: Failure, test: Path, store: Path) -> Entry:
-    """Copy the run directory of a failed test case into the store, and return `entry` with that run's results.
+def gaps(entry: Entry) -> list[str]:
+    """Return why the `fencepost test` of an entry is incomplete. The list is empty for any other run."""
+    test = None if entry.folder is None else result.read(entry.folder)
+    return [] if test is None else _gaps(test)
 
-    Findings and suite journals look for runs only in the store.
+
+def identify(failure: Failure, test: LockTestResult, folder: RunFolder) -> Violation:
+    """Return the signatures of a failure of the test in `folder`."""
+    cases = [failure.folder, *(case.folder for case in test.cases if case.name in failure.cases)]
+    trigger = getattr(failure, "trigger", None) or Trigger(failure.request or failure.title)
+    return lock_tests.identify(
+        folder, failure.claim, trigger, (RunFolder(folder.path / case) for case in cases if case is not None)
+    )
+
+
+def _gaps(test: LockTestResult) -> list[str]:
+    undecided = (case for case in test.cases if case.state in (State.UNKNOWN, State.ERROR))
+    return [*test.problems, *(f"{case.title}: {case.reason}" for case in undecided)]
+
+
+def _claims(failure: Failure) -> object:
+    """Return the `claims` of a `results.json` that has only this failure."""
+    found = Finding(failure.claim, Verdict.INVALID, f"{failure.title}: {failure.message}")
+    return json.loads(msgspec.json.encode({failure.claim: ClaimResult(Verdict.INVALID, (found,))}))
+
+
+def _with_run(entry: Entry, failure: Failure, test: LockTestResult, folder: RunFolder, store: Path) -> Entry:
+    """Give a failure its own run directory in the store, and return `entry` with that run's results.
+
+    Findings and suite journals look for runs only in the store. The directory is a copy of the failed case's. A basic
+    check has none, so it gets the files that reproduce the whole test.
     """
-    if failure.folder is None:
-        return entry
     run = layout.create(store, entry.name, link=False)
-    shutil.copytree(test / failure.folder, run.path, dirs_exist_ok=True)
-    results = document(run.results)
-    results["run"] |= {"scenario": entry.name, "folder": str(run.path)}
+    if failure.folder is not None:
+        shutil.copytree(folder.path / failure.folder, run.path, dirs_exist_ok=True)
+        results = document(run.results)
+    else:
+        for file in filter(Path.is_file, (folder.scenario, folder.repro, folder.versions, folder.requirements)):
+            shutil.copy(file, run.path)
+        if folder.code.is_dir():
+            shutil.copytree(folder.code, run.code)
+        results = document(folder.results) | {"claims": _claims(failure)}
+    violation = identify(failure, test, folder)
+    record = FailureRecord(violation.signature, violation.former, "/".join(folder.path.parts[-2:]), not _gaps(test))
+    results["run"] |= {"scenario": entry.name, "folder": str(run.path), record.KEY: msgspec.to_builtins(record)}
     write_json(run.results, results)
     return replace(entry, results=results)

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from checker.severity import severity_of
 from fencepost.findings.finding import State
 from fencepost.runs.results.bug_report import escaped
 from fencepost.runs.results.outcome import Status
-from fencepost.suites.entry_runner import Summary
 from fencepost.suites.findings_update import SuiteFindings
+from fencepost.suites.summary import Summary
 
 _SYMBOLS = {Status.PASSED: "✅", Status.VIOLATION: "❌", Status.NOT_RUN: "⏭️"}
 
@@ -18,24 +19,22 @@ def page(summary: Summary, found: SuiteFindings) -> str:
 
 
 def _lines(summary: Summary, found: SuiteFindings) -> Iterator[str]:
-    new = len(found.new)
-    yield f"## {escaped(summary.name)}: {f'{new} new' if new else 'nothing new'}"
+    yield f"## {escaped(summary.name)}: {escaped('; '.join(filter(None, (summary.headline, found.news(summary)))))}"
     yield ""
     if summary.subjects:
         yield from (f"Tested: {escaped('; '.join(summary.subjects))}", "")
-    if found.problem is not None:
-        yield from (f"> **Warning**: {escaped(found.problem)}", "")
-    for reason in summary.distrust:
-        yield f"> **Not trustworthy**: {escaped(reason)}"
-        yield ""
-    seen = [finding for finding in found.known if found.state(finding) is not State.RESOLVED]
+    for warning in filter(None, (found.problem, *found.notes)):
+        yield from (f"> **Warning**: {escaped(warning)}", "")
+    for reason in summary.gaps:
+        yield from (f"> **{'Not trustworthy' if reason in summary.distrust else 'Incomplete'}**: {escaped(reason)}", "")
+    seen = [finding for finding in found.listed if found.state(finding) is not State.RESOLVED]
     if seen:
-        yield "| finding | state | seen in | what |"
-        yield "|---|---|---|---|"
+        yield "| finding | state | severity | seen in | what |"
+        yield "|---|---|---|---|---|"
         for finding in seen:
             last = finding.nights[-1]
-            words = f"{last.seen} of {last.runs} runs"
-            yield f"| `{finding.id}` | {found.state(finding)} | {words} | {escaped(finding.headline)} |"
+            words = f"{severity_of(finding.signature.claim)} | {last.seen} of {last.runs} runs"
+            yield f"| `{finding.id}` | {found.state(finding)} | {words} | {escaped(finding.what)} |"
         yield ""
     yield "| scenario | | seconds | |"
     yield "|---|---|---:|---|"

@@ -9,8 +9,8 @@ from prometheus_client.openmetrics.exposition import generate_latest
 
 from fencepost.findings.finding import State
 from fencepost.runs.results.outcome import Status
-from fencepost.suites.entry_runner import Summary
 from fencepost.suites.findings_update import SuiteFindings
+from fencepost.suites.summary import Summary
 
 
 def page(summary: Summary, found: SuiteFindings) -> str:
@@ -28,5 +28,7 @@ def page(summary: Summary, found: SuiteFindings) -> str:
         "fencepost_suite_trustworthy", "1 if the suite passed its sanity checks, else 0.", ["suite"], registry=registry
     )
     trusted.labels(summary.name).set(not summary.distrust)
+    complete = Gauge("fencepost_suite_complete", "1 if the suite was complete, else 0.", ["suite"], registry=registry)
+    complete.labels(summary.name).set(not summary.gaps)
     text: bytes = generate_latest(registry)  # type: ignore[no-untyped-call]
     return text.decode()

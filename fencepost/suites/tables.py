@@ -6,12 +6,14 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
+from checker.severity import severity_of
+from fencepost.exits import Exit
 from fencepost.findings.finding import State
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.tables import row
-from fencepost.suites.entry_runner import Summary
 from fencepost.suites.findings_update import SuiteFindings
+from fencepost.suites.summary import Summary
 from fencepost.terminal_escaping import escape_controls
 
 _STATUS_STYLES = {
@@ -27,7 +29,8 @@ LINES_MAX = 4
 CAVEATS_MAX = 6
 
 
-def summary_table(summary: Summary) -> RenderableType:
+def summary_table(summary: Summary, news: str | None = None) -> RenderableType:
+    """Render the headline, followed by `news` about findings, and then each run."""
     table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False, header_style="dim")
     table.add_column("scenario")
     table.add_column("status")
@@ -43,9 +46,16 @@ def summary_table(summary: Summary) -> RenderableType:
             ),
         )
     counts = ", ".join(f"{summary.count(status)} {status}" for status in Status if summary.count(status))
-    doubts = [Text("not trustworthy: ", "bold red").append(escape_controls(reason)) for reason in summary.distrust]
+    doubts = [
+        Text("not trustworthy: " if reason in summary.distrust else "incomplete: ", "bold red").append(
+            escape_controls(reason)
+        )
+        for reason in summary.gaps
+    ]
     last = f"{summary.name}: {counts}; total run time {summary.seconds:.0f} s"
-    return Group(Text(), table, Text(), row("suite", last), *doubts)
+    style = {Exit.VALID: "bold", Exit.VIOLATED: "bold red"}.get(summary.exit, "bold yellow")
+    headline = Text(escape_controls("; ".join(filter(None, (summary.headline, news)))), style)
+    return Group(Text(), headline, Text(), table, Text(), row("suite", last), *doubts)
 
 
 def _caveats(entry: Entry) -> list[str]:
@@ -64,15 +74,13 @@ def entry_status(entry: Entry) -> Text:
 
 
 def findings_table(found: SuiteFindings) -> RenderableType:
-    """Render the findings by state: new, ongoing, not seen, resolved, accepted."""
     table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False, header_style="dim")
-    for column in ("finding", "state", "seen in", "what"):
-        table.add_column(column, overflow="fold")
-    order = list(State)
-    for finding in sorted(found.known, key=lambda finding: order.index(found.state(finding))):
+    for column in ("finding", "state", "severity", "seen in"):
+        table.add_column(column, no_wrap=True)
+    table.add_column("what", overflow="fold")
+    for finding in found.listed:
         state, last = found.state(finding), finding.nights[-1]
         style = {State.NEW: "bold red", State.ONGOING: "yellow", State.RESOLVED: "green"}.get(state, "dim")
-        table.add_row(
-            finding.id, Text(state, style), f"{last.seen} of {last.runs} runs", Text(escape_controls(finding.headline))
-        )
+        severity, seen = str(severity_of(finding.signature.claim)), f"{last.seen} of {last.runs} runs"
+        table.add_row(finding.id, Text(state, style), severity, seen, Text(escape_controls(finding.what)))
     return table

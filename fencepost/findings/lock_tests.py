@@ -1,0 +1,63 @@
+"""Gives a failure of `fencepost test` its signature, which `test --accepted` and suites share.
+
+A failure groups the cases that have one cause. Which of them confirms it is chance, so its signature depends only on
+that cause, and on none of the runs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import ClassVar
+
+import msgspec
+
+from fencepost.atomic_files import document
+from fencepost.findings.signature import NO_FAULT, TEST_FAILURE, Signature, broad_signatures, lock_of
+from fencepost.findings.violations import Violation
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.result_entry import Entry
+
+
+class Trigger(msgspec.Struct, frozen=True):
+    """What it takes to show a failure. It must be the same on every run, and differ between a test's failures.
+
+    `situation` is a short phrase, such as "request delayed"; it starts with `NO_FAULT` if no fault is needed. `call`
+    and `request` name the client call and the request at fault, if one can be blamed.
+    """
+
+    situation: str
+    call: str = ""
+    request: str = ""
+
+
+def identify(test: RunFolder, claim: str, trigger: Trigger, runs: Iterable[RunFolder]) -> Violation:
+    """Return a failure of the test in the directory `test`. `runs` are the directories of the failure's cases."""
+    system, library = lock_of(test)
+    signature = Signature(claim, TEST_FAILURE, (), system, library, trigger.situation, trigger.call, trigger.request)
+    filed = (broad_signatures(document(run.results), system, library) for run in runs)
+    former = {one for signatures in filed for one in signatures if one.claim == claim or one is signatures[0]}
+    # Accepting a bug that needs a fault must not accept one that needs none, nor the reverse.
+    faultless = {one for one in former if not one.faults}
+    former = faultless if trigger.situation.startswith(NO_FAULT) else former - faultless or faultless
+    return Violation(signature, tuple(sorted(former, key=lambda one: (one.claim != claim, one.id))))
+
+
+class FailureRecord(msgspec.Struct, frozen=True):
+    """What a suite adds to the results of a run that stands for one failure of a test.
+
+    `test` names the test's directory. `complete` is whether all its cases ran and reached a verdict.
+    """
+
+    signature: Signature
+    former: tuple[Signature, ...]
+    test: str
+    complete: bool
+
+    KEY: ClassVar[str] = "test_failure"
+
+    @staticmethod
+    def of(entry: Entry) -> FailureRecord | None:
+        try:
+            return msgspec.convert(entry.run.get(FailureRecord.KEY), FailureRecord)
+        except msgspec.ValidationError:
+            return None

@@ -1,0 +1,115 @@
+"""Gives each violation of a run its signature.
+
+Every violation counts, not only a run's first one or its first claim: otherwise a known bug would hide a new one that
+occurs later in the same run. Two kinds are *repeats*, which count towards an existing finding but never start one:
+
+1. A violation that cites an operation which a violation of a higher-ranked claim of the same severity cites too. A lock
+   that is granted twice is also not linearizable, and that is one event. So is a disagreement of the nodes in a run
+   whose clients saw a safety violation: it is that violation as seen from inside.
+2. A violation that the same run also shows before any fault, unless a fault was aimed at a request. The run shows that
+   it needs no fault, and each fault that happened to be active would otherwise get a finding of its own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from checker.claims.catalog import of_family
+from checker.claims.claim import Family
+from checker.history import Event
+from checker.severity import severity_of
+from checker.timeline import Timeline
+from fencepost.findings.signature import NO_FAULT, Signature, broad_signatures
+from fencepost.report import explanation
+
+DURING, AFTER, LEADER_CHANGE = "during a fault", "after a fault", "leader change"
+#: The claim that is judged by the nodes' logs.
+_INSIDE = "agreement"
+
+
+@dataclass(frozen=True, slots=True)
+class Violation:
+    """A violation's signature, and its `evidence` in the form that it has in `results.json`.
+
+    `former` has the broad signatures under which earlier releases filed it, the most exact first. `follows` has the
+    claim of the violation that it is a consequence of, if any.
+    """
+
+    signature: Signature
+    former: tuple[Signature, ...] = ()
+    evidence: Mapping[str, Any] = field(default_factory=dict, compare=False)
+    repeat: bool = False
+    follows: str | None = None
+
+    @property
+    def former_ids(self) -> list[str]:
+        """The IDs of `former`, also from before signatures included the library."""
+        return [*dict.fromkeys(one.id for old in self.former for one in (old, replace(old, library="")))]
+
+
+def of_run(results: Mapping[str, Any], events: Sequence[Event], system: str, library: str) -> list[Violation]:
+    """Return the violations in a run's `results.json`, the most informative first. `events` is its history."""
+    timeline = Timeline.of(events)
+    filed = broad_signatures(results, system, library)
+    found: list[Violation] = []
+    for claim, evidence in explanation.violations(results):
+        own = Signature.of_violation(claim, evidence, system, library)
+        call, request = _targeted(evidence, timeline, events)
+        signature = replace(own, situation=_situation(own, evidence, timeline), call=call, request=request)
+        run = filed[-1] if claim in of_family(Family.LIVENESS) else filed[0]
+        former = (own, run) if run != own and (run.faults or not own.faults) else (own,)
+        follows = next((one.signature.claim for one in found if _explains(one, claim, evidence)), None)
+        found.append(Violation(signature, former, evidence, follows is not None, follows))
+    faultless = {one.signature for one in found if one.signature.situation == NO_FAULT}
+
+    def needs_no_fault(signature: Signature) -> bool:
+        return signature not in faultless and replace(signature, faults=(), situation=NO_FAULT) in faultless
+
+    return [replace(one, repeat=True) if needs_no_fault(one.signature) else one for one in found]
+
+
+def _explains(earlier: Violation, claim: str, evidence: Mapping[str, Any]) -> bool:
+    other = earlier.signature.claim
+    alike = other != claim and severity_of(other) is severity_of(claim)
+    return alike and (claim == _INSIDE or not _cited(earlier.evidence).isdisjoint(_cited(evidence)))
+
+
+def _cited(evidence: Mapping[str, Any]) -> set[int]:
+    return {operation["index"] for operation in evidence.get("operations") or ()}
+
+
+def _situation(own: Signature, evidence: Mapping[str, Any], timeline: Timeline) -> str:
+    """Return how the faults relate to a violation. One that cites no operation is taken to span the whole run."""
+    cited = _cited(evidence)
+    end = max((one.get("end") or one["index"] for one in evidence.get("operations") or ()), default=float("inf"))
+    if not own.faults and not any(fault.took_effect and fault.start <= end for fault in timeline.faults):
+        return NO_FAULT
+    if cited and any(min(cited) <= after.index <= end for _, after in timeline.leader_changes()):
+        return LEADER_CHANGE
+    return DURING if own.faults else AFTER
+
+
+def _targeted(evidence: Mapping[str, Any], timeline: Timeline, events: Sequence[Event]) -> tuple[str, str]:
+    """Return the calls and the requests that the faults which were active during a violation intercepted."""
+    calls, requests = set(), set()
+    for fault in evidence.get("faults") or ():
+        if fault.get("took_effect") and (label := timeline.details.get(fault.get("id"), {}).get("request")):
+            requests.add(str(label))
+            calls |= _open_calls(fault, timeline, events)
+    return " and ".join(sorted(calls)), " and ".join(sorted(requests))
+
+
+def _open_calls(fault: Mapping[str, Any], timeline: Timeline, events: Sequence[Event]) -> set[str]:
+    """Return the calls that the fault's target clients were making when it took effect."""
+    pending: dict[int, str] = {}
+    for event in events:
+        if isinstance(event.process, int):
+            if event.type != "invoke":
+                pending.pop(event.process, None)
+            elif f"client-{timeline.client(event.process)}" in fault["targets"]:
+                pending[event.process] = event.f
+        elif (value := event.value or {}).get("fault") == fault["id"] and value.get("action") == "injected":
+            return set(pending.values())
+    return set()

@@ -1,0 +1,49 @@
+"""The files in which a suite reports its result."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from fencepost.atomic_files import write_json, write_text
+from fencepost.suites import junit, markdown, metrics
+from fencepost.suites.findings_update import SuiteFindings
+from fencepost.suites.summary import Summary
+
+_UNFINISHED = "the suite has not finished: it is still running, could not start, or was killed"
+
+
+@dataclass(frozen=True, slots=True)
+class Reports:
+    """The path of each report, or None if it is not wanted."""
+
+    junit: Path | None
+    summary: Path | None
+    markdown: Path | None
+    metrics: Path | None
+
+    def writers(self, result: Summary, found: SuiteFindings) -> Iterator[tuple[Path, Callable[[Path], None]]]:
+        """Yield each wanted path, and the function that writes the report there. That raises OSError."""
+        writers: list[tuple[Path | None, Callable[[Path], None]]] = [
+            (self.junit, lambda path: junit.write(path, result)),
+            (self.summary, lambda path: write_json(path, result.to_dict() | found.to_dict())),
+            (self.markdown, lambda path: write_text(path, markdown.page(result, found))),
+            (self.metrics, lambda path: write_text(path, metrics.page(result, found))),
+        ]
+        yield from ((path, write) for path, write in writers if path is not None)
+
+    def withdraw(self) -> None:
+        """Replace the reports of an earlier suite with ones that say that this one has not finished.
+
+        If this one is killed or refused, a CI server would otherwise publish the earlier result as its own. Metrics
+        stay, because they are scraped while the suite runs.
+        """
+        unfinished = Summary("suite", distrust=(_UNFINISHED,))
+        for path, write in replace(self, metrics=None).writers(unfinished, SuiteFindings((), frozenset())):
+            with contextlib.suppress(OSError):  # the caller checks that the paths are writable
+                # /dev/stdout can lead to a regular file, and an empty file is no report.
+                if path.is_file() and path.stat().st_size and not os.path.abspath(path).startswith(("/dev/", "/proc/")):
+                    write(path)

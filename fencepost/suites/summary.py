@@ -1,0 +1,119 @@
+"""The result of a suite: its exit code, how bad it is, and whether it is complete."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from checker import Verdict, severity
+from checker.claims.catalog import of_family
+from checker.claims.claim import Family
+from cluster.plurals import counted
+from fencepost.exits import Exit, worst
+from fencepost.findings.lock_tests import FailureRecord
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
+
+INTERRUPTED = "the suite was interrupted"
+#: The statuses of runs that did not test what they should, and how to say so.
+_GAPS = {
+    Status.BAD_FILE: "had a bad scenario file",
+    Status.HARNESS: "failed in the harness",
+    Status.NOT_RUN: "did not take place",
+    Status.UNKNOWN: "had no verdict",
+    Status.COVERAGE: "exercised too little",
+    Status.UNMET: "missed an expected violation",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Summary:
+    """The results of a suite. `distrust` lists its failed sanity checks (`fencepost.suites.sanity_checks`).
+
+    `problems` has the claim of each finding that the suite showed, if it tracks findings.
+    """
+
+    name: str
+    entries: tuple[Entry, ...] = ()
+    distrust: tuple[str, ...] = ()
+    problems: tuple[str, ...] = ()
+    interrupted: bool = False
+
+    @property
+    def exit(self) -> Exit:
+        """The worst exit code of the runs.
+
+        From worst to best: a violation, a harness failure, a bad file, no verdict, too little coverage.
+        """
+        doubt = Exit.UNKNOWN if self.distrust or self.interrupted else Exit.VALID
+        return worst([doubt, *(entry.exit for entry in self.entries)])
+
+    @property
+    def gaps(self) -> list[str]:
+        """Why the suite may have missed a violation. It is complete if there is no such reason."""
+        runs = (f"{counted(self.count(status), 'run')} {what}" for status, what in _GAPS.items() if self.count(status))
+        return [*([INTERRUPTED] if self.interrupted else []), *runs, *self.distrust]
+
+    @property
+    def headline(self) -> str:
+        """One line on severity. Unless a safety violation was found, it opens with whether the suite is incomplete."""
+        unexpected = [entry for entry in self.entries if entry.status is Status.VIOLATION]
+        problems = [*self.problems, *{claim for entry in unexpected for claim in violated(entry)} - {*self.problems}]
+        unsafe = any(map(severity.is_safety, problems))
+        parts = severity.headline(problems).split("; ")
+        if not unsafe and not any(claims_with(self.entries, Verdict.VALID, Verdict.INVALID)):
+            parts[0] = "no verdict on safety"
+        if expected := sum(entry.planted and entry.status is Status.PASSED for entry in self.entries):
+            parts[0] += f", apart from {counted(expected, 'run')} with an expected violation" * (not unsafe)
+        if self.gaps:
+            parts.insert(len(parts) if unsafe else 0, "incomplete")
+        return "; ".join(parts)
+
+    @property
+    def subjects(self) -> list[str]:
+        """The names and versions of the code that the runs tested."""
+        found = (RunFolder(entry.folder).subject() for entry in self.entries if entry.folder is not None)
+        return sorted({subject.label for subject in found if subject is not None})
+
+    def count(self, status: Status) -> int:
+        return sum(entry.status is status for entry in self.entries)
+
+    @property
+    def seconds(self) -> float:
+        return sum(entry.seconds for entry in self.entries)
+
+    def to_dict(self) -> dict[str, Any]:
+        return {
+            "suite": self.name,
+            "headline": self.headline,
+            "exit_code": int(self.exit),
+            "complete": not self.gaps,
+            "gaps": self.gaps,
+            "counts": {str(status): self.count(status) for status in Status},
+            "distrust": list(self.distrust),
+            "seconds": round(self.seconds, 3),
+            "runs": [entry.to_dict() for entry in self.entries],
+        }
+
+
+def violated(entry: Entry) -> list[str]:
+    """Return the claims that a run violated. The run of a test's failure stands for that failure's claim only."""
+    if (failure := FailureRecord.of(entry)) is not None:
+        return [failure.signature.claim]
+    return [name for name, claim in _claims(entry) if claim.get("verdict") == Verdict.INVALID]
+
+
+def claims_with(entries: Iterable[Entry], *verdicts: Verdict) -> Iterator[str]:
+    """Yield the safety claims that got one of the verdicts in a run."""
+    for entry in entries:
+        for name, claim in _claims(entry):
+            informs = name in of_family(Family.INFORMATION)
+            if severity.is_safety(name) and not informs and claim.get("verdict") in verdicts:
+                yield name
+
+
+def _claims(entry: Entry) -> Iterable[tuple[str, Any]]:
+    claims: dict[str, Any] = (entry.results or {}).get("claims") or {}
+    return claims.items()
