@@ -16,7 +16,7 @@ import os
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
-from itertools import chain, product
+from itertools import product
 from math import prod
 from pathlib import Path
 from typing import Any
@@ -40,6 +40,8 @@ TEST_FIELDS = ("test", "thorough", "weight", "compose")
 
 #: The maximum number of runs that one entry may expand to.
 VARIANTS_MAX = 1000
+#: The same for all entries of a list together.
+RUNS_MAX = 100_000
 
 WEIGHT_MAX = 1000
 
@@ -133,7 +135,16 @@ def load(path: Path) -> Suite:
 def _entries(item: Item, suite: Path) -> tuple[SuiteEntry, ...]:
     if item.is_empty():
         raise InvalidValueError(item.found(), "at least one scenario file")
-    return tuple(chain.from_iterable(item.each("scenario files", lambda entry: _variants(entry, suite))))
+    runs: list[SuiteEntry] = []
+
+    def add(entry: Item) -> None:
+        runs.extend(_variants(entry, suite))
+        if len(runs) > RUNS_MAX:
+            item.document.add_problem(entry.path, f"more than {RUNS_MAX} runs up to here", "fewer seeds or entries")
+            item.document.finish()
+
+    item.each("scenario files", add)
+    return tuple(runs)
 
 
 def _variants(item: Item, suite: Path) -> tuple[SuiteEntry, ...]:

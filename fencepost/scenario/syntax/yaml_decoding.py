@@ -8,6 +8,7 @@ import yaml
 
 from checker.formats import code_pages
 from checker.formats.input_decoding import encoding_of
+from fencepost.scenario.syntax.yaml_parsing import LimitError, compose
 
 #: Byte order marks and Unicode spaces, which YAML would treat as ordinary characters.
 _UNSEEN = {0xFEFF: None, 0x200B: None, **dict.fromkeys((0xA0, 0x2007, 0x202F), " ")}
@@ -66,7 +67,10 @@ def _meaning(text: str, *, wrapped: bool = True) -> str | None:
     it.
     """
     try:
+        compose(text)  # applies the limits, which `yaml.parse` does not have
         events = list(yaml.parse(text, Loader=yaml.SafeLoader))
+    except LimitError:
+        return ""  # no repair helps, and the reader reports it
     except yaml.YAMLError:
         return None
     if not wrapped:

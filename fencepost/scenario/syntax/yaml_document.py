@@ -1,6 +1,6 @@
 """Reads YAML while tracking each value's line and field path, so that errors can point to them.
 
-Files are untrusted, so no objects are constructed: `yaml.compose` yields a node tree, from which only plain scalars,
+Files are untrusted, so no objects are constructed: `yaml_parsing` yields a node tree, from which only plain scalars,
 lists and mappings are read. A tag such as `!!python/object` is reported as an invalid value. Aliases let a few lines
 describe a tree of any size, so the number of values visited is limited to `VALUES_MAX`.
 
@@ -16,6 +16,7 @@ import difflib
 import re
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
+from functools import lru_cache
 from pathlib import Path
 from typing import TypeVar
 
@@ -23,11 +24,11 @@ import yaml
 
 from cluster.quantities import normalize_characters
 from fencepost.scenario.syntax.yaml_decoding import text_of
+from fencepost.scenario.syntax.yaml_parsing import TOO_MANY, VALUES_MAX, LimitError, compose
 
 T = TypeVar("T")
 
 BYTES_MAX = 1_000_000
-VALUES_MAX = 20_000
 _FOUND_CHARACTERS_MAX = 60
 
 #: YAML 1.1 reads 010 as 8 and 1:30 as 90. Authors never intend that, so neither is accepted as a number.
@@ -106,7 +107,7 @@ class Document:
     def visit(self) -> None:
         self.visited += 1
         if self.visited > VALUES_MAX:
-            self.add_problem("", f"more than {VALUES_MAX} values, aliases included", "a smaller file")
+            self.add_problem("", TOO_MANY, "a smaller file")
             self.finish()
 
     def _line(self, path: str) -> int | None:
@@ -287,11 +288,13 @@ def choice(name: str, allowed: Collection[str]) -> str:
 
 def match_name(name: str, allowed: Iterable[str]) -> str | None:
     """Return the allowed name that matches, ignoring case and word separators, or None."""
+    plain = _plain(name)
+    return next((known for known in allowed if known == name or _plain(known) == plain), None)
 
-    def plain(text: str) -> str:
-        return re.sub(r"[ _-]+", "-", normalize_characters(text)).lower()
 
-    return next((known for known in allowed if known == name or plain(known) == plain(name)), None)
+@lru_cache(maxsize=1024)
+def _plain(name: str) -> str:
+    return re.sub(r"[ _-]+", "-", normalize_characters(name)).lower()
 
 
 def one_of(allowed: Collection[str]) -> Callable[[Item], str]:
@@ -311,7 +314,7 @@ def open_yaml(path: Path, what: str) -> Item:
     """Return the root of a YAML file. `what` names it in errors, such as "a scenario". Raises ScenarioError."""
     text = _read(path, what)
     try:
-        node = yaml.compose(text, Loader=yaml.SafeLoader)
+        node = compose(text)
     except yaml.MarkedYAMLError as problem:
         mark = problem.problem_mark or problem.context_mark
         found = ": ".join(part for part in ("a syntax error", problem.context, problem.problem) if part)
@@ -321,8 +324,9 @@ def open_yaml(path: Path, what: str) -> Item:
         line = text.count("\n", 0, problem.position) + 1
         found = f"the character {text[problem.position]!r}"
         raise _unusable(path, found, "text without control characters", line) from None
-    except RecursionError:
-        raise _unusable(path, "lists or mappings nested too deeply", what) from None
+    except LimitError as problem:
+        remedy = "a smaller file" if problem.found == TOO_MANY else what
+        raise _unusable(path, problem.found, remedy, problem.line) from None
     if node is None:
         raise _unusable(path, "an empty file", what)
     return Item(Document(str(path)), "", node)

@@ -116,7 +116,7 @@ def test_a_file_of_a_gigabyte_is_not_read(tmp_path: Path) -> None:
 def test_nesting_without_end(tmp_path: Path, opening: str) -> None:
     path = tmp_path / "deep.yaml"
     path.write_text(opening * 20_000)
-    assert problems(path) == ["found lists or mappings nested too deeply; expected a scenario"]
+    assert problems(path) == ["1: found lists or mappings nested too deeply; expected a scenario"]
 
 
 def test_what_aliases_unfold_to_is_bounded(tmp_path: Path) -> None:

@@ -1,0 +1,96 @@
+"""Parses untrusted YAML into nodes, within limits, and applies merge keys (`<<`).
+
+The limits apply while the text is parsed, so an oversized file is refused after its first `VALUES_MAX` values. That is
+why libyaml supplies only the events: its own composer has no limits, and overflows the C stack on deep nesting.
+"""
+
+from __future__ import annotations
+
+import re
+from functools import lru_cache
+from typing import Any
+
+import yaml
+from yaml.composer import Composer, ComposerError
+
+VALUES_MAX = 20_000
+DEPTH_MAX = 100
+
+TOO_MANY = f"more than {VALUES_MAX} values, aliases included"
+
+_MERGE = "tag:yaml.org,2002:merge"
+#: libyaml accepts some of these, and then joins the line to the value above it.
+_TAB_IN_INDENTATION = re.compile(r"^[ -]*\t", re.MULTILINE)
+
+
+class LimitError(Exception):
+    """The text exceeds a limit at `line`, counted from 1. `found` says which."""
+
+    def __init__(self, found: str, line: int) -> None:
+        super().__init__(found, line)
+        self.found = found
+        self.line = line
+
+
+class _Composer(Composer, yaml.resolver.Resolver):
+    """PyYAML's composer, with limits and merge keys, on the events of any loader."""
+
+    def __init__(self, events: Any) -> None:
+        Composer.__init__(self)
+        yaml.resolver.Resolver.__init__(self)
+        self.check_event, self.peek_event, self.get_event = events.check_event, events.peek_event, events.get_event
+        self._depth = self._values = 0
+
+    def compose_node(self, parent: yaml.Node | None, index: Any) -> yaml.Node | None:
+        self._count(index is not None)  # a mapping's key has no index
+        self._depth += 1
+        if self._depth > DEPTH_MAX:
+            raise LimitError("lists or mappings nested too deeply", self._line())
+        node = super().compose_node(parent, index)
+        self._depth -= 1
+        return node
+
+    def compose_mapping_node(self, anchor: Any) -> yaml.MappingNode:
+        node = super().compose_mapping_node(anchor)
+        merges = [(key, value) for key, value in node.value if key.tag == _MERGE]
+        if not merges:
+            return node
+        # A mapping's own fields override merged ones, and an earlier source overrides a later one.
+        own, merged = [pair for pair in node.value if pair[0].tag != _MERGE], []
+        taken = {_identity(key) for key, _ in own}
+        for key, value in merges:
+            for source in value.value if isinstance(value, yaml.SequenceNode) else [value]:
+                if not isinstance(source, yaml.MappingNode) or source is node or source.end_mark is None:
+                    problem = "`<<` needs another mapping, or a list of them, such as `<<: *defaults`"
+                    raise ComposerError(None, None, problem, key.start_mark)
+                self._count(1 + len(source.value))
+                merged += [pair for pair in source.value if _identity(pair[0]) not in taken]
+                taken.update(_identity(name) for name, _ in source.value)
+        node.value = [*merged, *own]
+        return node
+
+    def _count(self, values: int) -> None:
+        self._values += values
+        if self._values > VALUES_MAX:
+            raise LimitError(TOO_MANY, self._line())
+
+    def _line(self) -> int:
+        return int(self.peek_event().start_mark.line) + 1
+
+
+def _identity(key: yaml.Node) -> object:
+    return key.value if isinstance(key, yaml.ScalarNode) else key
+
+
+@lru_cache(maxsize=16)
+def compose(text: str) -> yaml.Node | None:
+    """Return the root of a document, or None if it is empty. Raises LimitError, yaml.YAMLError.
+
+    Several readers look at one file, so they share its nodes and must not change them.
+    """
+    if yaml.__with_libyaml__ and not _TAB_IN_INDENTATION.search(text):
+        try:
+            return _Composer(yaml.CSafeLoader(text)).get_single_node()
+        except yaml.YAMLError:
+            pass  # the parser below names the character that it did not expect
+    return _Composer(yaml.SafeLoader(text)).get_single_node()
