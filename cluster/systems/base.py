@@ -362,6 +362,12 @@ def promises_of(system: System) -> Mapping[str, Any] | None:
     return found
 
 
+def limits_of(system: System) -> Mapping[str, Any]:
+    """Return the documented limits of the server: the `survives`, `clock` and `expiry_factor` of locks built on it."""
+    found: Mapping[str, Any] = getattr(system, "limits", {})
+    return found
+
+
 def features(system: System) -> frozenset[Feature]:
     """Return the system's optional features."""
     return frozenset(getattr(system, "features", ()))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
+from types import MappingProxyType
 
 from cluster.systems.base import Address, Feature, Launch, NodeCounts, NodeStatus, NodeUnreachable, NodeView
 from cluster.systems.server import Server, hangs_up, members, shell
@@ -13,6 +14,8 @@ START = 'printf %s "$2" >"$1"; exec "$3" agent -config-file "$1"'
 
 class Consul(Server):
     name = program = "consul"
+    #: A session may outlive its TTL by as much again.
+    limits = MappingProxyType({"expiry_factor": 2})
     node_counts = NodeCounts(3)
     tells_addresses = True
     features = frozenset({Feature.PORTS, Feature.DATA, Feature.NO_WALL_CLOCK})

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from types import MappingProxyType
 
 from cluster.systems.base import Feature, Launch, NodeCounts, NodeView
 from cluster.systems.server import Server, shell
@@ -22,6 +23,8 @@ exec "$4" --no-defaults --user="$(id -un)" --datadir="$1/db" --socket=socket --b
 
 class MariaDB(Server):
     name = "mariadb"
+    #: Replication is asynchronous by default, and `NOW()` is the wall clock.
+    limits = MappingProxyType({"survives": ("restart",), "clock": "wall"})
     node_counts = NodeCounts(1, 1, 1)
     features = frozenset({Feature.DATA})
     program = "mariadbd"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import struct
 from collections.abc import Mapping, Sequence
+from types import MappingProxyType
 from typing import Any
 
 from cluster.systems.base import Address, Feature, Launch, NodeCounts, NodeStatus, NodeUnreachable, NodeView
@@ -39,6 +40,8 @@ class MongoDB(Server):
     """A MongoDB replica set. Faults target its primary as `leader`."""
 
     name = "mongodb"
+    #: `$$NOW` and TTL indexes use the wall clock.
+    limits = MappingProxyType({"clock": "wall"})
     node_counts = NodeCounts(3, 1, 7)  # at most seven members can vote
     tells_addresses = True
     features = frozenset({Feature.DATA})

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from types import MappingProxyType
 
 from cluster.systems.base import Feature, Launch, NodeCounts, NodeView
 from cluster.systems.server import Server
@@ -12,6 +13,8 @@ ASKS_JETSTREAM = b'CONNECT {"verbose":false}\r\nSUB answer 1\r\nPUB $JS.API.INFO
 
 class Nats(Server):
     name = "nats"
+    #: A key's age is measured from its wall-clock timestamp.
+    limits = MappingProxyType({"clock": "wall"})
     node_counts = NodeCounts(3)
     tells_addresses = True
     features = frozenset({Feature.PORTS, Feature.DATA})

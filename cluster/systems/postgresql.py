@@ -7,6 +7,7 @@ import shutil
 import struct
 from collections.abc import Sequence
 from pathlib import Path
+from types import MappingProxyType
 
 from cluster.systems.base import Address, Feature, Launch, NodeCounts, NodeUnreachable, NodeView
 from cluster.systems.server import AS_USER, Server, program_here, shell
@@ -46,6 +47,8 @@ def message(body: bytes) -> bytes:
 
 class PostgreSQL(Server):
     name = "postgresql"
+    #: Replication is asynchronous by default, and `now()` is the wall clock.
+    limits = MappingProxyType({"survives": ("restart",), "clock": "wall"})
     node_counts = NodeCounts(1, 1, 1)
     features = frozenset({Feature.DATA})
     steps_down = True  # it refuses root

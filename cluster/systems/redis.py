@@ -24,6 +24,8 @@ class Redis(Server):
     """
 
     name = "redis"
+    #: Replication is asynchronous, and keys expire by the wall clock.
+    limits = MappingProxyType({"survives": ("restart",), "clock": "wall"})
     node_counts = NodeCounts(1, 1, 1)
     features = frozenset({Feature.DATA})
     program = "redis-server"
@@ -71,6 +73,8 @@ class RedisIndependent(Redis):
     """Independent servers for Redlock, whose clients need a majority."""
 
     name = "redis-independent"
+    #: Redlock tolerates the loss of a minority, but assumes that clocks do not jump.
+    limits = MappingProxyType({"survives": ("restart", "minority"), "clock": "wall"})
     node_counts = NodeCounts(5, 3)
 
 

@@ -93,6 +93,7 @@ def try_adapter(
         raise UserError(f"{library} is a function, whose locks accept no wait timeout; `try` needs an adapter class")
     scenario = adapter_scenario(library, LockTestSpec(), system, compose)
     scenario = replace(scenario, version=INSTALLED if installed else None)
+    promises = adapters.promises(scenario) or promises
     folder = layout.create(store, f"try-{found.class_name}", link=False).path
     colours = {CheckStatus.FINE: "green", CheckStatus.WRONG: "bold red"}
     marks: set[CheckStatus] = set()

@@ -29,7 +29,7 @@ from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError
-from fencepost.scenario import Scenario
+from fencepost.scenario import Scenario, adapters
 from fencepost.store.layout import folder_name
 
 #: No faults are injected into the shared server, so its leader need not be watched.
@@ -76,7 +76,7 @@ class Executor:
     async def run(self, case: Case) -> Attempt:
         folder = self._new_folder(case.name)
         scenario = case.prefixed(f"c{next(self._numbers)}-").scenario
-        rules = judging.rules_of(scenario, self._tokens_span_keys, self._subject.promises)
+        rules = judging.rules_of(scenario, self._tokens_span_keys, adapters.promises(scenario))
         await asyncio.to_thread(case_directories.prepare_case, scenario, rules, case.title, folder, self._folder)
         began, interrupts = time.monotonic(), Interrupts()
         if case.own_server and case_subprocess.needs_namespaces(scenario):

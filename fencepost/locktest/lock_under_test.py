@@ -65,7 +65,8 @@ def subject_of(scenario: Scenario) -> LockUnderTest:
     adapter, test = adapters.for_scenario(scenario), scenario.test
     assert adapter is not None
     assert test is not None
-    promises = adapters.promised(adapter)
+    promises = adapters.promises(scenario)
+    assert promises is not None
     if promises.permits > PERMITS_MAX:
         raise UserError(f"{adapter.name} has {promises.permits} permits; configure at most {PERMITS_MAX} for the test")
     nodes = scenario.nodes if scenario.deployment else node_counts(systems.create(scenario.system)).least

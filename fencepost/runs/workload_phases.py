@@ -29,7 +29,7 @@ from fencepost.runs.time_budgets import (
     main_budget_s,
     readiness,
 )
-from fencepost.scenario import Scenario, fault_plan
+from fencepost.scenario import Scenario, adapters, fault_plan
 from fencepost.scenario.model import RECOVER_QUORUM
 from nemesis.cluster_monitor import Monitor
 from nemesis.fault_ledger import Ledger
@@ -100,7 +100,7 @@ class RecordedPhases:
                 *service.wiretap.injectors(self._clients, signals),
             ],
             signals=signals,
-            clock_bound=ClockBound(scenario.clock_error, scenario.workload.lease_ms * NS_PER_MS),
+            clock_bound=_clock_bound(scenario),
         )
         self._monitor = Monitor(place, record=record, interval_s=service.clients.monitor_interval_s)
         self._problems: list[str] = []
@@ -316,3 +316,8 @@ def _messages(problem: BaseException) -> list[str]:
         return [message for part in problem.exceptions for message in _messages(part)]
     known = isinstance(problem, PlaceError | HarnessError)
     return [str(problem) if known else f"{type(problem).__name__}: {problem}"]
+
+
+def _clock_bound(scenario: Scenario) -> ClockBound:
+    limit = adapters.wall_clock_limit(scenario)
+    return ClockBound(scenario.clock_error, scenario.workload.lease_ms * NS_PER_MS, limit is None, limit)

@@ -7,7 +7,7 @@ import os
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import workloads
 from checker import DEFAULT_CLAIMS, PromiseError, Promises
@@ -32,7 +32,7 @@ from cluster.systems.base import promises_of
 from cluster.venvs import interpreters
 from cluster.venvs.wheels import is_distribution
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import program_adapter_file, replay_code_lookup
+from fencepost.scenario import program_adapter_file, replay_code_lookup, server_promises
 from fencepost.scenario.model import Scenario
 
 #: The directory of the shipped adapters.
@@ -86,8 +86,10 @@ def promises(scenario: Scenario) -> Promises | None:
     """
     try:
         if scenario.library is not None:
-            return promised(find(scenario.library, scenario.path))
-        declared = promises_of(systems.create(scenario.system))
+            declared: Any = _declared(find(scenario.library, scenario.path))
+        else:
+            declared = promises_of(systems.create(scenario.system))
+        declared = None if declared is None else server_promises.completed(scenario, declared)
     except UnknownNameError:
         part = "system" if scenario.library is None else "library"
         recorded = {} if scenario.path is None else RunFolder(scenario.path.parent).recorded().get(part)
@@ -95,8 +97,19 @@ def promises(scenario: Scenario) -> Promises | None:
     return Promises.of(declared) if isinstance(declared, Mapping) else None
 
 
+def wall_clock_limit(scenario: Scenario) -> str | None:
+    """Return who declares that leases follow the servers' wall clocks, or None. Raises UnknownNameError."""
+    found = for_scenario(scenario)
+    return server_promises.wall_clock_limit(scenario, {} if found is None else found.promises)
+
+
 def promised(found: Adapter) -> Promises:
-    """Return an adapter's declared promises plus the implied ones. Raises PromiseError.
+    """Return an adapter's own promises, without those that depend on a scenario's servers. Raises PromiseError."""
+    return Promises.of(_declared(found))
+
+
+def _declared(found: Adapter) -> dict[str, Any]:
+    """Return an adapter's declared promises plus the implied ones.
 
     `token` implies increasing tokens per key, and `acquire_shared` implies that readers share the lock.
     """
@@ -105,7 +118,7 @@ def promised(found: Adapter) -> Promises:
         declared.setdefault("shared", True)
     if "token" in found.can:
         declared.setdefault("tokens", "per-key")
-    return Promises.of(declared)
+    return declared
 
 
 def describe(scenario: Scenario) -> str:

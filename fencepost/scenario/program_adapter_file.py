@@ -213,6 +213,8 @@ def _promises(item: Item) -> dict[str, Any]:
         "survives": _some_of(promises.EVERYTHING),
         "permits": lambda one: one.integer(1, promises.PERMITS_MAX),
         "session_timeout_s": lambda one: one.number() or one.text("seconds"),  # Promises checks the range
+        "expiry_factor": lambda one: one.number() or one.text("a factor"),
+        "clock": one_of(get_args(promises.Clock)),
         "fair": Item.boolean,
         "shared": Item.boolean,
     }

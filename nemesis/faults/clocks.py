@@ -49,11 +49,14 @@ class ClockBound:
     """How much clock error the scenario allows.
 
     A clock's rate may be off by the fraction `error`, and it may jump by that fraction of `lease_ns`, the shortest
-    lease.
+    lease. That bound covers wall clocks only if leases follow them: `wall_declared_by` says who declares so. With
+    `any_wall_clock`, the lock must survive whatever wall clocks do.
     """
 
     error: float = 0.0
     lease_ns: int = 0
+    any_wall_clock: bool = False
+    wall_declared_by: str | None = None
 
     def broken_by(self, spec: FaultSpec) -> bool:
         options = spec.given()
@@ -152,8 +155,12 @@ class Clocks:
         detail: dict[str, object] = dict(spec.given())
         if "strobe" not in detail:
             detail.pop("period", None)
-        exempt = clock is Clock.LEASE or Feature.NO_WALL_CLOCK not in features(self._place.system)
+        declared_by = self._bound.wall_declared_by if clock is Clock.WALL else None
+        monotonic = self._bound.any_wall_clock or Feature.NO_WALL_CLOCK in features(self._place.system)
+        exempt = clock is Clock.LEASE or declared_by is not None or not monotonic
         breaks = (CLOCK_ERROR,) if exempt and self._bound.broken_by(spec) else ()
+        if breaks and declared_by is not None:
+            detail["declared_by"] = declared_by
         explicit = replace(spec, target=targets)
         summary = f"{clock} clock of {','.join(targets)}"
         return Fault(planned.id, self.kind, targets, detail, explicit, summary, breaks=breaks)

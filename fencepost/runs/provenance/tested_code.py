@@ -74,7 +74,7 @@ class Provenance:
         return {
             "name": adapter.name,
             "folder": str(adapter.root),
-            "promises": adapters.promised(adapter).to_dict(),
+            "promises": self._promises(),
             "packages": installed,
             "adapter": f"{adapter.module}:{adapter.class_name}",
             "shipped": adapter.root == adapters.SHIPPED.resolve(),
@@ -100,12 +100,17 @@ class Provenance:
         return {
             "name": adapter.name,
             "folder": str(adapter.root),
-            "promises": adapters.promised(adapter).to_dict(),
+            "promises": self._promises(),
             "packages": {identity.name: identity.version} if identity.version else {},
             "adapter": adapter.module,
             "stored_sha256": stored_sha256,
             "shipped": adapter.root == adapters.SHIPPED.resolve(),
         }
+
+    def _promises(self) -> dict[str, Any]:
+        promises = adapters.promises(self.scenario)
+        assert promises is not None
+        return promises.to_dict()
 
     def add_system(self, system: object) -> None:
         """Store the user's system module, if there is one, and identify the server's program. Raises OSError."""
