@@ -39,9 +39,9 @@ def load_adapter(root: str, file: str, module: str, name: str) -> Any:
 
 def main(fd: str, *adapter: str) -> None:
     load_file(RUNTIME, os.path.join(os.path.dirname(__file__), "runtime", "__init__.py"))
-    call_dispatch, fork_server, call_routing, subreaper = (
+    call_dispatch, fork_server, call_routing, subreaper, private_network = (
         importlib.import_module(f"{RUNTIME}.{name}")
-        for name in ("call_dispatch", "fork_server", "call_routing", "subreaper")
+        for name in ("call_dispatch", "fork_server", "call_routing", "subreaper", "private_network")
     )
     channel = socket.socket(fileno=int(fd))
     subreaper.adopt_orphans()
@@ -50,6 +50,7 @@ def main(fd: str, *adapter: str) -> None:
         channel = fork_server.serve(channel, lambda: load_adapter(*adapter))
         subreaper.adopt_orphans()
     channel.set_inheritable(False)
+    private_network.enter()
     try:
         factory = load_adapter(*adapter)
     except BaseException as error:

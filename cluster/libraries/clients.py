@@ -28,13 +28,13 @@ import psutil
 from cluster import pip_requirements, venvs
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
-from cluster.libraries import fork_launcher, process_tree
+from cluster.libraries import client_network, fork_launcher, process_tree
 from cluster.libraries.adapter_metadata import SECOND_RELEASE, Adapter
 from cluster.libraries.client_process import CHANNEL, ClientGoneError, ClientProcess, Spawn
 from cluster.libraries.message_formats import ClientProtocol, JsonProtocol, LineProtocol
 from cluster.libraries.program_adapter import Program, prepare
 from cluster.places import ownership_markers
-from cluster.places.base import HostsClients, Place
+from cluster.places.base import Directory, HostsClients, Place
 from cluster.places.processes.reaper import MARK_VARIABLE, Reaper
 from cluster.proxy_bypass import bypassing
 from cluster.systems.base import UNABLE, Address, NodeUnreachable, Outcome
@@ -62,6 +62,10 @@ class Server:
     nodes: Mapping[str, Address]
     lease_s: float
     access: Access = field(default_factory=Access)
+    #: Where the client's connections to each node and other label of the cluster's `Directory` must go.
+    routes: Mapping[str, Address] = field(default_factory=dict)
+    #: The name of each node by position, such as n2, if that differs.
+    numbered: Mapping[str, str] = field(default_factory=dict)
 
     def plain(self, client: str, clients: Collection[str], run: Path) -> dict[str, Any]:
         """Return the attributes of the `server` object that the adapter of `client` receives, as a JSON-ready dict.
@@ -69,7 +73,8 @@ class Server:
         `run` is the run directory.
         """
         nodes = [
-            {"name": name, "host": at.host, "port": at.port, "url": self.access.url(at)}
+            {"name": self.numbered.get(name, name), "service": name}
+            | {"host": at.host, "port": at.port, "url": self.access.url(at)}
             for name, at in self.nodes.items()
         ]
         own = self.nodes[self.node]
@@ -90,6 +95,8 @@ class LibraryClients:
         self._folder = folder.resolve()
         self._servers: dict[str, Server] = {}
         self._hosts: HostsClients | None = None
+        self._networks: dict[str, client_network.ClientNetwork] = {}
+        self._directory = Directory({})
         self._processes: dict[str, ClientProcess] = {}
         self._starting: dict[str, asyncio.Task[None]] = {}
         self._down: set[str] = set()
@@ -106,15 +113,34 @@ class LibraryClients:
             return None
         return venvs.installed(self._python).get(pip_requirements.normalized_name(self.adapter.packages[0]))
 
-    async def start(self, servers: Mapping[str, Server], place: Place | None = None) -> None:
-        """Start a process for each named client, on its own host if the place offers hosts. Raises PlaceError."""
+    async def start(
+        self,
+        servers: Mapping[str, Server],
+        place: Place | None = None,
+        directory: Directory | None = None,
+        outside: Collection[Address] = (),
+    ) -> None:
+        """Start a process for each named client, on its own host if the place offers hosts. Raises PlaceError.
+
+        With a `directory`, clients see the cluster's real names and addresses, and the `outside` servers.
+        """
         self._servers = dict(servers)
         if isinstance(place, HostsClients):
             self._hosts = place
             for name, server in servers.items():
                 reached = await place.add_client(name)
-                self._servers[name] = replace(server, nodes={node: reached[node] for node in server.nodes})
+                nodes = {node: reached[node] for node in server.nodes}
+                self._servers[name] = replace(server, nodes=nodes, routes={**server.routes, **reached})
         (self._folder / "clients").mkdir(exist_ok=True)
+        if directory is not None:
+            routes = {name: server.routes for name, server in self._servers.items()}
+            hosts = self._folder / "clients" / "hosts"
+            self._directory, self._networks = (
+                directory,
+                await client_network.open_networks(directory, routes, outside, hosts),
+            )
+            for name, server in self._servers.items():
+                self._servers[name] = replace(server, nodes={node: directory.nodes[node] for node in server.nodes})
         try:
             if self._launcher is None:
                 await self._reaper.start()
@@ -170,7 +196,7 @@ class LibraryClients:
         return LineProtocol(program.calls, releases_once=program.wrapper_options is not None)
 
     async def _open_program(self, process: ClientProcess, program: Program, server: Mapping[str, Any]) -> None:
-        environment = {**os.environ, **self._environment(), **program.environment(server)}
+        environment = {**os.environ, **self._environment(process.name), **program.environment(server)}
         failed = f"{process.name}: `{program.command}` did not print `@fencepost ready`"
         try:
             answer = await process.start(program.argv(), environment, self._watch, program.file.parent)
@@ -185,7 +211,7 @@ class LibraryClients:
         argv = [self._python, "-u", DRIVER, CHANNEL, adapter.root, adapter.file, adapter.module, adapter.class_name]
         stage = f"{process.name} did not start"
         try:
-            answer = await process.start([str(word) for word in argv], self._environment(), self._watch)
+            answer = await process.start([str(word) for word in argv], self._environment(process.name), self._watch)
             if "raised" in answer:
                 raise PlaceError(
                     f"{adapter.file} can't be loaded: {answer['raised']}: {answer['says']} (Python {answer['python']};"
@@ -198,12 +224,14 @@ class LibraryClients:
         if "raised" in answer:
             raise PlaceError(f"{stage} {_describe(answer)}; {process.log_tail()}")
 
-    def _environment(self) -> dict[str, str]:
+    def _environment(self, client: str) -> dict[str, str]:
         inherited = {name: value for name, value in os.environ.items() if name not in ("PYTHONPATH", "PYTHONHOME")}
         if venvs.is_own(self._python) and (path := os.environ.get(venvs.PATH_VARIABLE)):
             inherited["PYTHONPATH"] = path
         hosts = [address.host for server in self._servers.values() for address in server.nodes.values()]
-        inherited = bypassing(inherited, hosts)
+        hosts += [word for entry in self._directory.names for word in entry]
+        hosts += [address.host for address in self._directory.nodes.values()]
+        inherited = bypassing(inherited, hosts) | client_network.environment(self._networks.get(client))
         return {**inherited, **ownership_markers.environment(self._folder), MARK_VARIABLE: self._reaper.mark}
 
     def _watch(self, process: psutil.Process) -> None:
@@ -257,6 +285,8 @@ class LibraryClients:
         try:
             await all_of(process.kill() for process in self._processes.values())
         finally:
+            for network in self._networks.values():
+                await network.close()
             if self._launcher is None:
                 await self._reaper.stop()
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from pathlib import Path
 from types import MappingProxyType
@@ -311,6 +311,24 @@ class SupportsClockReadback(Protocol):
 class SupportsHealthChecks(Protocol):
     async def unhealthy(self, node: str) -> str | None:
         """Return why the node's own health check has not passed yet; None once it has, or if there is none."""
+
+
+@dataclass(frozen=True, slots=True)
+class Directory:
+    """The names and addresses that a client may learn from the cluster itself, or have in its configuration."""
+
+    #: Where each node serves clients.
+    nodes: Mapping[str, Address]
+    #: Other ports and services, by a label such as "balancer:80".
+    others: Mapping[str, Address] = field(default_factory=dict)
+    #: Host names, each with an IPv4 address.
+    names: tuple[tuple[str, str], ...] = ()
+
+
+@runtime_checkable
+class SupportsDiscovery(Protocol):
+    async def directory(self) -> Directory | None:
+        """Return the running cluster's directory; None if clients use only the addresses that they are given."""
 
 
 @runtime_checkable

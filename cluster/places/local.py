@@ -25,6 +25,7 @@ from cluster.places.base import (
     Clock,
     ClockOffset,
     ClockSetting,
+    Directory,
     DiskReport,
     Limits,
     Link,
@@ -230,6 +231,11 @@ class LocalPlace(LinkDelegation):
     def client_address(self, node: str) -> Address:
         self._node(node)
         return self.network.client_address(node)
+
+    async def directory(self) -> Directory | None:
+        if not getattr(self.system, "redirects_clients", False):
+            return None
+        return Directory({node: entry.view.listen for node, entry in self._nodes.items()})
 
     async def cut_clients(self, nodes: Collection[str]) -> None:
         await self.network.cut_clients(nodes)

@@ -43,7 +43,7 @@ class MongoDB(Server):
     #: `$$NOW` and TTL indexes use the wall clock.
     limits = MappingProxyType({"clock": "wall"})
     node_counts = NodeCounts(3, 1, 7)  # at most seven members can vote
-    tells_addresses = True
+    tells_addresses = redirects_clients = True
     features = frozenset({Feature.DATA})
     program = "mongod"
     conda_packages = ("mongodb",)

@@ -16,7 +16,7 @@ class Nats(Server):
     #: A key's age is measured from its wall-clock timestamp.
     limits = MappingProxyType({"clock": "wall"})
     node_counts = NodeCounts(3)
-    tells_addresses = True
+    tells_addresses = redirects_clients = True
     features = frozenset({Feature.PORTS, Feature.DATA})
     ports = ("peer",)
     program = "nats-server"

@@ -88,7 +88,7 @@ class RedisSentinel(Redis):
     name = "redis-sentinel"
     node_counts = NodeCounts(5, 3)
     roles = ("primary", "replica", "sentinel")
-    tells_addresses = True
+    tells_addresses = redirects_clients = True
     #: Sentinel's down-after-milliseconds and failover-timeout.
     down_after_ms = 1_000
     failover_timeout_ms = 5_000

@@ -19,7 +19,7 @@ class RedisCluster(Redis):
     node_counts = NodeCounts(6, 3)
     roles = ("primary", "replica")
     shards = (("n1", "n4"), ("n2", "n5"), ("n3", "n6"))
-    tells_addresses = True
+    tells_addresses = redirects_clients = True
     features = frozenset({Feature.PORTS, Feature.DATA})
     ports = ("bus",)
     node_timeout_ms = 2_000

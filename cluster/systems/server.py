@@ -71,6 +71,8 @@ class Server:
     reports_leader = False
     #: Whether nodes exchange their addresses, which must then be the same for all peers.
     tells_addresses = False
+    #: Whether clients learn those addresses too, and connect to them instead of the ones that they were given.
+    redirects_clients = False
     #: The liveness request. With None, accepting a connection suffices.
     hello: bytes | None = None
     #: The readiness request, if it differs from `hello`.

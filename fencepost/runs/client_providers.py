@@ -7,16 +7,17 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from cluster import venvs
+from cluster import places, venvs
 from cluster.libraries import cpu_contention
 from cluster.libraries.adapter_metadata import Adapter
 from cluster.libraries.clients import LibraryClients, Server
-from cluster.places.base import Place
+from cluster.places.base import Directory, Place
 from cluster.systems.base import Address, LockClient, System, client_nodes
 from cluster.systems.server import access_of
 from fencepost.runs.provenance.tested_code import Provenance
 from fencepost.runs.time_budgets import LIBRARY_BUDGET_S, PhaseError, bounded
 from fencepost.scenario import Scenario, adapters
+from fencepost.scenario.model import addresses as addresses_of
 from nemesis.cluster_monitor import INTERVAL_S, LONE_INTERVAL_S
 from nemesis.faults.clients import client_name
 
@@ -47,8 +48,11 @@ class ClientProvider:
         """Copy the clients' code to the run directory, and return the `library` section of versions.json."""
         return None
 
-    async def start(self, hosts: Place | None) -> None:
-        """Start the clients, on their own hosts if `hosts` provides them. Raises PhaseError, PlaceError."""
+    async def start(self, hosts: Place | None, directory: Directory | None = None) -> None:
+        """Start the clients, on their own hosts if `hosts` provides them. Raises PhaseError, PlaceError.
+
+        With a `directory`, processes use its names and addresses, which lead along their routes.
+        """
 
     async def connect(self, node: str, thread: int) -> LockClient:
         return await self._system.connect(self._route(thread, node), self._timeout_s)
@@ -84,13 +88,17 @@ class LibraryProvider(ClientProvider):
     def record(self, provenance: Provenance) -> dict[str, Any] | None:
         return provenance.add_library(self.processes.adapter, self._environment)
 
-    async def start(self, hosts: Place | None) -> None:
+    async def start(self, hosts: Place | None, directory: Directory | None = None) -> None:
         nodes, workload = client_nodes(self._system, self._scenario.node_names()), self._scenario.workload
         servers, lease_s, access = {}, workload.lease_ms / 1000, access_of(self._system)
+        labels = () if directory is None else (*directory.nodes, *directory.others)
+        ids = dict(zip(self._scenario.node_names(), places.node_names(self._scenario.nodes), strict=True))
         for thread in range(workload.clients):
             addresses = {node: self._route(thread, node) for node in nodes}
-            servers[client_name(thread)] = Server(nodes[thread % len(nodes)], addresses, lease_s, access)
-        await bounded(self.processes.start(servers, hosts), LIBRARY_BUDGET_S, "the client processes did not start")
+            routes = {name: self._route(thread, name) for name in labels}
+            servers[client_name(thread)] = Server(nodes[thread % len(nodes)], addresses, lease_s, access, routes, ids)
+        starting = self.processes.start(servers, hosts, directory, addresses_of(self._scenario.outside))
+        await bounded(starting, LIBRARY_BUDGET_S, "the client processes did not start")
 
     async def connect(self, node: str, thread: int) -> LockClient:
         return await self.processes.connect(client_name(thread), self._timeout_s)

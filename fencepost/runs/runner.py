@@ -355,7 +355,7 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
         logger.exception("the run failed")
     if interrupts.failure is not None:
         failure = interrupts.failure
-    breaches = () if run is None else run.service.contract.breaches()
+    breaches = () if run is None else (*run.service.contract.breaches(), *run.service.notices)
     if failure is not None:
         logger.error("the harness failed: %s", failure)
     for breach in breaches:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Mapping
 
 from cluster import places, systems
 from cluster.errors import PlaceError
-from cluster.places.base import CutsClients, Equippable, KnowsVersion, Place
+from cluster.libraries import client_network
+from cluster.places.base import CutsClients, Directory, Equippable, KnowsVersion, Place, SupportsDiscovery
 from cluster.places.proxies.client_proxies import ClientProxies
 from cluster.places.simulation_options import SupportsSimulationOptions
 from cluster.systems.base import Address, LockClient, TakesSnapshots, client_nodes
@@ -69,6 +71,9 @@ class Service:
         #: The proxies in front of the nodes, used only if the scenario drops replies.
         self.doors: ClientProxies | None = None
         self.wiretap = recording_proxies.RecordingProxies()
+        self._others: Mapping[str, Address] = {}
+        #: Limitations of this machine that may explain the run's result.
+        self.notices: list[str] = []
 
     def version(self) -> str:
         there = self.place.system_version() if isinstance(self.place, KnowsVersion) else None
@@ -91,11 +96,24 @@ class Service:
             doors = ClientProxies({node: self.client_address(node) for node in self.place.nodes})
             await doors.open()
             self.doors = doors
+        directory = await self._directory()
+        self._others = {} if directory is None else directory.others
         if recording_proxies.are_needed(self._scenario):
             nodes = {node: self.client_address(node) for node in self.place.nodes}
-            await self.wiretap.open(self._scenario.workload.clients, nodes)
+            await self.wiretap.open(self._scenario.workload.clients, {**nodes, **self._others})
         # Clients on their own hosts would bypass the proxies, which are on this host.
-        await self.clients.start(self.place if self.doors is None and not self.wiretap.proxies else None)
+        await self.clients.start(self.place if self.doors is None and not self.wiretap.proxies else None, directory)
+
+    async def _directory(self) -> Directory | None:
+        """Return the names and addresses to show to client processes, if the cluster has any and that is possible."""
+        if self.clients.processes is None or not isinstance(self.place, SupportsDiscovery):
+            return None
+        directory = await self.place.directory()
+        if directory is not None and (reason := client_network.unsupported()) is not None:
+            self.notices.append(f"clients cannot use service names or addresses that the cluster announces: {reason}")
+            logger.warning("%s", self.notices[-1])
+            return None
+        return directory
 
     def client_address(self, node: str) -> Address:
         """Return the address at which clients reach the node."""
@@ -104,7 +122,7 @@ class Service:
         return self.place.client_address(node) if isinstance(self.place, CutsClients) else self.place.address(node)
 
     def _route(self, thread: int, node: str) -> Address:
-        return self.wiretap.address(thread, node) or self.client_address(node)
+        return self.wiretap.address(thread, node) or self._others.get(node) or self.client_address(node)
 
     async def connect(self, node: str, thread: int) -> LockClient:
         """Open a client for a workload thread. The system's exceptions propagate."""

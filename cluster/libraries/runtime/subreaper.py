@@ -20,5 +20,9 @@ def adopt_orphans() -> None:
 
 if __name__ == "__main__":
     adopt_orphans()
+    if os.environ.get("FENCEPOST_NETWORK"):  # -I keeps this directory off the import path
+        import runpy
+
+        runpy.run_path(os.path.join(os.path.dirname(__file__), "private_network.py"))["enter"]()
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # Python ignores it, and the command would inherit that
     os.execvp(sys.argv[1], sys.argv[1:])

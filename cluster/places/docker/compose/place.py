@@ -16,10 +16,11 @@ from cluster.container_spec import Deployment
 from cluster.errors import PlaceError
 from cluster.places import node_names, ownership_markers
 from cluster.places.agents.network_agent import AGENT_PORT
-from cluster.places.base import Capability, Link
+from cluster.places.base import Capability, Directory, Link, ProcessState
 from cluster.places.docker import engine, networks, node_image
 from cluster.places.docker.compose import compose_cli, images, isolation, project
 from cluster.places.docker.compose.compose_cli import Document
+from cluster.places.docker.compose.directory import Host, directory_of
 from cluster.places.docker.compose.leader_probe import LeaderTracker
 from cluster.places.docker.container_settings import Containers
 from cluster.places.docker.node_base import ContainerNode
@@ -42,6 +43,9 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         self._subjects: list[Subject] = []
         self._healthy: set[str] = set()
         self._status_addresses: dict[str, Address] = {}
+        #: The containers of the services that are not nodes.
+        self._others: list[tuple[str, Container, ContainerNode]] = []
+        self._hosts: list[Host] | None = None
         self._relays = contextlib.AsyncExitStack()
         self._leader = None if deployment.leader is None else LeaderTracker(deployment.leader, system, self._execute)
         entries = nodes if deployment.image else project.node_services(self._project, deployment.services, system.name)
@@ -112,6 +116,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
                 await call(f"{copy.source} could not be copied", _copy_into, containers, container, copy)
             if (node := labels.get(engine.NODE_LABEL)) is None:
                 created.append(ContainerNode(containers, service, self._folder / "services" / service, container))
+                self._others.append((service, container, created[-1]))
             else:
                 name = node if node == service else f"{node} ({service})"
                 self._nodes[node] = ContainerNode(containers, name, self._home(node), container)
@@ -124,6 +129,21 @@ class ComposePlace(ContainerPlace[ContainerNode]):
 
     def address(self, node: str) -> Address:
         return self._status_addresses.get(node) or self.client_address(node)
+
+    async def directory(self) -> Directory:
+        if self._hosts is None:
+            assert self._engine is not None
+            self._hosts = await self._engine.call("the containers could not be inspected", self._inspect_hosts)
+        nodes = {node: network.inner for node, network in self._networks.by_node.items()}
+        return directory_of(nodes, self._hosts, reachable=self._networks.direct)
+
+    def _inspect_hosts(self) -> list[Host]:
+        agents = [(self._services[node], network.container) for node, network in self._networks.by_node.items()]
+        found = (
+            Host.of(name, container, self._networks.name, project.declared_ports(self._project["services"][name]))
+            for name, container in (*agents, *(other[:2] for other in self._others))
+        )
+        return [host for host in found if host is not None]
 
     async def probe_leader(self, node: str, timeout: float) -> NodeStatus | None:
         if self._leader is None:
@@ -141,9 +161,18 @@ class ComposePlace(ContainerPlace[ContainerNode]):
     async def unhealthy(self, node: str) -> str | None:
         # At the first start only: a check's interval, 30 s by default, must not count as recovery time.
         problem = None if node in self._healthy else await self._node(node).unhealthy()
+        if problem is None and node == self.nodes[0] and node not in self._healthy:
+            problem = await self._unhealthy_service()
         if problem is None:
             self._healthy.add(node)
         return problem
+
+    async def _unhealthy_service(self) -> str | None:
+        """Describe a running service other than the nodes, such as a load balancer, that is not healthy yet."""
+        for name, _, service in self._others:
+            if (problem := await service.unhealthy()) is not None and await service.state() is ProcessState.RUNNING:
+                return f"the service {name} is not ready: {problem}"
+        return None
 
     async def probe_link(self, link: Link, timeout: float) -> bool:
         """Probe the target's agent, which shares its address, so the server's protocol does not matter."""

@@ -132,6 +132,12 @@ def client_port(name: str, service: Document, exposed: Collection[str], usual: i
     return usual
 
 
+def declared_ports(service: Document) -> frozenset[int]:
+    """Return the container's TCP ports in the service's `ports` and `expose`."""
+    entries = (*service.get("ports", ()), *service.get("expose", ()))
+    return frozenset(port for entry in entries if (port := _tcp_port(entry)) is not None)
+
+
 def _tcp_port(entry: Any) -> int | None:
     text = f"{entry['target']}/{entry.get('protocol', 'tcp')}" if isinstance(entry, dict) else str(entry)
     port = text.rpartition(":")[2].removesuffix("/tcp")
