@@ -449,6 +449,8 @@ def test_a_system_is_found_beside_its_scenario_and_from_the_runs_folder(tmp_path
             "fair": True,
             "permits": 1,
             "shared": False,
+            "clock": "monotonic",
+            "declared_by": "the system cli_test_locks:Locks",
         },
         "folder": str((tmp_path / "mine").resolve()),
     }
