@@ -45,8 +45,10 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     affected: str = ""
     #: A version that also showed the violation, and is newer than the one that the suite runs.
     newer: str = ""
-    #: The release with the fix, unless the control scenario runs that release.
-    fixed_in: str = ""
+    #: For a fixed bug: the release just before the one that the control runs, according to the project's index.
+    before_control: str = ""
+    #: The adapters of other libraries that contain the same code.
+    shared_by: tuple[str, ...] = ()
     workaround: str = ""
     reports: tuple[Report, ...] = ()
     remark: str = ""
@@ -61,10 +63,9 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Library(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A library's row in the page's table of guarantees. `see` names the entries that explain its failures."""
+    """A library's row in the page's table of guarantees."""
 
     name: str
-    see: tuple[str, ...] = ()
 
 
 class Facts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -106,13 +107,8 @@ def _problems(facts: Facts) -> Iterator[str]:
     yield from (
         f"the scenario {name} is in several entries" for name, count in Counter(facts.scenarios).items() if count > 1
     )
-    for adapter, library in facts.libraries.items():
-        yield from (
-            f"{adapter}: there is no entry {name}, which `see` names"
-            for name in library.see
-            if name not in facts.findings
-        )
     for name, entry in facts.findings.items():
+        yield from (f"{name}: there is no library {one}" for one in entry.shared_by if one not in facts.libraries)
         yield from (f"{name}: {field} is missing" for field in _NEEDED[entry.kind] if not getattr(entry, field))
         for scenario in entry.scenarios:
             try:

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import re
 import textwrap
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 
+from fencepost.findings_page import guarantees
 from fencepost.findings_page.facts import Entry, Facts, Kind, violated
 from fencepost.findings_page.run_summaries import LockTestSummary, RunCounts
-from fencepost.locktest.results.result import State
 
 HEAD = """\
 # Findings
@@ -19,9 +18,16 @@ What Fencepost found in other projects' locks. `fencepost field` generates this 
 
 ## Libraries by guarantee
 
-Each row is one [`fencepost test`](guides/test.md) of a shipped adapter. *Held* means that no case violated the claim,
-which is not a proof: some entries below need a setting, call or race that the test lacks. A dash means that the claim
-does not apply. In parentheses are the cases that ran short of CPU time, which can hide a violation.
+Each row combines one [`fencepost test`](guides/test.md) of a shipped adapter with the numbered entries below about the
+same release and server. In parentheses are the cases that ran short of CPU time, which can hide a violation.
+
+| Cell | Meaning |
+|---|---|
+| **broken** | the named entries show a bug |
+| limit | the named entries show documented behaviour or a pitfall |
+| unconfirmed | the test reported a violation that has no entry, so no control or promise supports it |
+| held | no case and no entry violates the claim, which is not a proof |
+| - | the claim does not apply, or was not tested |
 """
 
 METHOD = """\
@@ -44,15 +50,6 @@ other than those named were not tested. Workarounds follow from the control or f
 for in a snapshot of GitHub's issues; tooz and etcd3gw use Launchpad, which was not searched.
 """
 
-#: The table's columns, by claim.
-COLUMNS = {
-    "mutual-exclusion": "One holder",
-    "fencing": "Tokens increase",
-    "told": "Loss is reported",
-    "available": "Free lock is granted",
-    "answers": "Release is truthful",
-    "timely": "Wait limit is kept",
-}
 #: The headings of bugs, most severe first, and the claims that belong under each.
 SEVERITIES = {
     "two holders": ("mutual-exclusion", "permits", "read-write", "protects", "fencing", "resource", "told"),
@@ -61,11 +58,10 @@ SEVERITIES = {
 }
 FOUND_BY = {"script": "script", "search": "search", "both": "script and search", "test": "`fencepost test`"}
 
-_CELLS = {State.BROKEN: "**broken**", State.NOT_PROMISED: "-"}
 _TABLES: dict[Kind, tuple[str, tuple[str, ...]]] = {
     "documented": ("Documented behaviour and pitfalls", ("No.", "Library", "What happens", "Workaround", "Evidence")),
     "fixed": ("Fixed", ("No.", "Affected", "What happened", "Fixed by", "Evidence")),
-    "holds": ("No violation found", ("Library", "Faults", "Passed")),
+    "holds": ("Scenarios without a violation", ("Library", "Faults", "Passed", "Entries about this release")),
 }
 _wrapped = partial(textwrap.fill, width=120, break_long_words=False, break_on_hyphens=False)
 
@@ -80,12 +76,13 @@ def page(facts: Facts, seen: Mapping[str, RunCounts], tested: Mapping[str, LockT
     kinds = ["bug", *_TABLES]
     names = sorted(published, key=lambda name: (kinds.index(published[name].kind), _severity(published[name])))
     numbers = {name: number for number, name in enumerate(names, 1)}
-    blocks = [HEAD, _guarantees(facts, tested, numbers), _servers([*seen.values(), *tested.values()]), METHOD]
+    table = _guarantees(guarantees.rows(published, facts.libraries, seen, tested), numbers)
+    blocks = [HEAD, table, _servers([*seen.values(), *tested.values()]), METHOD]
     for severity, heading in enumerate(SEVERITIES):
         if bugs := [name for name in names if published[name].kind == "bug" and _severity(published[name]) == severity]:
             blocks += [f"## Bugs: {heading}", *(_bug(numbers[name], published[name], seen) for name in bugs)]
     for kind, (title, columns) in _TABLES.items():
-        if rows := [_row(numbers[name], published[name], seen) for name in names if published[name].kind == kind]:
+        if rows := [_row(name, published, seen, numbers) for name in names if published[name].kind == kind]:
             blocks += [f"## {title}", _table(columns, rows)]
     return "\n\n".join(block.rstrip("\n") for block in blocks) + "\n"
 
@@ -101,21 +98,29 @@ def _severity(entry: Entry) -> int:
     return next((rank for rank, group in enumerate(SEVERITIES.values()) if claims & set(group)), len(SEVERITIES) - 1)
 
 
-def _guarantees(facts: Facts, tested: Mapping[str, LockTestSummary], numbers: Mapping[str, int]) -> str:
-    rows = []
-    for adapter, library in facts.libraries.items():
-        if (test := tested.get(adapter)) is not None:
-            states = (test.claims.get(claim, State.NOT_PROMISED) for claim in COLUMNS)
-            see = ", ".join(map(str, sorted(numbers[name] for name in library.see if name in numbers)))
-            count = f"{test.cases} ({test.starved})" if test.starved else str(test.cases)
-            cells = (_CELLS.get(state, state) for state in states)
-            rows.append([f"{library.name} {test.library}", f"`{adapter}`", count, *cells, see])
-    return _table(("Library", "Adapter", "Cases", *COLUMNS.values(), "Entries"), rows)
+def _guarantees(rows: Sequence[guarantees.Row], numbers: Mapping[str, int]) -> str:
+    def cell(row: guarantees.Row, column: str) -> str:
+        groups = (("**broken**", row.bugs[column]), ("limit", row.limits[column]))
+        cited = [f"{word}: {_numbers(names, numbers)}" for word, names in groups if names]
+        return "; ".join(cited) or row.tested(column)
+
+    lines = []
+    for row in rows:
+        test = row.test
+        count = "" if test is None else f"{test.cases} ({test.starved})" if test.starved else str(test.cases)
+        cells = (cell(row, column) for column in guarantees.COLUMNS)
+        adapter = f"`{row.adapter}`" if row.adapter else ""
+        lines.append([f"{row.name} {row.release[1]}", row.backend, adapter, count, *cells])
+    return _table(("Library", "Server", "Adapter", "Cases", *guarantees.COLUMNS), lines)
+
+
+def _numbers(names: Iterable[str], numbers: Mapping[str, int]) -> str:
+    return ", ".join(map(str, sorted({numbers[name] for name in names})))
 
 
 def _servers(observed: Sequence[RunCounts | LockTestSummary]) -> str:
-    # Setups such as redis-sentinel run the same program as redis. `files` is only a directory.
-    servers = {re.sub(r"[-_:]\S*", "", one.server) for one in observed if not one.server.startswith("files")}
+    # `files` is only a directory.
+    servers = {f"{one.backend} {one.server.rpartition(' ')[2]}" for one in observed if one.backend != "files"}
     return _wrapped(f"Servers: {', '.join(sorted(servers))}.")
 
 
@@ -133,13 +138,25 @@ def _bug(number: int, entry: Entry, seen: Mapping[str, RunCounts]) -> str:
     return f"### {number}. {entry.library}: {entry.title}\n\n{_wrapped(entry.happened)}\n\n{listed}"
 
 
-def _row(number: int, entry: Entry, seen: Mapping[str, RunCounts]) -> list[str]:
+def _row(
+    name: str, published: Mapping[str, Entry], seen: Mapping[str, RunCounts], numbers: Mapping[str, int]
+) -> list[str]:
+    entry = published[name]
     library = f"{entry.library} {_versions(entry, seen)}"
     if entry.kind == "holds":
-        return [library, entry.happened, f"{_names(entry)}: {_count(entry.scenarios, seen)}"]
+        others = _numbers(guarantees.entries_about(seen[entry.scenarios[0]].release, published, seen), numbers)
+        return [library, entry.happened, f"{_names(entry)}: {_count(entry.scenarios, seen)}", others]
     happened = f"{entry.happened} Documentation: {entry.promise}." if entry.kind == "documented" else entry.happened
-    remedy = entry.workaround if entry.kind == "documented" else entry.fixed_in or seen[entry.controls[0]].library
-    return [str(number), library, f"{happened} {_links(entry)}".strip(), remedy, _evidence(entry, seen)]
+    remedy = entry.workaround if entry.kind == "documented" else _fixed_by(entry, seen)
+    return [str(numbers[name]), library, f"{happened} {_links(entry)}".strip(), remedy, _evidence(entry, seen)]
+
+
+def _fixed_by(entry: Entry, seen: Mapping[str, RunCounts]) -> str:
+    """Name the control's release as the fix only if the violation was shown in the release before it."""
+    affected, control = seen[entry.scenarios[0]].library, seen[entry.controls[0]].library
+    if control == affected:
+        return "not run"
+    return control if affected == entry.before_control else f"{control} or earlier"
 
 
 def _versions(entry: Entry, seen: Mapping[str, RunCounts]) -> str:

@@ -36,7 +36,18 @@ class Versions(msgspec.Struct, frozen=True):
     @property
     def library(self) -> str:
         """The version of the library or, for a server's own lock, of the server."""
-        return next(iter(self.packages.values()), self.server.rpartition(" ")[2])
+        return self.release[1]
+
+    @property
+    def release(self) -> tuple[str, str]:
+        """The name and version of the library or, for a server's own lock, of the server."""
+        name, _, version = self.server.rpartition(" ")
+        return next(iter(self.packages.items()), (name, version))
+
+    @property
+    def backend(self) -> str:
+        """The server's program: setups such as redis-sentinel run the same one as redis."""
+        return re.split(r"[-_:\s]", self.server)[0]
 
 
 class RunCounts(Versions, frozen=True):

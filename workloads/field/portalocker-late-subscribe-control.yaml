@@ -1,7 +1,7 @@
-# Control for portalocker-late-subscribe: portalocker 4.5.0, which waits for the confirmation.
+# Control for portalocker-late-subscribe: portalocker 4.2.0, which waits for the confirmation.
 name: portalocker-late-subscribe-control
 library: portalocker:Patient
-version: "4.5.0"
+version: "4.2.0"
 time_limit: 48s
 workload:
   kind: mutex

@@ -1,7 +1,7 @@
-# Control for portalocker-stopped-holder: portalocker 4.5.0.
+# Control for portalocker-stopped-holder: portalocker 4.2.0.
 name: portalocker-stopped-holder-control
 library: portalocker:Unfenced
-version: "4.5.0"
+version: "4.2.0"
 time_limit: 18s
 workload:
   kind: mutex

@@ -1,8 +1,8 @@
-# In redis-py 7.1.0, an asynchronous release that is cancelled during an outage cannot be repeated, and the lock stays
+# In redis-py 7.1.1, an asynchronous release that is cancelled during an outage cannot be repeated, and the lock stays
 # forever.
 name: redis-asyncio-cancel-release
 library: redis-asyncio:Impatient
-version: "7.1.0"
+version: "7.1.1"
 time_limit: 16s
 workload:
   kind: mutex

@@ -1,7 +1,7 @@
-# Control for redis-extend-negative: redis-py 8.2.1.
+# Control for redis-extend-negative: redis-py 8.2.0.
 name: redis-extend-negative-control
 library: redis-py:Shortened
-version: "8.2.1"
+version: "8.2.0"
 time_limit: 6s
 workload:
   kind: mutex

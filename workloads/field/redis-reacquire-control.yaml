@@ -1,7 +1,7 @@
-# Control for redis-reacquire: redis-py 8.2.1.
+# Control for redis-reacquire: redis-py 8.2.0.
 name: redis-reacquire-control
 library: redis-py:ZeroTimeout
-version: "8.2.1"
+version: "8.2.0"
 time_limit: 6s
 workload:
   kind: mutex

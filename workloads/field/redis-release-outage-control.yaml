@@ -1,7 +1,7 @@
-# Control for redis-release-outage: redis-py 8.2.1.
+# Control for redis-release-outage: redis-py 8.2.0.
 name: redis-release-outage-control
 library: redis-py:FromUrl
-version: "8.2.1"
+version: "8.2.0"
 time_limit: 16s
 workload:
   kind: mutex

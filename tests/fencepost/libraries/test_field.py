@@ -13,7 +13,7 @@ from cluster.libraries import adapter_metadata
 from cluster.registry import UnknownNameError
 from fencepost.commands.findings_page import RUNS, TESTS, saved
 from fencepost.exits import UserError
-from fencepost.findings_page import facts, page, run_summaries
+from fencepost.findings_page import facts, guarantees, page, run_summaries
 from fencepost.findings_page.run_summaries import RunCounts
 from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.scenario import adapters, shipped
@@ -100,10 +100,48 @@ def test_the_page_is_up_to_date():
     assert PAGE.read_text() == page.page(FACTS, SEEN, TESTED)
 
 
-def test_the_page_explains_every_broken_guarantee():
-    assert set(TESTED) == set(FACTS.libraries)
-    broken = [name for name, test in TESTED.items() if State.BROKEN in test.claims.values()]
-    assert not [name for name in broken if not FACTS.libraries[name].see]
+def table(text, heading):
+    """Return the rows of the last table in a section, as dictionaries."""
+    block = re.findall(r"(?m)(?:^\|.*\n)+", text.partition(f"## {heading}\n")[2].partition("\n## ")[0])[-1]
+    header, _, *rows = ([cell.strip() for cell in line.split("|")[1:-1]] for line in block.splitlines())
+    return [dict(zip(header, row, strict=True)) for row in rows]
+
+
+def test_the_published_table_contradicts_no_entry():
+    text = PAGE.read_text()
+    rows = table(text, "Libraries by guarantee")
+    assert {row["Adapter"].strip("`") for row in rows} >= set(FACTS.libraries)
+    for entry in (entry for entry in FACTS.findings.values() if entry.kind == "bug"):
+        number = re.search(rf"### (\d+)\. {re.escape(f'{entry.library}: {entry.title}')}", text)[1]
+        for scenario in entry.scenarios:
+            run = SEEN[scenario]
+            names = {FACTS.libraries[name].name for name, test in TESTED.items() if test.release == run.release}
+            labels = {f"{name} {run.library}" for name in names or [entry.library]}
+            about = [row for row in rows if row["Library"] in labels and row["Server"] == run.backend]
+            columns = [title for title, claims in guarantees.COLUMNS.items() if facts.violated(scenario) & set(claims)]
+            cells = [row[column] for row in about for column in columns]
+            assert cells, scenario
+            assert all(number in re.findall(r"\d+", cell) and "broken" in cell for cell in cells), (scenario, cells)
+
+
+@pytest.mark.parametrize(
+    ("version", "state", "cell"),
+    [("0.4.1", State.HELD, "**broken**: 1"), ("0.5", State.HELD, "held"), ("0.5", State.BROKEN, "unconfirmed")],
+)
+def test_an_entry_overrides_the_test_of_the_same_release(version, state, cell):
+    names = ("sherlock-expire-none", "sherlock-expire-none-control")
+    seen = dict.fromkeys(names, RunCounts({"sherlock": "0.4.1"}, "redis 7.0.15", runs=1, as_expected=1))
+    test = run_summaries.LockTestSummary({"sherlock": version}, "redis 7.0.15", 9, {"mutual-exclusion": state})
+    assert table(page.page(FACTS, seen, {"sherlock": test}), "Libraries by guarantee")[0]["One holder"] == cell
+
+
+@pytest.mark.parametrize(("affected", "fixed_by"), [("0.4.0", "0.4.1"), ("0.3.2", "0.4.1 or earlier")])
+def test_a_fixing_release_is_named_only_if_its_predecessor_ran_too(affected, fixed_by):
+    seen = {
+        name: RunCounts({"sherlock": version}, "redis 7.0.15", runs=1, as_expected=1)
+        for name, version in (("sherlock-renew", affected), ("sherlock-renew-control", "0.4.1"))
+    }
+    assert table(page.page(FACTS, seen, {}), "Fixed")[0]["Fixed by"] == fixed_by
 
 
 @pytest.mark.parametrize(
@@ -115,7 +153,7 @@ def test_the_page_explains_every_broken_guarantee():
         ("no-such-scenario", "kind = 'holds'", "no-such-scenario"),
         ("etcd-lock", "kind = 'holds'\nreport = 'x'", "unknown field `report`"),
         ("etcd-lock", "kind = 'holds'\nreports = ['issue 1']", "reports"),
-        ("etcd-lock", "kind = 'holds'\n[libraries]\nx = {name = 'x', see = ['y']}", "no entry y"),
+        ("etcd-lock", "kind = 'holds'\nshared_by = ['y']", "no library y"),
         ("etcd-lock", "[", "facts.toml"),
     ],
 )
