@@ -42,8 +42,8 @@ nav:
   - Internals:
       - internals/architecture.md
       - internals/checker.md
+      - internals/kill-matrix.md
+      - internals/shrinking.md
   - Results:
       - findings.md
       - figures.md
-      - kill-matrix.md
-      - shrinking.md

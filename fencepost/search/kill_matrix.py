@@ -331,7 +331,7 @@ def table(found: Sequence[Row], seeds: int) -> str:
         "its bug or, if there are none, in short variants of all scenarios. Seeds and CPU seconds are medians.",
         "*Runs for 95%* estimates from these searches how many runs detect the mutant with a probability of 95%.",
         "The shortest trace comes from `fencepost explore`: its events after the set-up, and the states visited.",
-        "`fencepost mutants matrix` generates this page.",
+        "`fencepost mutants matrix --out FILE` generates this page.",
         "",
         f"{total} of {len(found)} mutants were found, {always} of them in every search,"
         f" {soon} of them within {EASY_SEEDS_MAX} seeds.",
