@@ -204,7 +204,7 @@ def check(
             document, code = {**document, "verdict": "unknown"}, Exit.UNKNOWN
             lines.append(verdicts.no_verdict_line(results, "UNKNOWN: the run did not finish"))
         else:
-            lines.append(verdicts.verdict_line(results))
+            lines = [*([] if quiet else [verdicts.summary_line(results)]), *lines, verdicts.verdict_line(results)]
         if request.cut_short is not None:
             document["cut_short"] = request.cut_short
             lines.append(indented(f"cut short   {request.cut_short}"))

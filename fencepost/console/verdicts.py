@@ -13,6 +13,11 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 import typer
 
+from checker import judged_summary
+from checker.claims import believed_overlaps
+from checker.claims.catalog import EXCLUSION
+from checker.faults.exemptions import STATE_LOSSES
+from checker.severity import headline_of
 from checker.unknown_outcomes import SETTLED_NUMBERS
 from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Results, Verdict
 from fencepost.exits import Exit
@@ -45,7 +50,7 @@ def results_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str
     claims = {name: result for name, result in results.claims.items() if name != COVERAGE}
     first = max(map(len, ("claim", *claims)))
     second = max(map(len, ("verdict", *(result.verdict.label for result in claims.values()))))
-    yield dim(f"{'claim':<{first}}{GAP}{'verdict':<{second}}{GAP}found")
+    yield dim(f"{'claim':<{first}}{GAP}{'verdict':<{second}}{GAP}judged, or found")
     room = max(width() - first - second - 2 * len(GAP), 20)
     for name, result in claims.items():
         begin = f"{name:<{first}}{GAP}{_verdict(result.verdict, second)}{GAP}"
@@ -93,10 +98,9 @@ def _settled(results: Results) -> Iterator[str]:
 
 def _findings(results: Results, claim: str, room: int) -> Sequence[str]:
     result = results.claims[claim]
-    if not result.findings:
-        counts = {**result.numbers, **({} if result.judged is None else {"judged": result.judged})}
-        numbers = ", ".join(f"{_number_label(claim, name)} {value:,}" for name, value in counts.items())
-        return [dim(line) for line in _wrapped(numbers, room)]
+    # Any lock with leases causes overlapping beliefs. The report has the details.
+    if not result.findings or claim == believed_overlaps.CLAIM:
+        return [dim(line) for line in _wrapped(judged_summary.describe(claim, result), room)]
     lines = [
         line
         for finding in result.findings[:FINDINGS_MAX]
@@ -108,18 +112,20 @@ def _findings(results: Results, claim: str, room: int) -> Sequence[str]:
     return [*lines, dim(f"and {more:,} more")] if more > 0 else lines
 
 
-def _number_label(claim: str, number: str) -> str:
-    """Return the label under which one of a claim's counts is printed.
-
-    Updates that were lost without fencing violate no claim. Their label says "unguarded", so that the count does not
-    seem to contradict a `valid` verdict.
-    """
-    label = number.replace("in_vain", "unserved").replace("_", " ")
-    return label.replace("lost updates", "updates lost unguarded") if claim == "resource" else label
-
-
 def _wrapped(text: str, room: int) -> list[str]:
     return textwrap.wrap(text, room, break_on_hyphens=False)
+
+
+def summary_line(results: Results) -> str:
+    """Return the line that leads the results of a complete run: how bad they are."""
+    exempted = (results.claims[name].exempted for name in EXCLUSION if name in results.claims)
+    overlaps = sum(count for reasons in exempted for reason, count in reasons.items() if reason in STATE_LOSSES)
+    parts = [
+        headline_of(results),
+        *[f"too many holders {overlaps:,} time{'s' * (overlaps != 1)} outside the lock's promises"] * bool(overlaps),
+        *["coverage is too low"] * results.coverage_short,
+    ]
+    return dim("summary     ") + typer.style("; ".join(parts), fg=_COLOURS.get(results.verdict), bold=True)
 
 
 def verdict_line(results: Results) -> str:

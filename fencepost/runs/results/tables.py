@@ -40,6 +40,7 @@ def outcome_table(outcome: Outcome) -> RenderableType:
             line = verdicts.no_verdict_line(results, "UNKNOWN: interrupted")
         else:
             line = verdicts.verdict_line(results)
+            parts.append(Text.from_ansi(verdicts.summary_line(results)))
         lines = [*verdicts.results_lines(results, outcome.scenario.coverage), "", line]
         parts.append(Text.from_ansi("\n".join(lines)))
     if outcome.scenario.expect.invalid:
