@@ -100,10 +100,10 @@ class _Script(msgspec.Struct, frozen=True):
         step = running.pop(thread)
         if event.type == "invoke":
             return self._signal(step.id and f"{step.id}.started", ctx.time)
-        if step.turns and (rest := _rest_of_turns(step, event, ctx.time)):
-            return replace(self, running=running, left=(*rest, *self.left))
         if (attempt := _next_attempt(step, event, ctx.time)) is not None:
             return replace(self, running=running, left=(attempt, *self.left))
+        if step.turns and (rest := _rest_of_turns(step, event, ctx.time)):
+            return replace(self, running=running, left=(*rest, *self.left))
         granted = {step.grant: names(event)} if step.do == "acquire" and step.grant is not None else {}
         return replace(self, running=running, grants={**self.grants, **granted})._signal(step.id, ctx.time)
 
@@ -153,7 +153,7 @@ def _next_attempt(step: Step, outcome: Event, now: int) -> Step | None:
 def _repeats(step: Step, outcome: Event) -> bool:
     if step.do == "acquire":
         refused = outcome.error in ("held", *GAVE_UP)
-        return outcome.type != "ok" and not step.turns and not (refused and ANSWER in step.until)
+        return outcome.type != "ok" and not (refused and ANSWER in step.until)
     still_held = (step.do, outcome.type, outcome.error) in (("renew", "ok", None), ("lost", "fail", "held"))
     return outcome.type == "info" or (bool(step.until) and (still_held or outcome.error == "not-connected"))
 

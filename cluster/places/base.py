@@ -252,7 +252,7 @@ class HostsClients(Protocol):
     the client, so `set_cuts`, `shape_links` and `reset_links` apply to it as to a node."""
 
     async def add_client(self, client: str) -> Mapping[str, Address]:
-        """Create the client's host, after `start`. Return its address for each node. Raises PlaceError."""
+        """Create the client's host unless it has one. Return its address for each node. Raises PlaceError."""
 
     async def start_client(self, client: str, *argv: str, **options: Any) -> Process:
         """Start or restart a process on the client's host. `NodeProcess` uses this like
@@ -405,6 +405,12 @@ class SupportsResourceLimits(Protocol):
 
     async def usage(self, node: str) -> Usage:
         """Return the node's CPU usage and limits. Raises PlaceError, also if the node is not running."""
+
+
+@runtime_checkable
+class SupportsProcessIds(Protocol):
+    async def process_id(self, node: str) -> int | None:
+        """Return the ID of the node's first process on this machine; None if it has none here. Raises PlaceError."""
 
 
 @runtime_checkable

@@ -225,6 +225,10 @@ class LocalPlace(LinkDelegation):
     async def usage(self, node: str) -> Usage:
         return self._node(node).process.usage()
 
+    async def process_id(self, node: str) -> int | None:
+        process = self._node(node).process
+        return None if process.state() is ProcessState.DEAD else process.pid
+
     async def account(self, node: str) -> str:
         return await self._node(node).process.account()
 

@@ -9,7 +9,7 @@ import logging
 import os
 import time
 from collections import Counter
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass, replace
 
 import checker
@@ -17,7 +17,7 @@ from checker.history import Event
 from cluster.errors import PlaceError
 from fencepost.atomic_files import write_json
 from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, AdapterChecks, CheckResult
-from fencepost.locktest import case_directories, case_subprocess
+from fencepost.locktest import case_directories
 from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.cases.requirements import Evidence
 from fencepost.locktest.lock_under_test import LockUnderTest
@@ -36,6 +36,9 @@ from fencepost.store.layout import folder_name
 SHARED_MONITOR_INTERVAL_S = 60.0
 #: No case starts while timers are later than this, unless it has waited for ADMISSION_S_MAX.
 LAG_S_MAX, ADMISSION_S_MAX = 0.02, 3.0
+
+#: Runs a case's scenario in its directory, and returns the description of a harness failure or None.
+Record = Callable[[Scenario, RunFolder], Awaitable[str | None]]
 
 logger = logging.getLogger(__name__)
 
@@ -64,8 +67,11 @@ class Attempt:
 class Executor:
     def __init__(self, subject: LockUnderTest, folder: RunFolder, server: Service) -> None:
         self._subject = subject
-        self._folder = folder
+        self.folder = folder
         self._servers = tuple(str(server.place.address(node)) for node in server.place.nodes)
+        self._starvation = server.starvation
+        # Clients of a cluster may discover names and addresses, which only its own place knows.
+        self._owner = server if subject.base.deployment is not None or subject.base.nodes > 1 else None
         self._numbers = itertools.count(1)
         self._tokens_span_keys = server.system.tokens_span_keys
         self._names: Counter[str] = Counter()
@@ -73,17 +79,18 @@ class Executor:
         # cases.
         self._starting = asyncio.Semaphore(len(os.sched_getaffinity(0)) + 1)
 
-    async def run(self, case: Case) -> Attempt:
+    async def run(self, case: Case, record: Record | None = None) -> Attempt:
+        """Run a case and judge it. `record` runs it elsewhere than in this process."""
         folder = self._new_folder(case.name)
         scenario = case.prefixed(f"c{next(self._numbers)}-").scenario
         rules = judging.rules_of(scenario, self._tokens_span_keys, adapters.promises(scenario))
-        await asyncio.to_thread(case_directories.prepare_case, scenario, rules, case.title, folder, self._folder)
+        await asyncio.to_thread(case_directories.prepare_case, scenario, rules, case.title, folder, self.folder)
         began, interrupts = time.monotonic(), Interrupts()
-        if case.own_server and case_subprocess.needs_namespaces(scenario):
-            failure = await case_subprocess.run(scenario, folder)
+        if record is not None:
+            failure = await record(scenario, folder)
         else:
             placed = scenario if case.own_server else self._shared(scenario, folder)
-            failure = await self._record(placed, folder, interrupts)
+            failure = await self._record(placed, folder, interrupts, shared=not case.own_server)
         history = checker.read(folder.history) if folder.history.exists() else None
         results = None if history is None else StoredRun(folder).judge(history)
         outcome = Outcome(scenario, folder, results, failure, enough=interrupts.enough)
@@ -92,7 +99,9 @@ class Executor:
         logger.info("case %s: %s after %.1f s", folder.path.name, failure or outcome.status, seconds)
         return Attempt(case, outcome, history, seconds)
 
-    async def _record(self, scenario: Scenario, folder: RunFolder, interrupts: Interrupts) -> str | None:
+    async def _record(
+        self, scenario: Scenario, folder: RunFolder, interrupts: Interrupts, *, shared: bool
+    ) -> str | None:
         """Run a case and record its history. Return the description of a harness failure, or None.
 
         A violation during the scripted steps skips the final phase.
@@ -105,14 +114,17 @@ class Executor:
                 interrupts.stop_early("the steps showed a violation")
 
         with contextlib.ExitStack() as starting:
-            if scenario.servers:
+            if shared:
                 await self._starting.acquire()
                 starting.callback(self._starting.release)
                 await _spare_capacity()
             try:
-                run = phases.Run(scenario, folder, interrupts, observe, lambda _: None)
-                if scenario.servers:
+                run = phases.Run(
+                    scenario, folder, interrupts, observe, lambda _: None, owner=self._owner if shared else None
+                )
+                if shared:
                     run.service.clients.monitor_interval_s = SHARED_MONITOR_INTERVAL_S
+                    run.service.starvation = self._starvation
                 await run.run()
             except (PhaseError, PlaceError) as problem:
                 return str(problem)
@@ -122,27 +134,29 @@ class Executor:
         """Run the basic fault-free adapter checks, as `fencepost try` does. Raises PhaseError, PlaceError."""
         base, folder = self._subject.base, self._new_folder("try")
         workload = replace(base.workload, clients=len(CLIENTS), lease_ms=round(SHORT_LEASE_S * 1000))
-        async with started(self._shared(replace(base, workload=workload), folder), folder) as service:
+        async with started(self._shared(replace(base, workload=workload), folder), folder, self._owner) as service:
             assert service.clients.processes is not None
             return [answer async for answer in AdapterChecks(service.clients.processes, self._subject.promises).run()]
 
     def _new_folder(self, name: str) -> RunFolder:
         name = folder_name(name)
         self._names[name] += 1
-        path = self._folder.cases / (name if self._names[name] == 1 else f"{name}.{self._names[name]}")
+        path = self.folder.cases / (name if self._names[name] == 1 else f"{name}.{self._names[name]}")
         path.mkdir(parents=True)
         return RunFolder(path)
 
     def _shared(self, scenario: Scenario, folder: RunFolder) -> Scenario:
         for node in scenario.node_names():  # `server.folder`, where file locks live
             (folder.path / "nodes" / node / "data").mkdir(parents=True)
+        if self._owner is not None:
+            return scenario
         return replace(scenario, place="existing", servers=self._servers, network=None, server_version=None)
 
 
 @contextlib.asynccontextmanager
-async def started(scenario: Scenario, folder: RunFolder) -> AsyncIterator[Service]:
+async def started(scenario: Scenario, folder: RunFolder, owner: Service | None = None) -> AsyncIterator[Service]:
     """Start a scenario's servers and clients without a workload. Raises PhaseError, PlaceError."""
-    service = Service(scenario, folder)
+    service = Service(scenario, folder, owner)
     try:
         await service.start()
         yield service

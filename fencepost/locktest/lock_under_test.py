@@ -10,7 +10,6 @@ from cluster.libraries.adapter_metadata import Adapter
 from cluster.places.networks.selection import PROXIES
 from cluster.systems.base import node_counts
 from fencepost.exits import UserError
-from fencepost.locktest.case_subprocess import needs_namespaces
 from fencepost.scenario import Expectation, Scenario, adapters
 from fencepost.scenario.lock_test import LockTestSpec
 
@@ -82,3 +81,7 @@ def with_nodes(scenario: Scenario, nodes: int) -> Scenario:
         return scenario
     sized = replace(scenario, nodes=nodes)
     return replace(sized, network=None if needs_namespaces(sized) else PROXIES)
+
+
+def needs_namespaces(scenario: Scenario) -> bool:
+    return scenario.nodes > 1 and getattr(systems.create(scenario.system), "tells_addresses", False)

@@ -29,6 +29,7 @@ from fencepost.locktest.cases import baseline_cases, baseline_requests, request_
 from fencepost.locktest.cases.baseline_cases import Situation
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.cases.case_scenario import Case
+from fencepost.locktest.clusters import schedule as cluster_schedule
 from fencepost.locktest.guarantee_states import state_of
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import State
@@ -120,6 +121,7 @@ class Scheduler:
                 self._findings.selected += 1
                 self._spawn(self._basics())
             self._start_all(untraced)
+            self._spawn(cluster_schedule.run(subject, self._executor, self._findings, self._is_wanted))
             for situation in baseline_cases.situations_of(subject):
                 self._spawn(self._enumerate(situation))
 
@@ -130,6 +132,9 @@ class Scheduler:
             return reason
         contended = await self._traces.get(baseline_cases.REFUSED.name, self._traces[baseline_cases.WAIT.name])
         return None if set(contended.violated).isdisjoint(EXCLUSION) else state_of(contended)[1]
+
+    def _is_wanted(self, case: Case) -> bool:
+        return self._wanted(case)
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
         self._group.create_task(work)

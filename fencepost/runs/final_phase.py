@@ -33,6 +33,8 @@ from workloads.interpreter import Interpreter
 
 #: Above this many pairs of client and key, each client takes only some keys; the first and last rounds take all.
 PAIRS_MAX = 500
+#: The same after scripted steps, which name the clients that matter to each key.
+SCRIPTED_PAIRS_MAX = 24
 #: The number of non-waiting acquires of a key that was just released, to expose a release that frees nothing.
 IMMEDIATE_ATTEMPTS = 7
 RETRY_WAIT_MS = 1000
@@ -132,7 +134,8 @@ class FinalPhase:
             await self._release_leftovers(clients)
             if not await self._round(clients, _assign_keys(keys, threads, 0), released=False):
                 return
-        sample = keys[: max(1, PAIRS_MAX // len(threads))]
+        pairs_max = PAIRS_MAX if self._spec.steps is None or self._processes is None else SCRIPTED_PAIRS_MAX
+        sample = keys[: max(1, pairs_max // len(threads))]
         for shift in range(1, len(threads)):
             if not await self._round(clients, _assign_keys(sample, threads, shift)):
                 return

@@ -41,7 +41,8 @@ class Run:
 
     `observe` is called with every event. `enter` is called with a phase's name when a phase begins that the history
     does not record. The history is written to a file only if `keeps` is true. Once `run` has returned or raised,
-    `resolved` holds the faults that actually ran, or the planned ones if the cluster never started.
+    `resolved` holds the faults that actually ran, or the planned ones if the cluster never started. With an
+    `owner`, the run uses that service's running nodes.
     """
 
     def __init__(
@@ -53,6 +54,7 @@ class Run:
         enter: Callable[[str], None],
         *,
         keeps: bool = True,
+        owner: Service | None = None,
     ) -> None:
         self._scenario = scenario
         self._folder = folder
@@ -60,7 +62,7 @@ class Run:
         self._observe = observe
         self._enter = enter
         self._keeps = keeps
-        self.service = Service(scenario, folder)
+        self.service = Service(scenario, folder, owner)
         self.resolved: tuple[FaultSpec, ...] = scenario.nemesis
         #: The start of the history on the event loop's clock.
         self.origin_ns = 0

@@ -26,10 +26,10 @@ async def check(place: Place) -> str | None:
         raise PlaceError(f"{place.name} did not answer a health check within {ANSWER_BUDGET_S:g} s") from None
 
 
-async def wait_for_loss(place: Place) -> str:
+async def wait_for_loss(place: Place | None) -> str:
     """Wait until the infrastructure fails or two health checks in a row time out, and return a description."""
     silent = False
-    if not isinstance(place, SupportsHealthCheck):
+    while place is None or not isinstance(place, SupportsHealthCheck):
         await asyncio.Event().wait()
     while True:
         await asyncio.sleep(POLL_S)

@@ -17,6 +17,7 @@ from cluster.systems.server import Server, serving
 from fencepost.run_folder import RunFolder
 from fencepost.runs import client_providers, recording_proxies
 from fencepost.runs.connection_pool import ConnectionPool, Open
+from fencepost.runs.node_starvation import NodeStarvation
 from fencepost.runs.time_budgets import (
     PhaseError,
     bounded,
@@ -33,34 +34,18 @@ logger = logging.getLogger(__name__)
 
 
 class Service:
-    def __init__(self, scenario: Scenario, folder: RunFolder) -> None:
-        """Create the system, the place and the clients. Raises PhaseError if a library cannot be installed."""
+    def __init__(self, scenario: Scenario, folder: RunFolder, owner: Service | None = None) -> None:
+        """Create the system, the place and the clients. Raises PhaseError if a library cannot be installed.
+
+        With an `owner`, the run uses that service's running nodes, and leaves them running.
+        """
         self._scenario = scenario
-        self.system = systems.create(scenario.system, scenario.mutant, scenario.server_version)
-        servers, access = credentials.resolve(scenario.servers, scenario.auth, scenario.tls, self.system)
-        if isinstance(self.system, Server):
-            self.system.access = access
-        self.contract = Contract()
-        if scenario.system != "lockd":  # lockd's module is trusted, and the checks would slow down simulations
-            self.contract.enforce(self.system)
-        if isinstance(self.system, TakesSnapshots):
-            self.system.snapshot_every = scenario.snapshot_every
-        self.place: Place = places.create(
-            scenario.place,
-            self.system,
-            scenario.node_names(),
-            folder.path,
-            scenario.seed,
-            hosts_file.for_scenario(scenario),
-            servers=servers,
-            deployment=container_fields.for_scenario(scenario),
-            network=scenario.network,
-            outside=addresses(scenario.outside),
-        )
-        if isinstance(self.place, SupportsSimulationOptions):
-            self.place.oddities = scenario.simulation
-        if isinstance(self.place, Equippable):
-            self.place.equip(fault_plan.needs(scenario))
+        self.owns_nodes = owner is None
+        self.place: Place
+        self.contract: Contract
+        self.place, self.contract = _create_place(scenario, folder) if owner is None else (owner.place, owner.contract)
+        self.system = self.place.system
+        self.starvation = NodeStarvation(self.place)
         self.clients = client_providers.create(scenario, self.system, self._route, folder.path)
         #: The version that the running server reports; None before start-up or if it reports none.
         self.serving: str | None = None
@@ -79,9 +64,10 @@ class Service:
         there = self.place.system_version() if isinstance(self.place, KnowsVersion) else None
         return there or self.system.version()
 
-    async def start(self) -> None:
-        """Start the nodes and clients, and return once every node serves. Raises PhaseError, PlaceError."""
-        await bounded(self.place.start(), start_budget_s(self._scenario), "the nodes did not start")
+    async def start_nodes(self) -> None:
+        """Start the nodes, and return once every node serves. Raises PhaseError, PlaceError."""
+        if self.owns_nodes:
+            await bounded(self.place.start(), start_budget_s(self._scenario), "the nodes did not start")
         logger.info("nodes: %s", ", ".join(f"{node} at {self.place.address(node)}" for node in self.place.nodes))
         ready = await readiness(self.place, self.place.nodes, ready_budget_s(self._scenario))
         logger.info("%s", ready.describe())
@@ -91,6 +77,10 @@ class Service:
             raise PhaseError(
                 "; ".join(problems) + "\nif it needs more time, set `ready_timeout` in the scenario" * slow
             )
+
+    async def start(self) -> None:
+        """Start the nodes and clients, and return once every node serves. Raises PhaseError, PlaceError."""
+        await self.start_nodes()
         self.serving = await serving(self.system, self.place.address(self.place.nodes[0]))
         if any(fault.fault == LOSE_REPLY for fault in fault_plan.faults(self._scenario)):
             doors = ClientProxies({node: self.client_address(node) for node in self.place.nodes})
@@ -134,9 +124,40 @@ class Service:
         self.wiretap.close()
         if self.doors is not None:
             self.doors.close()
-        for part, who in ((self.clients, "clients"), (self.place, "nodes")):
+        parts = [(self.clients.close, "clients"), *([(self.place.close, "nodes")] if self.owns_nodes else [])]
+        for close, who in parts:
             try:
-                await bounded(part.close(), stop_budget_s(self._scenario), f"the {who} did not stop")
+                await bounded(close(), stop_budget_s(self._scenario), f"the {who} did not stop")
             except (PlaceError, PhaseError) as problem:
                 problems.append(str(problem))
         return problems
+
+
+def _create_place(scenario: Scenario, folder: RunFolder) -> tuple[Place, Contract]:
+    """Return the scenario's place, and the record of its system's breaches of the system interface."""
+    system = systems.create(scenario.system, scenario.mutant, scenario.server_version)
+    servers, access = credentials.resolve(scenario.servers, scenario.auth, scenario.tls, system)
+    if isinstance(system, Server):
+        system.access = access
+    contract = Contract()
+    if scenario.system != "lockd":  # lockd's module is trusted, and the checks would slow down simulations
+        contract.enforce(system)
+    if isinstance(system, TakesSnapshots):
+        system.snapshot_every = scenario.snapshot_every
+    place = places.create(
+        scenario.place,
+        system,
+        scenario.node_names(),
+        folder.path,
+        scenario.seed,
+        hosts_file.for_scenario(scenario),
+        servers=servers,
+        deployment=container_fields.for_scenario(scenario),
+        network=scenario.network,
+        outside=addresses(scenario.outside),
+    )
+    if isinstance(place, SupportsSimulationOptions):
+        place.oddities = scenario.simulation
+    if isinstance(place, Equippable):
+        place.equip(fault_plan.needs(scenario))
+    return place, contract

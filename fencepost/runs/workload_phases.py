@@ -12,7 +12,7 @@ from checker.timeline import BUSY
 from cluster import places
 from cluster.concurrency import DeadlineError, within
 from cluster.errors import PlaceError
-from cluster.places.base import EmitsNotices
+from cluster.places.base import Capability, EmitsNotices
 from cluster.quantities import NS_PER_MS
 from cluster.systems.base import client_nodes
 from fencepost.runs import final_phase, place_health, quorum_recovery, step_triggers
@@ -66,6 +66,8 @@ class RecordedPhases:
         self._interrupts = interrupts
         self._record = record
         self._provider = service.clients
+        self._starvation = service.starvation
+        self._owns_nodes = service.owns_nodes
         signals = Signals(self._signal)
         # In simulated time, waiting for a lease to expire costs nothing.
         real = places.loop_factory(scenario.place) is None
@@ -118,7 +120,11 @@ class RecordedPhases:
             place.tell_to(lambda message: self._record(NEMESIS, "info", "place", value={"says": message}))
         watches = [asyncio.create_task(self._watch(), name="monitor")]
         watches.append(asyncio.create_task(self._provider.watch_cpu(self._busy), name="busy"))
-        loss = asyncio.create_task(place_health.wait_for_loss(self._place), name="loss")
+        # A `starve` fault must not count as a busy machine.
+        if self._scenario.system != "lockd" and Capability.STARVE_CPU not in fault_plan.needs(self._scenario):
+            watches.append(asyncio.create_task(self._starvation.watch(self._starved), name="starved"))
+        # Many runs may share the nodes, so those runs check the place only at their end.
+        loss = asyncio.create_task(place_health.wait_for_loss(place if self._owns_nodes else None), name="loss")
         loss.add_done_callback(self._on_place_lost)
         try:
             await self._main()
@@ -145,6 +151,9 @@ class RecordedPhases:
 
     def _busy(self, seconds: float) -> None:
         self._record(NEMESIS, "info", BUSY, value={"ms": round(seconds * 1000)})
+
+    def _starved(self, node: str, seconds: float) -> None:
+        self._record(NEMESIS, "info", BUSY, value={"ms": round(seconds * 1000), "node": node})
 
     def _on_place_lost(self, loss: asyncio.Task[str]) -> None:
         """End the run when its infrastructure fails, because later events cannot be blamed on the service."""

@@ -61,8 +61,12 @@ def open_clock(containers: Containers, node: str, container: Container, pid: int
 
 
 def patchable(container: Container, pid: int) -> bool:
+    return os.geteuid() == 0 and is_visible(container, pid)
+
+
+def is_visible(container: Container, pid: int) -> bool:
     # If the engine runs in a virtual machine or another PID namespace, `pid` is an unrelated process here.
     try:
-        return os.geteuid() == 0 and str(container.id) in Path(f"/proc/{pid}/cgroup").read_text()
+        return str(container.id) in Path(f"/proc/{pid}/cgroup").read_text()
     except OSError:
         return False

@@ -12,7 +12,7 @@ from docker.models.containers import Container
 
 from cluster.errors import PlaceError
 from cluster.places.base import ClockOffset, ClockSetting, ProcessState
-from cluster.places.docker.clock import HelperClock, open_clock
+from cluster.places.docker.clock import HelperClock, is_visible, open_clock
 from cluster.places.docker.container_settings import Containers, describe_state
 from cluster.places.docker.log_follower import LogFollower
 from cluster.places.processes.node_log import NodeLog
@@ -39,6 +39,7 @@ class ContainerNode:
         self._container = container
         self._follower: LogFollower | None = None
         self._wall: TreeClock | HelperClock | None = None  # of the current process
+        self._pid: int | None = None
         self._doomed = False  # signalled to exit, but possibly still alive
         self._lock = asyncio.Lock()  # one change at a time
 
@@ -50,7 +51,7 @@ class ContainerNode:
             if await self.state() is not ProcessState.DEAD:
                 return
             container = await self._ensure_container()
-            self._doomed, self._wall = False, None
+            self._doomed, self._wall, self._pid = False, None, None
             await self.follow_log()
             await self._containers.engine.call(f"{self._name} could not be started", container.start)
 
@@ -104,6 +105,14 @@ class ContainerNode:
         if state["Paused"]:
             return ProcessState.PAUSED
         return ProcessState.RUNNING if state["Running"] else ProcessState.DEAD
+
+    async def process_id(self) -> int | None:
+        """Return the ID of the container's first process; None if it has ended, or is not visible on this machine."""
+        if self._container is None or self._doomed:
+            return None
+        if self._pid is None:  # the engine is asked once per start, because this is called several times a second
+            self._pid = (await self._containers.inspect(self._container))["Pid"] or None
+        return self._pid if self._pid and is_visible(self._container, self._pid) else None
 
     async def account(self) -> str:
         """Describe the container's state and the end of its log."""

@@ -143,6 +143,9 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
     async def state(self, node: str) -> ProcessState:
         return await self._node(node).state()
 
+    async def process_id(self, node: str) -> int | None:
+        return await self._node(node).process_id()
+
     async def account(self, node: str) -> str:
         return await self._node(node).account()
 

@@ -56,12 +56,13 @@ class HostNetwork:
         return Address(self._hosts[node].address, self._numbers[name])
 
     async def add_client(self, client: str, home: Path) -> Mapping[str, Address]:
-        try:
-            await self._hosts.add({client: home})
-        except HostError as problem:
-            raise PlaceError(str(problem)) from problem
-        self.links.add(client, {MAIN_PORT: self._listen(client)}, node=False)
-        await self._outside.expose_to(self._hosts[client])
+        if client not in self._hosts:
+            try:
+                await self._hosts.add({client: home})
+            except HostError as problem:
+                raise PlaceError(str(problem)) from problem
+            self.links.add(client, {MAIN_PORT: self._listen(client)}, node=False)
+            await self._outside.expose_to(self._hosts[client])
         return {node: self._listen(node) for node in self._nodes}
 
     def port(self, node: str, name: str = MAIN_PORT) -> Port:

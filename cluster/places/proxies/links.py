@@ -72,7 +72,8 @@ class Links:
     async def add_source(self, name: str) -> None:
         """Add links between the nodes and a host that only opens connections, such as a client. Raises OSError."""
         for node, target in self._targets.items():
-            there = Link(name, node)
+            if (there := Link(name, node)) in self._addresses:
+                continue
             self._gates[there], self._gates[there.reverse] = Gate(_draws(there)), Gate(_draws(there.reverse))
             self._listeners[there] = ProxyListener(target, self._gates[there], self._gates[there.reverse])
             self._addresses[there] = await self._listeners[there].open()

@@ -5,6 +5,7 @@ import pytest
 from fencepost.libraries import starter_files
 from fencepost.locktest.cases import baseline_cases, request_cases, server_cases, standard_cases
 from fencepost.locktest.cases.baseline_requests import Request
+from fencepost.locktest.clusters.cases import cluster_of
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.scenario import ScenarioError, dump, load
 from fencepost.scenario.lock_test import LockTestSpec
@@ -50,8 +51,8 @@ def test_only_a_replicated_service_fails_over(tmp_path, counts, failover):
     name = f"failover_{failover}".lower()
     module = starter_files.system(name, tmp_path).files[0]
     module.write_text(module.read_text().replace("NodeCounts(1)", f"NodeCounts({counts})"))
-    cases = server_cases.cases(subject_of(for_test(str(tmp_path / f"{name}_client"), LockTestSpec())))
-    assert any(case.row == server_cases.FAILOVER for case in cases) is failover
+    cluster = cluster_of(subject_of(for_test(str(tmp_path / f"{name}_client"), LockTestSpec())))
+    assert (cluster is not None) is failover
 
 
 def test_a_candidate_has_time_to_watch_a_whole_lease():

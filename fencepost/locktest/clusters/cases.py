@@ -1,0 +1,179 @@
+"""Selects the cluster cases of a lock, builds each for the cluster's current state, and states its evidence."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from checker.bounds import DETECTION_NS
+from checker.faults.fault_scope import FOREVER, nanoseconds
+from checker.operations import Operation, refused
+from cluster import systems
+from cluster.places.base import Capability
+from cluster.places.networks import privileges
+from fencepost.locktest.cases import requirements
+from fencepost.locktest.cases.case_scenario import Case
+from fencepost.locktest.cases.requirements import Evidence, Requirement
+from fencepost.locktest.cases.server_cases import CLUSTER_NODES, is_clustered
+from fencepost.locktest.clusters import faults, lock_states
+from fencepost.locktest.clusters.faults import Aim, ClusterFault
+from fencepost.locktest.clusters.rounds import ClusterScript, Placement, Round
+from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces, with_nodes
+from fencepost.scenario import Scenario, fault_plan
+from nemesis import kinds
+from nemesis.spec import CLIENTS_WITH_LINKS
+
+LEADER, FOLLOWER, PRIMARY, REPLICA = "leader", "follower", "primary", "replica"
+
+#: The role of each node that reports one.
+Roles = Mapping[str, str]
+
+
+def cluster_of(subject: LockUnderTest) -> Scenario | None:
+    """Return the scenario fields of the lock's cluster; None if its server runs alone, or no cluster can run here."""
+    base = subject.base
+    if not is_clustered(base):
+        return None
+    nodes = systems.default_nodes(base.system) if _is_sharded(base) else max(base.nodes, CLUSTER_NODES)
+    cluster = with_nodes(base, nodes)
+    if cluster.deployment is not None:
+        return cluster
+    return None if needs_namespaces(cluster) and privileges.unsupported() else cluster
+
+
+def _is_sharded(base: Scenario) -> bool:
+    return bool(getattr(systems.create(base.system), "shards", ()))
+
+
+def usable(candidates: Sequence[ClusterFault], base: Scenario) -> list[ClusterFault]:
+    """Return the faults that the cluster's place can inject."""
+    able, nodes = fault_plan.capabilities(base), base.node_names()
+    aim = faults.aim_at(nodes[0], nodes)
+
+    def needs(fault: ClusterFault) -> set[Capability | None]:
+        of_clients = CLIENTS_WITH_LINKS if fault.row == faults.CLIENTS_SPLIT else ()
+        return {*of_clients, *(kinds.needs(spec.fault, dict(spec.options)) for spec in fault.specs(aim))}
+
+    return [fault for fault in candidates if needs(fault) <= able]
+
+
+@dataclass(frozen=True, slots=True)
+class Planned:
+    """A cluster case before it runs. `target` is a node, a role, or None if the fault has no target."""
+
+    fault: ClusterFault
+    target: str | None
+    again: bool = False
+
+    @property
+    def name(self) -> str:
+        return ".".join(filter(None, ("cluster", self.fault.name, self.target, "again" * self.again)))
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterCase:
+    """A case, and the script that says what its keys and steps are for."""
+
+    case: Case
+    script: ClusterScript
+
+    def placement(self, key: str | None) -> Placement | None:
+        """Return what a key of the case's history, whose name has a prefix, was for."""
+        return self.script.keys.get((key or "").rpartition("-")[2])
+
+    def interrupted(self, evidence: Evidence) -> bool:
+        """Return whether the fault interrupted the service of the other nodes, as the loss of a leader does."""
+        return _interrupted(evidence.calls(self.script.rounds[0].served))
+
+
+class Plan:
+    """The cluster cases of a lock, whose cluster has the scenario fields `base`."""
+
+    def __init__(self, subject: LockUnderTest, base: Scenario) -> None:
+        self.subject, self.base = subject, base
+        self.nodes = base.node_names()
+        #: A shipped server has been tested before, so by default only what depends on the library is.
+        self._short = base.deployment is None and base.system in systems.names() and not subject.thorough
+        #: The roles that faults are aimed at, the most important first. If there are none, each node gets its turn.
+        self.roles = tuple(fault_plan.roles(base)) or ((LEADER, FOLLOWER) if fault_plan.has_leader(base) else ())
+        self.placements = lock_states.placements(subject, short=self._short, sharded=_is_sharded(base))
+
+    def planned(self) -> list[Planned]:
+        wanted = faults.SHORT if self._short else (*faults.FAULTS, *(faults.pairs() if self.subject.thorough else ()))
+        targets = (self.roles or self.nodes)[: 1 if self._short else None]
+        return [
+            Planned(fault, target)
+            for fault in usable(sorted(wanted, key=lambda fault: fault.shifts_clock), self.base)
+            for target in ([None] if fault.untargeted else targets)
+        ]
+
+    def aim(self, target: str | None, roles: Roles) -> Aim:
+        """Return the aim at the node `target`, or at the first with that role. The default is the leader."""
+        wanted = target or next(iter(self.roles), None)
+        node = next((one for one in self.nodes if wanted in (one, roles.get(one))), self.nodes[0])
+        replicas = [one for one in self.nodes if roles.get(one) == REPLICA and roles.get(node) == PRIMARY]
+        return faults.aim_at(node, self.nodes, replicas)
+
+    def shared(self, planned: Planned, roles: Roles) -> ClusterCase:
+        """Return the case with all lock states, for a cluster whose nodes now have these `roles`."""
+        fault, aim = planned.fault, self.aim(planned.target, roles)
+        script = ClusterScript(self.subject, self.base)
+        requires = list(self._requirements(script.add_round(fault, aim, self.placements), roles.get(aim.node)))
+        if planned.target in self.roles and roles.get(aim.node) != planned.target:
+            requires.insert(0, lambda _: f"no node reported the role {planned.target}")
+        title = fault.title.format(f"the {roles[aim.node]} {aim.node}" if aim.node in roles else aim.node)
+        return ClusterCase(Case(fault.row, title, script.scenario(planned.name), requires=tuple(requires)), script)
+
+    def alone(self, planned: Planned, placement: Placement | None, roles: Roles) -> Case:
+        """Return the case that repeats a failure on a fresh cluster, whose nodes start with these `roles`.
+
+        It has one lock state, or all of them if `placement` is None. A fresh cluster may elect any leader, so each node
+        gets its turn.
+        """
+        fault = planned.fault
+        placements = self.placements if placement is None else [one for one in self.placements if one == placement]
+        if fault.untargeted:
+            aims, who = [self.aim(None, roles)], ""
+        elif planned.target in fault_plan.roles(self.base):
+            aims, who = [self.aim(planned.target, roles)], f"the {planned.target}"
+        else:
+            aims, who = [self.aim(node, {}) for node in self.nodes], "each node in turn"
+        script = ClusterScript(self.subject, self.base)
+        for aim in aims:
+            script.add_round(fault, aim, placements)
+        state = "locks are in use" if placement is None else placement.state.title
+        name = f"cluster.{fault.name}.{'all' if placement is None else placement.state.name}.alone"
+        return Case(fault.row, f"{state}, and {fault.title.format(who)}", script.scenario(name))
+
+    def _requirements(self, round: Round, role: str | None) -> Iterator[Requirement]:
+        held = [key for key in round.keys if key.placement == Placement(lock_states.HELD, inside=True)]
+        yield requirements.granted(held[0].id("own"), "the holder")
+        if self.subject.adapter.makes_locks:
+            yield requirements.blocked(held[0].id("rival"), "the competing client")
+            return
+        if round.fault.fails_over:
+            asks = [key.id(lock_states.ASK_DURING) for key in held]
+            yield partial(_failed_over, asks, _is_sharded(self.base) and role == PRIMARY)
+        # The fault may rightly end a lock that its client must keep alive.
+        ended = requirements.answered if self.subject.kept_alive else requirements.refused
+        yield ended(held[0].id(lock_states.ASK_AFTER), "after the fault, the competing client")
+
+
+def _failed_over(asks: Sequence[str], sharded: bool, evidence: Evidence) -> str | None:
+    """Require that other nodes answered for each held key during the fault, and for a shard, that it had such a key."""
+    fault = [one for one in evidence.timeline.faults if one.kind != kinds.CLIENT_KILL][-1:]
+    healing_ns = min((nanoseconds(one.healing_s) for one in fault if one.healing_s is not None), default=FOREVER)
+    calls = [evidence.calls(step) for step in asks]
+    for last in (each[-1] if each else None for each in calls):
+        answered = last is not None and (last.outcome == "ok" or refused(last))
+        if not answered or last is None or last.completion is None or last.completion.time > healing_ns:
+            return "the other nodes did not answer for a held lock while the fault lasted"
+    if sharded and not any(map(_interrupted, calls)):
+        return "none of the held locks was on the target's shard"
+    return None
+
+
+def _interrupted(calls: Sequence[Operation]) -> bool:
+    took_ns = (one.completion.time - one.invoke.time if one.completion else FOREVER for one in calls)
+    return len(calls) > 1 or any(ns >= DETECTION_NS for ns in took_ns)

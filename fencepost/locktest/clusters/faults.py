@@ -1,0 +1,194 @@
+"""The faults of cluster cases, each defined relative to one target node."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import NamedTuple
+
+from fencepost.locktest.cases.baseline_cases import NO_FAULT
+from fencepost.locktest.cases.server_cases import CLOCK_JUMP, FAILOVER, RESTART
+from nemesis.kinds import CLOCK, DELAY, KILL, PARTITION, PAUSE
+from nemesis.partition_shapes import majority
+from nemesis.spec import FaultSpec
+
+#: The rows that cluster cases add to the table of guarantees.
+ISOLATED, PAUSED, SLOW, CLIENTS_SPLIT, PAIRS = "node isolated", "node paused", "node slow", "clients split", "two nodes"
+#: Longer than any lease of these cases, and within the skew that signed requests tolerate.
+JUMP_NS = 60 * 10**9
+#: Several retries and timer ticks fit into one round trip, but common election timeouts do not.
+DELAY_MS = 200
+
+
+class Aim(NamedTuple):
+    """Where a fault strikes.
+
+    `others` are the remaining nodes, starting after `node`. `lagging` are those that may be made to miss its writes.
+    `clients` maps each client's name to its own node, and `inside` names the clients on the target's side.
+    """
+
+    node: str
+    others: tuple[str, ...]
+    lagging: tuple[str, ...]
+    clients: tuple[tuple[str, str], ...] = ()
+    inside: tuple[str, ...] = ()
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        return self.node, *self.others
+
+    def next(self) -> Aim:
+        return self._replace(node=self.others[0], others=(*self.others[1:], self.node))
+
+
+def aim_at(node: str, nodes: Sequence[str], replicas: Sequence[str] = ()) -> Aim:
+    """Return the aim at `node`. Its `replicas` lag, or else one other node, so that a majority keeps working."""
+    place = nodes.index(node)
+    others = (*nodes[place + 1 :], *nodes[:place])
+    return Aim(node, others, tuple(one for one in replicas if one != node) or others[:2][-1:])
+
+
+Specs = Callable[[Aim], list[FaultSpec]]
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterFault:
+    """One fault of the cluster cases. `title` has a placeholder for the target, unless the fault has none.
+
+    `specs` start once the locks are in their states. `before` are in effect while they get there.
+    """
+
+    name: str
+    row: str
+    title: str
+    specs: Specs
+    before: Specs = lambda _: []
+    #: Whether the target is lost to the other nodes, so that they must elect another leader if it leads.
+    deposes: bool = False
+    #: Whether a pass shows nothing unless the other nodes served while the fault lasted.
+    fails_over: bool = False
+    #: If not 0, no majority may be left, so the fault ends after this many seconds instead of waiting for service.
+    for_s: float = 0
+    #: Whether nodes restart from their data, which should then include a snapshot.
+    restarts: bool = False
+    #: Whether it affects all nodes alike.
+    untargeted: bool = False
+    shifts_clock: bool = False
+
+
+def _cut(links: Iterable[tuple[str, str]]) -> list[FaultSpec]:
+    return [FaultSpec(PARTITION, cuts=tuple(sorted(set(links))))]
+
+
+def _links(aim: Aim, group: Sequence[str]) -> list[tuple[str, str]]:
+    outward = [(node, other) for node in group for other in aim.nodes if other not in group]
+    return [*outward, *((other, node) for node, other in outward)]
+
+
+def _split(aim: Aim) -> list[FaultSpec]:
+    unreached = ((name, aim.others if name in aim.inside else (aim.node,)) for name, _ in aim.clients)
+    return _cut([*_links(aim, [aim.node]), *((name, node) for name, nodes in unreached for node in nodes)])
+
+
+def _jump(direction: str, jump_ns: int) -> ClusterFault:
+    options = ("clock", "wall"), ("jump", jump_ns)
+    return ClusterFault(
+        f"clock-{direction}",
+        CLOCK_JUMP,
+        f"the wall clock of {{}} jumps {direction}",
+        lambda aim: [FaultSpec(CLOCK, (aim.node,), options=options)],
+        shifts_clock=True,
+    )
+
+
+NONE = ClusterFault("no-fault", NO_FAULT, "the clients use different nodes", lambda _: [], untargeted=True)
+RESTART_ALL = ClusterFault(
+    "restart-all",
+    RESTART,
+    "all nodes are killed and restarted",
+    lambda _: [FaultSpec(KILL, "all")],
+    for_s=0.5,
+    restarts=True,
+    untargeted=True,
+)
+RESTART_MAJORITY = replace(
+    RESTART_ALL,
+    name="restart-majority",
+    title="a majority of the nodes is killed and restarted",
+    specs=lambda aim: [FaultSpec(KILL, aim.nodes[: majority(len(aim.nodes))])],
+    for_s=2,
+)
+ISOLATE = ClusterFault("isolate", ISOLATED, "{} is isolated", lambda aim: _cut(_links(aim, [aim.node])), deposes=True)
+MUTE = replace(
+    ISOLATE,
+    name="cut-outbound",
+    title="{} cannot send to the other nodes",
+    specs=lambda aim: _cut((aim.node, other) for other in aim.others),
+)
+DEAF = replace(
+    ISOLATE,
+    name="cut-inbound",
+    title="{} cannot receive from the other nodes",
+    specs=lambda aim: _cut((other, aim.node) for other in aim.others),
+)
+SPLIT = ClusterFault(
+    "split", CLIENTS_SPLIT, "{} and its clients are cut off from the rest", _split, deposes=True, fails_over=True
+)
+APART = ClusterFault(
+    "clients-apart",
+    CLIENTS_SPLIT,
+    "each client reaches only its own node",
+    lambda aim: _cut((name, node) for name, own in aim.clients for node in aim.nodes if node != own),
+    for_s=4,
+    untargeted=True,
+)
+KILLED = ClusterFault(
+    "kill",
+    FAILOVER,
+    "{} is killed",
+    lambda aim: [FaultSpec(KILL, (aim.node,))],
+    deposes=True,
+    fails_over=True,
+    restarts=True,
+)
+LAGGING = replace(
+    KILLED,
+    name="lagging",
+    title="{} is killed while another node lags",
+    before=lambda aim: _cut(_links(aim, aim.lagging)),
+)
+STOPPED = ClusterFault("pause", PAUSED, "{} is paused", lambda aim: [FaultSpec(PAUSE, (aim.node,))], deposes=True)
+SLOWED = ClusterFault(
+    "slow", SLOW, "{} is slow", lambda aim: [FaultSpec(DELAY, (aim.node,), options=(("delay", (DELAY_MS, DELAY_MS)),))]
+)
+FORWARD, BACK = _jump("forward", JUMP_NS), _jump("back", -JUMP_NS)
+
+#: In the order in which they run. Clock jumps come last, because some servers distrust their clock long afterwards.
+FAULTS = (
+    *(NONE, RESTART_ALL, ISOLATE, SLOWED, KILLED, LAGGING, STOPPED, MUTE, DEAF, SPLIT, APART, RESTART_MAJORITY),
+    *(FORWARD, BACK),
+)
+#: What depends most on the client library, and on how it asks the server to replicate.
+SHORT = (SPLIT, LAGGING, RESTART_ALL, FORWARD)
+
+
+def pairs() -> Iterator[ClusterFault]:
+    """Yield the faults that consist of two: one that degrades a node, and one that takes the target away."""
+    for second in (ISOLATE, KILLED, STOPPED):
+        yield _pair(SLOWED, second, same_node=False)
+        yield _pair(FORWARD, second, same_node=False)
+    yield _pair(BACK, ISOLATE, same_node=True)  # a leader that trusts its clock to tell that it still leads
+    yield _pair(BACK, STOPPED, same_node=True)
+    for first in (ISOLATE, STOPPED):
+        yield replace(_pair(first, KILLED, same_node=False), for_s=3, deposes=False, fails_over=False)
+
+
+def _pair(first: ClusterFault, second: ClusterFault, *, same_node: bool) -> ClusterFault:
+    return replace(
+        second,
+        name=f"{first.name}-and-{second.name}",
+        row=PAIRS,
+        title=f"{second.title}, and {first.title.format('that node' if same_node else 'another node')}",
+        specs=lambda aim: [*first.specs(aim if same_node else aim.next()), *second.specs(aim)],
+        shifts_clock=first.shifts_clock,
+    )

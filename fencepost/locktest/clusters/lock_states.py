@@ -1,0 +1,142 @@
+"""The states in which a cluster fault finds a lock, and the steps that expose a mistake in each."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from fencepost.locktest.clusters.rounds import FAILOVER_S, RECOVERY_S, Key, LockState, Placement
+from fencepost.locktest.lock_under_test import LockUnderTest
+from nemesis.step_signals import STARTED
+
+#: The ids of the steps of a held lock in which another client asks for it during the fault, and after it.
+ASK_DURING, ASK_AFTER = "during", "after"
+#: The time that a waiter gets to join the queue, and that a request gets to arrive before its rival's.
+QUEUE_S = 0.4
+#: With this many keys, each of three shards has one in 24 runs of 25.
+SHARDED_COPIES = 8
+
+
+def _held(key: Key) -> None:
+    round = key.round
+    own = key.set_up(round.script.fault_s + FAILOVER_S)
+    rival = key.compete("rival", key.rival)
+    if key.subject.adapter.makes_locks:  # the rival's acquire blocks until the lock is released
+        key.release(own, round.healed, at_s=1)
+        key.release(rival, ())
+        return
+    key.await_in_fault(key.ask(ASK_DURING, key.witness, round.struck, round.over), key.witness)
+    key.release(rival, ())
+    asked = (key.ask(ASK_AFTER, key.rival, round.healed),)
+    key.question(own, asked)
+    key.release(own, asked)
+
+
+def _renewed(key: Key) -> None:
+    own = key.set_up()
+    renewals = key.keep_renewing(own)
+    key.release(key.compete("rival", key.rival), (renewals,))
+    key.release(own, key.round.healed)
+
+
+def _granted(key: Key) -> None:
+    own = key.acquire("own", key.holder, key.round.struck, FAILOVER_S)
+    _end(key, own, key.compete("rival", key.rival, FAILOVER_S, at_s=QUEUE_S))
+
+
+def _released(key: Key) -> None:
+    released = key.release(key.set_up(2 * key.subject.lease_s), key.round.struck)
+    _end(key, key.compete("rival", key.rival, FAILOVER_S), after=(released,))
+
+
+def _waited_for(key: Key) -> None:
+    round, lease_s = key.round, key.subject.lease_s
+    own = key.set_up(2 * lease_s)
+    waiter = key.acquire("waiter", key.rival, (own,), 2 * lease_s, wait_s=lease_s + 2)
+    round.prepared.append(waiter + STARTED)
+    key.release(own, round.struck, at_s=QUEUE_S)
+    witness = key.compete("witness", key.witness, at_s=2 * QUEUE_S)
+    for grant in (waiter, witness):
+        key.release(grant, round.healed)
+
+
+def _expiring(key: Key) -> None:
+    key.set_up()
+    rival = key.compete("rival", key.rival)
+    key.await_in_fault(rival, key.rival)
+    key.release(rival, (key.ask("witness", key.witness, (rival,)),))
+
+
+def _released_late(key: Key) -> None:
+    own = key.set_up()
+    rival = key.compete("rival", key.rival, FAILOVER_S)
+    _end(key, rival, after=(key.release(own, (rival,)),))
+
+
+def _contended(key: Key) -> None:
+    round = key.round
+    for name, lane in (("holder", key.holder), ("rival", key.rival), ("witness", key.witness)):
+        retry_s = round.script.fault_s + RECOVERY_S
+        key.turns(name, lane, round.warm, 1000, hold_s=0.15, retry_s=retry_s, until=(round.over,))
+
+
+def _gone(key: Key) -> None:
+    round, lease_s = key.round, key.subject.lease_s
+    own, lane = key.set_up(2 * lease_s), round.lane(1, process=True)
+    waiter = key.acquire("waiter", lane, (own,), wait_s=2 * lease_s)
+    round.prepared.append(key.turns("queued", key.witness, (waiter + STARTED,), at_s=QUEUE_S))
+    key.release(own, (key.kill(lane),))
+    key.release(waiter, round.healed)  # in case it was granted before the kill, which may be skipped
+
+
+def _end(key: Key, *grants: str, after: Sequence[str] = ()) -> None:
+    """Add the steps in which a third client asks for the lock after the fault, and its holder then releases it."""
+    witness = key.ask("witness", key.witness, (*key.round.healed, *grants, *after))
+    for grant in grants:
+        key.release(grant, (witness,))
+
+
+def _can_refuse(subject: LockUnderTest) -> bool:
+    return not subject.adapter.makes_locks
+
+
+def _expires(subject: LockUnderTest) -> bool:
+    return _can_refuse(subject) and subject.promises.lease == "ends"
+
+
+HELD = LockState("held", "a lock is held", _held)
+GRANTED = LockState("granted", "a lock is being granted", _granted, _can_refuse)
+RENEWED = LockState("renewed", "a lock is renewed", _renewed, lambda lock: _expires(lock) and lock.can("renew"))
+EXPIRING = LockState("expiring", "a lock expires", _expiring, _expires)
+LATE = LockState("late", "a lock is released after its lease", _released_late, _expires)
+RELEASED = LockState("released", "a lock is being released", _released, _can_refuse)
+WAITED_FOR = LockState("waited", "a client waits for a lock", _waited_for, _can_refuse)
+GONE = LockState(
+    "gone",
+    "a lock is granted to a waiter that was killed",
+    _gone,
+    lambda lock: _can_refuse(lock) and lock.promises.lease != "never",
+    symmetric=True,
+)
+CONTENDED = LockState("contended", "clients contend for a lock", _contended, symmetric=True)
+
+#: The simplest first: a failure is attributed to the first state that shows it.
+STATES = (HELD, GRANTED, RENEWED, EXPIRING, LATE, RELEASED, WAITED_FOR, GONE, CONTENDED)
+
+
+def placements(subject: LockUnderTest, *, short: bool = False, sharded: bool = False) -> list[Placement]:
+    """Return the keys of a case: every state that the lock can have, with its holder on either side of the fault.
+
+    Without threads each key takes three processes, and a semaphore's takes a caller per permit, so those get fewer.
+    """
+    states = [state for state in STATES if state.applies(subject)]
+    threads = "thread" in subject.adapter.usages()
+    if subject.promises.permits > 1 or (short and not threads):
+        states = [state for state in states if state in (HELD, GRANTED)]
+    elif not threads:
+        states = [state for state in states if state not in (LATE, RELEASED, WAITED_FOR)]
+    found = [Placement(state, inside=state is not GONE) for state in states]
+    if threads:
+        found += [Placement(state, inside=False) for state in states if not state.symmetric]
+    if threads and sharded and subject.promises.permits == 1:
+        found += [Placement(state, inside=True) for state in states if state in (HELD, GRANTED)] * (SHARDED_COPIES - 1)
+    return found

@@ -1,0 +1,335 @@
+"""Builds the script of a cluster case, as rounds of one fault each.
+
+A round has five stages. Each waits for the one before it, so the round adapts to the speed of the service.
+
+1. Every caller acquires and releases its key, retrying until the cluster serves it.
+2. The locks are brought into their states.
+3. The fault starts. It lasts until a client of another node has been served and a lease has passed since then, and
+   until the steps that a state marks as `awaited` have finished.
+4. The fault is healed.
+5. The states ask for one holder too many, and release their grants. The run's final phase follows the last round.
+
+A *seat* is a client's number modulo the number of seats, and determines its node. Each caller has its own *lane*, so
+that a blocked call holds up no other: a thread with its own adapter object or, without threads, a process.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, NamedTuple
+
+from cluster import systems
+from cluster.systems.base import client_nodes
+from fencepost.locktest.cases.case_scenario import CALL_S
+from fencepost.locktest.clusters.faults import SPLIT, Aim, ClusterFault
+from fencepost.locktest.lock_under_test import LockUnderTest
+from fencepost.scenario import Scenario
+from nemesis.faults.clients import client_name
+from nemesis.kinds import CLIENT_KILL
+from nemesis.spec import FaultSpec
+from nemesis.step_signals import HEALED, STARTED
+from workloads.spec import ANSWER, Step
+
+#: How long a fault waits for the other nodes to serve, and how long a healed cluster may take. MongoDB's default
+#: election timeout is 10 s.
+FAILOVER_S, RECOVERY_S = 15, 30
+#: Each turn is two writes. That is enough for a service that is configured to take a snapshot every 100.
+SNAPSHOT_TURNS = 60
+#: A lease is over this long after its nominal end, on all but the slowest servers.
+MARGIN_S = 0.7
+ROLES = 3
+
+
+class Lane(NamedTuple):
+    client: int
+    thread: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Placement:
+    """A lock state on one key. The holder is on the target's side if `inside` is set, and otherwise the rival is."""
+
+    state: LockState
+    inside: bool
+
+
+@dataclass(frozen=True, slots=True)
+class LockState:
+    """A state in which a fault can find a lock. `script` adds the steps of one key."""
+
+    name: str
+    title: str
+    script: Callable[[Key], None]
+    applies: Callable[[LockUnderTest], bool] = lambda _: True
+    #: Whether it treats all its clients alike, so that one key covers both sides.
+    symmetric: bool = False
+
+
+class ClusterScript:
+    """The steps and faults of a scenario with one or more rounds. `base` has the cluster's fields."""
+
+    def __init__(self, subject: LockUnderTest, base: Scenario) -> None:
+        self.subject = subject
+        self.base = base
+        self.steps: list[Step] = []
+        self.faults: list[FaultSpec] = []
+        self.rounds: list[Round] = []
+        #: What each key is for; None for a round's spare key.
+        self.keys: dict[str, Placement | None] = {}
+        nodes = client_nodes(systems.create(base.system), base.node_names())
+        #: The node of each seat.
+        self.seats = [*nodes] * math.ceil(ROLES / len(nodes))
+        self.expiry_s = subject.expiry_s(subject.lease_s)
+        #: The most that one round's fault lasts.
+        self.fault_s = FAILOVER_S + self.expiry_s + 2
+
+    def add_round(self, fault: ClusterFault, aim: Aim, placements: Sequence[Placement], delay_s: float = 0) -> Round:
+        """Add a round after the previous one. Its fault starts `delay_s` seconds after the locks are set up."""
+        added = Round(self, fault, aim, self.rounds[-1].ends() if self.rounds else ())
+        added.write(placements, delay_s)
+        self.rounds.append(added)
+        return added
+
+    def new_key(self, placement: Placement | None) -> str:
+        self.keys[name := f"k{len(self.keys) + 1}"] = placement
+        return name
+
+    @property
+    def clients(self) -> int:
+        return 1 + max(step.client for step in self.steps)
+
+    def scenario(self, name: str) -> Scenario:
+        workload = replace(
+            self.base.workload,
+            clients=self.clients,
+            keys=len(self.keys),
+            lease_ms=self.subject.spec.lease_ms,
+            timeout_ms=round((self.fault_s + RECOVERY_S + CALL_S) * 1000),
+            steps=tuple(self.steps),
+            wire=False,
+        )
+        limit_s = len(self.rounds) * (self.fault_s + 3 * RECOVERY_S)
+        return replace(self.base, name=name, workload=workload, nemesis=tuple(self.faults), time_limit_ns=_ns(limit_s))
+
+
+class Round:
+    """One fault and the steps around it. The attributes that end in a signal are for steps to wait for."""
+
+    def __init__(self, script: ClusterScript, fault: ClusterFault, aim: Aim, previous: tuple[str, ...]) -> None:
+        self.script, self.fault, self.aim = script, fault, aim
+        self.suffix = f"-{len(script.rounds) + 1}" if script.rounds else ""
+        self.keys: list[Key] = []
+        self._previous = previous
+        self._first_step = len(script.steps)
+        self._lanes: Counter[int] = Counter()
+        seats = script.seats
+        self.seat = seats.index(aim.node) if aim.node in seats else 0
+        self._lost = {seat for seat, node in enumerate(seats) if node == aim.node and fault.deposes}
+        self._lost |= {self.seat} if fault is SPLIT else set()
+        #: The signals that the fault waits for before it starts, and before it ends.
+        self.prepared: list[str] = []
+        self.awaited: list[str] = []
+        #: Signals: stage 2 may begin; the fault is in effect; it is to be healed; stage 5 may begin.
+        self.warm: tuple[str, ...] = ()
+        self.struck: tuple[str, ...] = ()
+        self.over = f"over{self.suffix}{STARTED}"
+        self.healed: tuple[str, ...] = ()
+        #: The step in which a client of another node is first served after the fault has started.
+        self.served = f"served{self.suffix}"
+        self.fault_ids = [f"fault{'-b' * place}{self.suffix}" for place in range(len(fault.specs(aim)))]
+
+    def lane(self, offset: int, *, process: bool = False) -> Lane:
+        """Return a new lane `offset` seats after the target's. With `process`, it is a process of its own."""
+        seats = len(self.script.seats)
+        if "thread" not in self.script.subject.adapter.usages():
+            self._lanes[seat := (self.seat + offset) % seats] += 1
+            return Lane(seat + seats * (self._lanes[seat] - 1))
+        if process:
+            return Lane(seats)
+        self._lanes[seat := (self.seat + offset) % seats] += 1
+        return Lane(seat, self._lanes[seat] - 1)
+
+    def can_be_served(self, lane: Lane) -> bool:
+        return lane.client % len(self.script.seats) not in self._lost
+
+    def ends(self) -> tuple[str, ...]:
+        """Return the signals that together mean that the round is over."""
+        last = {(step.client, step.thread): step.id for step in self.script.steps[self._first_step :]}
+        return (*self.healed, *(id for id in last.values() if id is not None))
+
+    def write(self, placements: Sequence[Placement], delay_s: float) -> None:
+        script, fault = self.script, self.fault
+        copies: Counter[Placement] = Counter()
+        for placement in placements:
+            copies[placement] += 1
+            self.keys.append(Key(self, placement, copies[placement]))
+        spare = Key(self, None, 1)
+        self.warm = tuple(key.warm_up(self._previous) for key in (*self.keys, spare))
+        lag = f"lag{self.suffix}"
+        for spec in fault.before(self.aim):
+            script.faults.append(
+                replace(spec, id=lag, after=self.warm, until=(self.fault_ids[-1],), for_ns=_ns(RECOVERY_S), at_ns=0)
+            )
+            self.warm = (lag,)
+        if fault.restarts:
+            self.warm = (spare.turns("writes", spare.rival, self.warm, SNAPSHOT_TURNS, retry_s=RECOVERY_S),)
+        begin = f"begin{self.suffix}"
+        self.struck = tuple(self.fault_ids[-1:]) or (begin,)
+        self.healed = (self.over, *(id + HEALED for id in self.fault_ids))
+        for key in self.keys:
+            assert key.placement is not None
+            key.placement.state.script(key)
+            key.release_fillers()
+        prepared = tuple(self.prepared) or self.warm
+        if not self.fault_ids:
+            spare.turns("begin", spare.rival, prepared)
+        spare.turns("served", spare.rival, self.struck, retry_s=RECOVERY_S if fault.for_s else FAILOVER_S)
+        waited = spare.turns("lease-passed", spare.rival, (self.served,), at_s=script.expiry_s + MARGIN_S)
+        spare.turns("over", spare.rival, (waited, *self.awaited))
+        self._strike(prepared, delay_s)
+
+    def _strike(self, after: tuple[str, ...], delay_s: float) -> None:
+        script, seats = self.script, self.script.seats
+        numbers = range(script.clients)
+        aim = self.aim._replace(
+            clients=tuple((client_name(number), seats[number % len(seats)]) for number in numbers),
+            inside=tuple(client_name(number) for number in numbers if number % len(seats) == self.seat),
+        )
+        for id, spec in zip(self.fault_ids, self.fault.specs(aim), strict=True):
+            lasts_ns = _ns(self.fault.for_s or script.fault_s)
+            script.faults.append(
+                replace(spec, id=id, after=after, at_ns=_ns(delay_s), until=(self.over,), for_ns=lasts_ns)
+            )
+            after, delay_s = (id,), 0
+
+
+class Key:
+    """One key of a round, with its three callers. Each method adds a step or a fault, and returns its id."""
+
+    def __init__(self, round: Round, placement: Placement | None, copy: int) -> None:
+        self.round, self.placement = round, placement
+        self.subject = round.script.subject
+        self.name = round.script.new_key(placement)
+        self._grants: dict[str, Lane] = {}
+        self._fillers: list[str] = []
+        self._last = ""
+        if placement is None:
+            self._prefix = ""
+            self.holder = self.rival = self.witness = round.lane(1)
+            return
+        self._prefix = f"{placement.state.name}{'' if placement.inside else '-outside'}{copy if copy > 1 else ''}-"
+        self.holder, self.rival, self.witness = map(round.lane, (0, 1, 2) if placement.inside else (1, 0, 2))
+
+    def id(self, name: str) -> str:
+        return f"{self._prefix}{name}{self.round.suffix}"
+
+    def warm_up(self, after: tuple[str, ...]) -> str:
+        """Add a turn for each caller, and take all but one permit of a semaphore."""
+        for number, lane in enumerate(dict.fromkeys((self.holder, self.rival, self.witness)), 1):
+            after = (self.turns(f"warm-up{number}", lane, after, retry_s=RECOVERY_S),)
+        for number in range(1, self.subject.promises.permits if self.placement else 1):
+            lease_s = self.round.script.fault_s + RECOVERY_S
+            after = (self.acquire(f"permit{number}", self.round.lane(2), after, lease_s, retry_s=RECOVERY_S),)
+            self._fillers += after
+        return after[0]
+
+    def release_fillers(self) -> None:
+        for filler in self._fillers:
+            self.release(filler, (*self.round.healed, self._last))
+
+    def _add(self, name: str, lane: Lane, do: str, after: Sequence[str], at_s: float = 0, **fields: Any) -> str:
+        self._last = id = self.id(name)
+        usage: dict[str, Any] = {"thread": lane.thread or None, "instance": lane.thread * (do == "acquire")}
+        step = Step(_ns(at_s), lane.client, do, self.name, id=id, after=tuple(after), **usage, **fields)
+        self.round.script.steps.append(step)
+        return id
+
+    def _terms(self, lease_s: float, wait_s: float = 0) -> tuple[tuple[str, int], ...]:
+        # A lock that is kept alive outlasts any lease, and some libraries have only one lease for all their locks.
+        lease_s = self.subject.lease_s if self.subject.kept_alive or not lease_s else math.ceil(lease_s)
+        return ("lease_ms", round(lease_s * 1000)), ("wait_ms", round(wait_s * 1000))
+
+    def acquire(
+        self,
+        name: str,
+        lane: Lane,
+        after: Sequence[str],
+        lease_s: float = 0,
+        *,
+        at_s: float = 0,
+        wait_s: float = 0,
+        retry_s: float = 0,
+        until: tuple[str, ...] = (),
+    ) -> str:
+        """Add an acquire whose grant is kept. The lease defaults to the test's short one."""
+        self._grants[id := self.id(name)] = lane
+        fields = {"value": self._terms(lease_s, wait_s), "grant": id, "retry_ns": _ns(retry_s), "until": until}
+        return self._add(name, lane, "acquire", after, at_s, **fields)
+
+    def turns(
+        self,
+        name: str,
+        lane: Lane,
+        after: Sequence[str],
+        count: int = 1,
+        *,
+        at_s: float = 0,
+        hold_s: float = 0,
+        retry_s: float = 0,
+        until: tuple[str, ...] = (),
+    ) -> str:
+        """Add `count` acquires whose grants are released."""
+        fields = {"turns": count, "hold_ns": _ns(hold_s), "retry_ns": _ns(retry_s), "until": until}
+        return self._add(name, lane, "acquire", after, at_s, value=self._terms(0), **fields)
+
+    def set_up(self, lease_s: float = 0) -> str:
+        """Add the step in which the holder acquires the lock before the fault."""
+        id = self.acquire("own", self.holder, self.round.warm, lease_s, retry_s=RECOVERY_S)
+        self.round.prepared.append(id)
+        return id
+
+    def compete(self, name: str, lane: Lane, lease_s: float = 0, *, at_s: float = 0) -> str:
+        """Add a step that tries to acquire the lock for as long as the fault lasts, and keeps it."""
+        round = self.round
+        return self.acquire(
+            name, lane, round.struck, lease_s, at_s=at_s, retry_s=round.script.fault_s, until=(round.over,)
+        )
+
+    def ask(self, name: str, lane: Lane, after: Sequence[str], *until: str) -> str:
+        """Add a step that tries to acquire the lock until it gets an answer, and releases it if it was granted."""
+        return self.turns(name, lane, after, retry_s=RECOVERY_S, until=(ANSWER, *until))
+
+    def await_in_fault(self, step: str, lane: Lane) -> None:
+        """Keep the fault in effect until the step has finished, unless the fault takes its client's node away."""
+        if self.round.can_be_served(lane):
+            self.round.awaited.append(step)
+
+    def keep_renewing(self, grant: str) -> str:
+        retry_ns = _ns(self.round.script.fault_s + RECOVERY_S)
+        lane, lease, until = self._grants[grant], self._terms(0)[:1], (self.round.over,)
+        return self._add("renew", lane, "renew", (), value=lease, grant=grant, retry_ns=retry_ns, until=until)
+
+    def question(self, grant: str, after: Sequence[str]) -> None:
+        """Add steps in which the holder checks its grant with `held` and `renew`, if the adapter has them."""
+        terms = next(step.value for step in self.round.script.steps if step.id == grant)
+        for do, call, value in (("lost", "held", ()), ("renew", "renew", terms[:1])):
+            if self.subject.can(call):
+                self._add(do, self._grants[grant], do, after, grant=grant, value=value)
+
+    def release(self, grant: str, after: Sequence[str], *, at_s: float = 0) -> str:
+        name = f"release-{grant.removeprefix(self._prefix).removesuffix(self.round.suffix)}"
+        retry_ns = _ns(self.round.script.fault_s + RECOVERY_S)
+        return self._add(name, self._grants[grant], "release", after, at_s, grant=grant, retry_ns=retry_ns)
+
+    def kill(self, lane: Lane) -> str:
+        """Kill a caller's process once the round's fault is in effect."""
+        spec = FaultSpec(CLIENT_KILL, (client_name(lane.client),), at_ns=0, for_ns=_ns(0.5))
+        self.round.script.faults.append(replace(spec, id=self.id("kill"), after=self.round.struck))
+        return self.id("kill")
+
+
+def _ns(seconds: float) -> int:
+    return round(seconds * 1000) * 10**6

@@ -1,0 +1,186 @@
+"""Runs the cluster cases in turn on one cluster, and confirms each failure alone on a fresh one.
+
+- A violation or an unclear result may mean that the cluster's state is damaged, so the next case gets a new cluster.
+- Once a fault has exposed a violation, its other targets are skipped.
+- If the leader is unknown, each node gets its turn. The leader can evade that by moving, which shows: no turn
+  interrupted the other nodes. If another fault did interrupt them, there is a leader, and the fault is repeated.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection
+from dataclasses import replace
+from typing import Protocol
+
+from checker import Verdict
+from checker.claims import fencing
+from checker.severity import worst_first
+from cluster.errors import PlaceError
+from fencepost.locktest.case_executor import Attempt, Executor
+from fencepost.locktest.cases.case_scenario import Case
+from fencepost.locktest.cases.requirements import Evidence
+from fencepost.locktest.clusters import faults, lock_states, worker
+from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned, Roles, cluster_of
+from fencepost.locktest.clusters.faults import ClusterFault
+from fencepost.locktest.clusters.rounds import Placement
+from fencepost.locktest.guarantee_states import state_of
+from fencepost.locktest.lock_under_test import LockUnderTest
+from fencepost.locktest.results.result import State
+from fencepost.locktest.root_causes import Cause
+from fencepost.run_folder import RunFolder
+from fencepost.scenario import Scenario
+
+#: Runs to confirm one cause, over all the cases that show it.
+CONFIRMATIONS_MAX = 5
+#: If more cases than this have no clear result, repeating them is unlikely to help.
+REPEATS_MAX = 4
+
+
+class Findings(Protocol):
+    """The part of the test's progress (`fencepost.locktest.scheduler.Findings`) that these cases add to."""
+
+    planned: int
+    selected: int
+    skipped: int
+    attempts: list[Attempt]
+    by_cause: defaultdict[Cause, list[Attempt]]
+    confirmed: dict[Cause, Attempt]
+
+    def root_of(self, cause: Cause) -> Cause | None: ...
+
+
+async def run(subject: LockUnderTest, executor: Executor, findings: Findings, wanted: Callable[[Case], bool]) -> None:
+    """Run the lock's cluster cases, if it has any, and add their results to `findings`."""
+    if (base := cluster_of(subject)) is not None:
+        await _Schedule(Plan(subject, base), executor, findings, wanted).run()
+
+
+class _Schedule:
+    def __init__(self, plan: Plan, executor: Executor, findings: Findings, wanted: Callable[[Case], bool]) -> None:
+        self._plan, self._executor, self._findings, self._wanted = plan, executor, findings, wanted
+        selected = (one for one in plan.planned() if plan.subject.spec.selects(one.name))
+        self._selected = {one: plan.shared(one, {}).case for one in selected}
+        self._group = asyncio.TaskGroup()
+        self._stack = contextlib.AsyncExitStack()
+        self._cluster: worker.Worker | None = None
+        self._numbers = itertools.count(1)
+        self._first_roles: Roles = {}
+        self._violated: set[ClusterFault] = set()
+        self._interrupting: set[ClusterFault] = set()
+        self._repeats = 0
+        self._confirming = asyncio.Lock()
+        self._confirmations: Counter[Cause] = Counter()
+
+    async def run(self) -> None:
+        findings = self._findings
+        findings.planned += len(self._selected)
+        findings.selected += len(self._selected)
+        async with self._group, self._stack:
+            for planned, case in self._selected.items():
+                if planned.fault in self._violated or not self._wanted(case):
+                    findings.planned -= 1
+                    findings.skipped += not self._wanted(case)
+                elif not await self._run(planned):
+                    return
+            for planned, case in self._selected.items() if self._interrupting and not self._plan.roles else ():
+                missed = planned.fault.deposes and planned.fault not in self._interrupting | self._violated
+                if missed and self._wanted(case):
+                    findings.planned += 1
+                    if not await self._run(replace(planned, again=True)):
+                        return
+
+    async def _run(self, planned: Planned) -> bool:
+        """Run one case, twice if its result is unclear. Return whether a cluster could be started."""
+        try:
+            built, attempt = await self._attempt(planned)
+            if state_of(attempt)[0] in (State.UNKNOWN, State.ERROR) or attempt.unmet is not None:
+                self._repeats += 1
+                if self._repeats <= REPEATS_MAX:
+                    built, attempt = await self._attempt(planned)
+        except PlaceError as problem:
+            failure = f"the cluster did not start: {problem}"
+
+            async def record(scenario: Scenario, folder: RunFolder) -> str:  # noqa: ARG001
+                return failure
+
+            self._findings.attempts.append(await self._executor.run(self._plan.shared(planned, {}).case, record))
+            return False
+        self._findings.attempts.append(attempt)
+        if attempt.violated:
+            self._violated.add(planned.fault)
+            cause, placement = attribute(attempt, built, planned.fault, self._findings.by_cause.keys())
+            self._findings.by_cause[cause].append(attempt)
+            self._group.create_task(self._confirm(cause, planned, placement))
+        elif planned.fault.deposes and attempt.history is not None and attempt.outcome.results is not None:
+            evidence = Evidence(attempt.history, attempt.outcome.results, attempt.outcome.folder.wire)
+            self._interrupting |= {planned.fault} if built.interrupted(evidence) else set()
+        return True
+
+    async def _attempt(self, planned: Planned) -> tuple[ClusterCase, Attempt]:
+        """Run a case on the shared cluster, starting one if there is none. Raises PlaceError if that fails."""
+        cluster = self._cluster or await self._start()
+        roles = await cluster.roles()
+        self._first_roles = self._first_roles or roles
+        built = self._plan.shared(planned, roles)
+        attempt = await self._executor.run(built.case, cluster.record)
+        state, _ = state_of(attempt)
+        skewed = state is State.NOT_PROMISED and planned.fault.shifts_clock
+        if skewed or state in (State.BROKEN, State.UNKNOWN, State.ERROR):
+            self._cluster = None
+            await self._stack.aclose()
+        return built, attempt
+
+    async def _start(self) -> worker.Worker:
+        folder = RunFolder(self._executor.folder.path / "clusters" / str(next(self._numbers)))
+        folder.path.mkdir(parents=True)
+        cluster = await self._stack.enter_async_context(worker.started(self._plan.base, folder.log))
+        every_fault = tuple(spec for case in self._selected.values() for spec in case.scenario.nemesis)
+        await cluster.start(replace(self._plan.base, nemesis=every_fault), folder)
+        self._cluster = cluster
+        return cluster
+
+    async def _confirm(self, cause: Cause, planned: Planned, placement: Placement | None) -> None:
+        """Try to repeat a violation with its lock state alone, and failing that with all of them."""
+        async with self._confirming:
+            for tried in (placement, placement, None):
+                if self._findings.root_of(cause) or self._confirmations[cause] >= CONFIRMATIONS_MAX:
+                    return
+                self._confirmations[cause] += 1
+                attempt = await self._executor.run(self._plan.alone(planned, tried, self._first_roles), _on_own_cluster)
+                if cause.claim in attempt.violated:
+                    self._findings.confirmed[cause] = attempt
+
+
+async def _on_own_cluster(scenario: Scenario, folder: RunFolder) -> str | None:
+    async with worker.started(scenario, folder.log) as cluster:
+        return await cluster.record(scenario, folder)
+
+
+def attribute(
+    attempt: Attempt, built: ClusterCase, fault: ClusterFault, known: Collection[Cause]
+) -> tuple[Cause, Placement | None]:
+    """Return the cause of a case's worst violation, and the lock state that showed it, if any.
+
+    Many faults expose one bug, usually in the same state, so the cause is that state. If several states show the
+    violation, one with a `known` cause is preferred. Tokens and clocks affect all states alike.
+    """
+    assert attempt.outcome.results is not None
+    claim = min(attempt.violated, key=worst_first)
+    findings = [one for one in attempt.outcome.results.claims[claim].findings if one.verdict is Verdict.INVALID]
+    shown = {built.placement(one.key) for one in findings}
+    placements = sorted(filter(None, shown), key=lambda one: (lock_states.STATES.index(one.state), not one.inside))
+
+    def cause_in(placement: Placement | None) -> Cause:
+        gone = placement is not None and placement.state is lock_states.GONE  # it has a fault of its own
+        origin = "cluster" if placement is None or claim == fencing.CLAIM else placement.state.title
+        origin = faults.FORWARD.row if fault.shifts_clock and not gone else origin
+        return Cause(claim, origin, None, promised=True, faultless=fault is faults.NONE and not gone)
+
+    if claim == fencing.CLAIM:
+        placements = [Placement(lock_states.HELD, inside=True)]  # the shortest script that has grants on every node
+    placement = next((one for one in placements if cause_in(one) in known), next(iter(placements), None))
+    return cause_in(placement), placement

@@ -1,0 +1,176 @@
+"""A process that owns a cluster and runs cases on it, one at a time.
+
+A run with network namespaces moves the event loop's thread into its network, so a process can hold only one cluster. A
+process of its own also keeps the timing of these cases independent of the other cases of the test.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import pickle
+import socket
+import sys
+from collections.abc import AsyncIterator
+from functools import partial
+from pathlib import Path
+from subprocess import DEVNULL
+from typing import Any
+
+from cluster import registry
+from cluster.errors import PlaceError
+from fencepost.locktest.clusters.cases import FOLLOWER, LEADER, Roles
+from fencepost.run_folder import RunFolder
+from fencepost.runs import event_loop, phases, userns_fork
+from fencepost.runs.interrupts import Interrupts
+from fencepost.runs.service_under_test import Service
+from fencepost.runs.time_budgets import PhaseError
+from fencepost.scenario import Scenario, adapters, fault_plan
+from fencepost.store import layout
+from nemesis import targets
+
+#: How long a healed cluster may take to report a leader.
+LEADER_BUDGET_S = 15.0
+_HEADER_BYTES = 4
+
+
+class Worker:
+    """The test's end of a worker process. A case starts its own cluster, unless `start` has started a shared one."""
+
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, log: Path) -> None:
+        self._reader, self._writer, self._log = reader, writer, log
+
+    async def start(self, scenario: Scenario, folder: RunFolder) -> None:
+        """Start the nodes of `scenario`, equipped for its faults. Raises PlaceError."""
+        await self._ask("start", scenario, folder)
+
+    async def roles(self) -> Roles:
+        """Return the current role of each node of the shared cluster that reports one. Raises PlaceError."""
+        roles: Roles = await self._ask("roles")
+        return roles
+
+    async def record(self, scenario: Scenario, folder: RunFolder) -> str | None:
+        """Run a case and record its history in `folder`. Return the description of a harness failure, or None."""
+        try:
+            await self._ask("record", scenario, folder)
+        except PlaceError as problem:
+            return str(problem)
+        return None
+
+    async def _ask(self, *request: object) -> Any:
+        _send(self._writer, request)
+        if (reply := await _receive(self._reader)) is None:
+            raise PlaceError(f"the process of the cluster ended unexpectedly; see {self._log}")
+        failure, answer = reply
+        if failure is not None:
+            raise PlaceError(failure)
+        return answer
+
+
+@contextlib.asynccontextmanager
+async def started(base: Scenario, log: Path) -> AsyncIterator[Worker]:
+    """Start a worker for clusters with the fields of `base`. At the end, wait until it has stopped its cluster."""
+    ours, theirs = socket.socketpair()
+    with theirs, log.open("ab") as errors:
+        process = await asyncio.create_subprocess_exec(
+            *(sys.executable, "-P", "-m", __name__, str(theirs.fileno()), str(log)),
+            stdin=asyncio.subprocess.PIPE,
+            stdout=DEVNULL,
+            stderr=errors,
+            pass_fds=(theirs.fileno(),),
+            start_new_session=True,
+        )
+    assert process.stdin is not None
+    try:
+        with contextlib.closing(ours):  # the worker stops when this is closed, also if this process is killed
+            process.stdin.write(pickle.dumps(base))
+            process.stdin.close()
+            reader, writer = await asyncio.open_connection(sock=ours)
+            try:
+                yield Worker(reader, writer, log)
+            finally:
+                writer.transport.abort()
+    finally:
+        await process.wait()
+
+
+def _send(writer: asyncio.StreamWriter, message: object) -> None:
+    data = pickle.dumps(message)
+    writer.write(len(data).to_bytes(_HEADER_BYTES) + data)
+
+
+async def _receive(reader: asyncio.StreamReader) -> Any:
+    """Return the next message, or None if the other process has closed the connection."""
+    try:
+        return pickle.loads(await reader.readexactly(int.from_bytes(await reader.readexactly(_HEADER_BYTES))))
+    except (EOFError, ConnectionError):
+        return None
+
+
+class _Cluster:
+    """The worker's end: its methods are those of `Worker`."""
+
+    def __init__(self, base: Scenario) -> None:
+        self._base = base
+        self.service: Service | None = None
+
+    async def start(self, scenario: Scenario, folder: RunFolder) -> None:
+        self.service = Service(scenario, folder)
+        await self.service.start_nodes()
+
+    async def roles(self) -> Roles:
+        assert self.service is not None
+        place = self.service.place
+        if fault_plan.roles(self._base):
+            statuses = await targets.ask_all(place, place.nodes, targets.SLOW_STATUS_TIMEOUT_S)
+            return {status.id: status.role for status in statuses if status.role is not None}
+        if fault_plan.has_leader(self._base) and (
+            leader := await targets.find_leader(place, place.nodes, LEADER_BUDGET_S)
+        ):
+            return {node: LEADER if node == leader.node else FOLLOWER for node in place.nodes}
+        return {}
+
+    async def record(self, scenario: Scenario, folder: RunFolder) -> None:
+        await phases.Run(scenario, folder, Interrupts(), lambda _: None, lambda _: None, owner=self.service).run()
+
+
+async def _serve(base: Scenario, descriptor: int) -> None:
+    reader, writer = await asyncio.open_connection(sock=socket.socket(fileno=descriptor))
+    cluster = _Cluster(base)
+
+    async def answer(method: str, *arguments: object) -> None:
+        try:
+            _send(writer, (None, await getattr(cluster, method)(*arguments)))
+        except (PhaseError, PlaceError) as problem:
+            _send(writer, (str(problem), None))
+
+    try:
+        async with asyncio.TaskGroup() as group:
+            work = None
+            while (request := await _receive(reader)) is not None:
+                work = group.create_task(answer(*request))
+            if work is not None:
+                work.cancel()
+    finally:
+        writer.close()
+        for problem in [] if cluster.service is None else await cluster.service.close():
+            print(problem, file=sys.stderr)
+
+
+def _main() -> None:
+    descriptor, base = int(sys.argv[1]), pickle.load(sys.stdin.buffer)
+    os.set_inheritable(descriptor, False)
+    registry.extend_import_path(*([base.path.parent] if base.path else []), Path.cwd())
+    adapters.add_system_folder(base.library, base.path)
+    with layout.logging_to(Path(sys.argv[2])):
+        work = partial(_run, base, descriptor)
+        userns_fork.run(work) if userns_fork.is_needed(base) else work()
+
+
+def _run(base: Scenario, descriptor: int) -> None:
+    event_loop.run(_serve(base, descriptor))
+
+
+if __name__ == "__main__":
+    _main()

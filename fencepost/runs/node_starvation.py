@@ -1,0 +1,51 @@
+"""Detects CPU starvation of a service's nodes.
+
+A starved node misses heartbeats and answers late. No fault explains that, so the checker would blame the service.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Callable
+
+from cluster.errors import PlaceError
+from cluster.libraries import process_tree
+from cluster.libraries.cpu_contention import SAMPLE_INTERVAL_S, RunQueueSamples, run_queue_seconds
+from cluster.places.base import Place, SupportsProcessIds
+
+#: Receives a node's name, and for how many seconds up to now it was starved.
+Listener = Callable[[str, float], object]
+
+
+class NodeStarvation:
+    """Samples the nodes of a place once for all the runs that share them."""
+
+    def __init__(self, place: Place) -> None:
+        self._place = place
+        self._listeners: list[Listener] = []
+        self._sampling = asyncio.Lock()
+
+    async def watch(self, listener: Listener) -> None:
+        """Report each period of starvation until cancelled. Nothing is reported for nodes on other machines."""
+        if not isinstance(self._place, SupportsProcessIds):
+            return
+        self._listeners.append(listener)
+        try:
+            async with self._sampling:  # when the run that samples ends, the next one takes over
+                await self._sample(self._place)
+        finally:
+            self._listeners.remove(listener)
+
+    async def _sample(self, place: SupportsProcessIds) -> None:
+        time = asyncio.get_running_loop().time
+        samples = {node: RunQueueSamples() for node in self._place.nodes}
+        while True:
+            for node, waits in samples.items():
+                pids = []
+                with contextlib.suppress(PlaceError):  # the health check reports a place that has failed
+                    pids = [] if (pid := await place.process_id(node)) is None else process_tree.members(pid)
+                if seconds := waits.busy_s(time(), run_queue_seconds(pids)):
+                    for listener in self._listeners:
+                        listener(node, seconds)
+            await asyncio.sleep(SAMPLE_INTERVAL_S)

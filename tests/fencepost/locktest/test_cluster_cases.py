@@ -1,0 +1,83 @@
+"""Which cluster cases a lock gets, and that each is a valid scenario."""
+
+import pytest
+
+from fencepost.locktest.clusters import faults, lock_states
+from fencepost.locktest.clusters.cases import Plan, Planned, cluster_of
+from fencepost.locktest.clusters.rounds import Placement
+from fencepost.locktest.lock_under_test import subject_of
+from fencepost.scenario import dump, load
+from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.scenario.reader import for_test
+from fencepost.scenario.rules.validation import rule_violations
+
+
+def plan_of(library, *, thorough=False):
+    subject = subject_of(for_test(library, LockTestSpec(thorough=thorough)))
+    if (base := cluster_of(subject)) is None:
+        pytest.skip("this machine has no network namespaces")
+    return Plan(subject, base)
+
+
+@pytest.mark.parametrize(
+    "library", ["pottery", "etcd-lock", "kazoo-semaphore", "redis-sentinel", "redis-cluster", "etcdctl", "kubernetes"]
+)
+def test_every_case_is_a_valid_scenario(library):
+    plan = plan_of(library, thorough=library == "pottery")
+    for planned in {one.fault: one for one in plan.planned()}.values():
+        for case in (plan.shared(planned, {}).case, plan.alone(planned, plan.placements[0], {})):
+            assert not list(rule_violations(case.scenario)), case.name
+
+
+def test_a_confirmation_is_short_and_can_be_reproduced_from_its_yaml(tmp_path):
+    plan = plan_of("pottery")
+    case = plan.alone(Planned(faults.ISOLATE, "n2"), Placement(lock_states.HELD, inside=True), {})
+    assert [fault.cuts[0] for fault in case.scenario.nemesis] == [("n1", "n2"), ("n1", "n2"), ("n1", "n3")]
+    assert len(case.scenario.workload.steps) <= 15 * len(plan.nodes)
+    (tmp_path / "repro.yaml").write_text(dump(case.scenario))
+    assert load(tmp_path / "repro.yaml") == case.scenario
+
+
+def test_a_single_server_has_no_cluster():
+    assert cluster_of(subject_of(for_test("redis-py", LockTestSpec()))) is None
+
+
+def test_a_library_on_a_shipped_server_gets_a_short_selection():
+    short, thorough = (plan_of("etcd-lock", thorough=thorough).planned() for thorough in (False, True))
+    assert {one.fault for one in short} <= set(faults.SHORT)
+    assert {one.target for one in short} == {"leader", None}
+    assert {one.target for one in thorough} == {"leader", "follower", None}
+    assert {faults.PAIRS, faults.PAUSED, faults.SLOW} <= {one.fault.row for one in thorough}
+
+
+def test_without_a_leader_each_node_gets_its_turn():
+    plan = plan_of("pottery", thorough=True)
+    assert [one.target for one in plan.planned() if one.fault is faults.KILLED] == ["n1", "n2", "n3"]
+
+
+@pytest.mark.parametrize(
+    ("library", "target", "roles", "killed", "lagging"),
+    [
+        ("mongodb", "leader", {"n1": "follower", "n2": "leader", "n3": "follower"}, "n2", {"n1"}),
+        ("redis-sentinel", "primary", {"n1": "replica", "n2": "primary", "n3": "sentinel"}, "n2", {"n1"}),
+        ("redis-cluster", "primary", {"n1": "replica", "n2": "primary", "n5": "replica"}, "n2", {"n1", "n5"}),
+    ],
+)
+def test_a_fault_follows_the_roles_of_the_moment(library, target, roles, killed, lagging):
+    plan = plan_of(library)
+    lag, *_, kill = plan.shared(Planned(faults.LAGGING, target), roles).case.scenario.nemesis
+    assert kill.target == (killed,)
+    assert {
+        node for node in plan.nodes if sum(node == source for source, _ in lag.cuts) >= len(plan.nodes) - len(lagging)
+    } == lagging
+
+
+def test_holders_and_rivals_are_on_both_sides_of_a_split():
+    built = plan_of("mongodb").shared(Planned(faults.SPLIT, "leader"), {"n2": "leader"})
+    cuts = set(built.case.scenario.nemesis[-1].cuts)
+    assert {(f"client-{n}", "n2") in cuts for n in (0, 2)} == {True}
+    assert {("client-1", "n1"), ("client-1", "n3"), ("n2", "n1"), ("n3", "n2")} <= cuts
+    assert ("client-1", "n2") not in cuts
+    clients = {step.id: step.client for step in built.case.scenario.workload.steps}
+    assert (clients["granted-own"], clients["granted-rival"]) == (1, 2)
+    assert (clients["granted-outside-own"], clients["granted-outside-rival"]) == (2, 1)
