@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from checker.claims.catalog import CATALOG, rank
 from checker.claims.claim import Family, Severity
-from checker.verdict import Results, Verdict
+from checker.verdict import Finding, Results, Verdict
 
 
 def severity_of(claim: str) -> Severity:
@@ -23,16 +23,24 @@ def worst_first(claim: str) -> tuple[bool, int]:
     return not is_safety(claim), rank(claim)
 
 
-def headline(violated: Iterable[str], *, cases: int | None = None, undecided: Iterable[str] = ()) -> str:
+def harm_of(problem: str | Finding) -> str:
+    """Return what a violation means, given its claim's name or, more precisely, its finding."""
+    claim = _claim(problem)
+    if isinstance(problem, Finding) and problem.data.get("stale_token"):
+        claim = "fencing"  # `mutual-exclusion` finds these, because it expects grants in token order
+    return CATALOG[claim].harm if claim in CATALOG else f"{claim} is violated"
+
+
+def headline(violated: Iterable[str | Finding], *, cases: int | None = None, undecided: Iterable[str] = ()) -> str:
     """Return one line on severity: "unsafe: two clients held the lock", or "no safety violation in 89 cases".
 
-    `violated` has one claim name for each reported problem, so a name may repeat. `cases` is the number of cases that
-    were judged. `undecided` names the claims without a verdict; those about safety qualify "no safety violation".
+    `violated` has a finding or a claim's name for each reported problem. `cases` is the number of cases that were
+    judged. `undecided` names the claims without a verdict; those about safety qualify "no safety violation".
     """
-    problems = sorted(violated, key=worst_first)
-    unsafe = [claim for claim in problems if is_safety(claim)]
+    problems = sorted(violated, key=lambda one: worst_first(_claim(one)))
+    unsafe = [one for one in problems if is_safety(_claim(one))]
     if unsafe:
-        parts = [f"unsafe: {CATALOG[unsafe[0]].harm if unsafe[0] in CATALOG else f'{unsafe[0]} is violated'}"]
+        parts = [f"unsafe: {harm_of(unsafe[0])}"]
         if len(unsafe) > 1:
             parts.append(_count(len(unsafe) - 1, "more safety violation"))
     else:
@@ -54,7 +62,15 @@ def headline_of(results: Results) -> str:
     if not any(is_safety(name) and verdict in (Verdict.VALID, Verdict.INVALID) for name, verdict in verdicts.items()):
         problems = [_count(len(results.violated), "availability problem")] if results.violated else []
         return "; ".join(["no verdict on safety", *problems])
-    return headline(results.violated, undecided=(name for name, one in verdicts.items() if one is Verdict.UNKNOWN))
+    violated = [
+        next((one for one in results.claims[name].findings if one.verdict is Verdict.INVALID), None) or name
+        for name in results.violated
+    ]
+    return headline(violated, undecided=(name for name, one in verdicts.items() if one is Verdict.UNKNOWN))
+
+
+def _claim(problem: str | Finding) -> str:
+    return problem if isinstance(problem, str) else problem.claim
 
 
 def _count(number: int, noun: str) -> str:

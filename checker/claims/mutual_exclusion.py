@@ -24,7 +24,7 @@ from checker.lock import precedence
 from checker.lock.grant_intervals import PROOFS, LeaseTerms
 from checker.lock.overlaps import find_overlaps
 from checker.lock.token_order_exclusion import NEVER, Overlap, Undecided
-from checker.operations import is_shared
+from checker.operations import is_shared, thread_of
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ASSUMPTION_BROKEN, ClaimResult, Fault, Finding, Verdict
 
@@ -155,20 +155,11 @@ def finding(
 ) -> Finding:
     first, second = operations.at(clash.first.grant), operations.at(clash.second.proof)
     tokens = first.token is not None and second.token is not None and first.token != second.token
-    held, came = (f"token {one.token}" if tokens else _who(one, narrator) for one in (first, second))
     known = clash.until < NEVER
     early_s = (clash.until[0] - clash.second.shown[0]) / NANOSECONDS
-    early = f"{early_s:.3f}" if early_s >= 0.0005 else "less than 0.001"
-    if not known:
-        headline = f"key {first.key!r}: {came} held the lock while {held} still held it"
-    elif tokens:
-        headline = f"key {first.key!r}: {came} was held {early} s before {held} could end"
-    else:
-        headline = f"key {first.key!r}: {came} held the lock {early} s before the grant of {held} could end"
-    if clash.beside:
-        headline += f"; {', '.join(_who(operations.at(hold.grant), narrator) for hold in clash.beside)} also held it"
+    headline, seen = _what_happened(clash, operations, narrator)
     if broken is not None:
-        headline += f"; the assumed clock error of {terms.clock_error:g} was exceeded by {broken.describe()}"
+        headline += f"; the assumed clock error of {terms.clock_error:g} was exceeded by {narrator.clock_fault(broken)}"
     until = f"in force until {clash.until[0] / NANOSECONDS:.3f} s at least" if known else "in force"
     if clash.waited_for:
         until = f"had to wait until {clash.begun[0] / NANOSECONDS:.3f} s, so it was {until}"
@@ -177,15 +168,19 @@ def finding(
     roles = [(one, "came before") for one in before]
     roles += [(operations.at(hold.grant), "also held it") for hold in clash.beside]
     if last.index != first.index:
-        roles.append((first, f"granted {held}" if tokens else "acquired the lock"))
-    roles.append((last, f"{until} ({_why(clash, last, terms)})"))
-    shows = f"shows {came}" if tokens else "acquired the lock"
-    roles.append((second, f"{shows} {early} s too early" if known else f"{shows} meanwhile"))
+        roles.append((first, "acquired the lock"))
+    if seen.get("stale_token"):
+        roles.append((last, f"got the smaller token; if this grant came first, it was {until}, and both held the lock"))
+        roles.append((second, "held the lock before that acquire returned"))
+    else:
+        roles.append((last, f"{until} ({_why(clash, last, terms)})"))
+        roles.append((second, "acquired the lock meanwhile" if second.f == "acquire" else "shows another holder"))
     data: dict[str, Any] = {
         "kind": ASSUMPTION_BROKEN if broken else "overlap",
         "tokens": [first.token, second.token],
         "in_force_until_s": clash.until[0] / NANOSECONDS if known else None,
         "early_s": early_s if known else None,
+        **seen,
         "operations": [one.index for one in (*before, first, second)],
         **({"beside": [operations.at(hold.grant).index for hold in clash.beside]} if clash.beside else {}),
         **({"endless": True} if terms.endless else {}),
@@ -200,8 +195,43 @@ def finding(
     return narrator.finding(claim, verdict, headline, roles, key=first.key, data=data)
 
 
+def _what_happened(clash: Overlap, operations: _Cited, narrator: FindingBuilder) -> tuple[str, dict[str, Any]]:
+    """Return the overlap as its clients saw it, in a sentence and as data.
+
+    The search orders grants by token or by feasibility, so `clash.first` need not be the one that was answered first.
+    """
+    earlier, later = sorted((clash.first, clash.second), key=lambda hold: hold.shown)
+    holder, rival = operations.at(earlier.proof), operations.at(later.proof)
+    key = holder.key if holder.key.isprintable() and holder.key.split() == [holder.key] else repr(holder.key)
+    if clash.first.grant != clash.first.proof or clash.second.grant != clash.second.proof:
+        # Only another call, such as an inspect, shows one of the grants.
+        first, second = operations.at(clash.first.grant), operations.at(clash.second.proof)
+        return f"{key} had a holder with token {second.token} while {_who(first, narrator)} held it", {}
+    begun = clash.begun if earlier is clash.first else earlier.asked
+    if earlier.over(begun) > later.shown:
+        holders = [_who(one, narrator) for one in (holder, *(operations.at(hold.grant) for hold in clash.beside))]
+        sentence = f"{_who(rival, narrator)} acquired {key} while {' and '.join(holders)} held it"
+        seen: dict[str, Any] = {"holder": holder.index, "rival": rival.index}
+        lease_end = earlier._replace(given_up=NEVER).over(begun)
+        if lease_end < NEVER and not clash.beside:
+            left_s = seen["lease_left_s"] = (lease_end[0] - later.shown[0]) / NANOSECONDS
+            left = f"{left_s:.1f} s" if left_s >= 1 else f"{left_s * 1000:.0f} ms" if left_s >= 0.001 else "under 1 ms"
+            sentence += f", with {left} of its lease left"
+        return sentence, seen
+    if rival.token is not None and holder.token is not None and rival.token < holder.token:
+        sentence = f"{narrator.who(rival)} acquired {key} with the stale token {rival.token}"
+        return f"{sentence}, after {narrator.who(holder)} had held it with token {holder.token}", {"stale_token": True}
+    return f"{_who(holder, narrator)} and {_who(rival, narrator)} must have held {key} at the same time", {}
+
+
 def _who(grant: Operation, narrator: FindingBuilder) -> str:
-    return narrator.who(grant) + (" (to read)" if is_shared(grant) else "")
+    thread = thread_of(grant)[1]
+    details = [
+        *([f"thread {thread}"] if thread else []),
+        *(["to read"] if is_shared(grant) else []),
+        *([] if grant.token is None else [f"token {grant.token}"]),
+    ]
+    return narrator.who(grant) + (f" ({', '.join(details)})" if details else "")
 
 
 def _last_lease(clash: Overlap, operations: _Cited) -> Operation | None:

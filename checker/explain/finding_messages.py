@@ -27,6 +27,11 @@ class FindingBuilder:
         """Name the caller by its stable client number, or by its process if the number of clients is not recorded."""
         return f"{'client' if self._timeline.clients else 'process'} {self._timeline.client(operation.process)}"
 
+    def clock_fault(self, fault: Fault) -> str:
+        """Describe a clock fault that exempts a violation, with the declaration behind that if there is one."""
+        declared_by = self._timeline.details.get(fault.id, {}).get("declared_by")
+        return fault.describe() + (f", and {declared_by} declares clock: wall" if declared_by else "")
+
     def finding(
         self,
         claim: str,

@@ -12,6 +12,9 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+from msgspec.structs import replace
+
+from checker.history import NEMESIS, Event
 from fencepost.runs import runner
 from fencepost.search import fuzz
 from fencepost.search.simulated_run import simulate
@@ -34,11 +37,21 @@ RUNS = (
 )
 
 
+#: The fields of a nemesis event that are sentences. Rewording one must not change a digest.
+PROSE = ("evidence", "reason", "says", "error", "seen", "missed")
+
+
+def without_prose(event: Event) -> Event:
+    if event.process != NEMESIS or event.value is None:
+        return event
+    return replace(event, value={name: bool(part) if name in PROSE else part for name, part in event.value.items()})
+
+
 def digests() -> Iterator[tuple[str, str]]:
     """Each run's name, and what its history comes to."""
     for name, seed in RUNS:
         run = simulate(fuzz.Job(runner.load(SCENARIOS / f"{name}.yaml"), seed).variant())
-        yield f"{name}, seed {seed}", run.failure or fuzz.digest(run.events).hex()
+        yield f"{name}, seed {seed}", run.failure or fuzz.digest([*map(without_prose, run.events)]).hex()
 
 
 def command() -> int:

@@ -77,9 +77,7 @@ def test_a_semaphore_has_so_many_permits():
     assert judged(THREE, "permits", permits=3).verdict == "valid"
     found = judged(THREE, "permits", permits=2)
     assert found.verdict == "invalid"
-    assert found.findings[0].message.splitlines()[0] == (
-        "key 'a': process 3 held the lock 1.995 s before the grant of process 1 could end; process 2 also held it"
-    )
+    assert cited(found) == [2, 1, 3]
     assert judged(THREE + "@ 2.01\n4 acquire a\n4 ok", "permits", permits=3).verdict == "valid"
     released = THREE.replace("3 acquire", "1 release a\n1 ok\n3 acquire")
     assert judged(released, "permits", permits=2).verdict == "valid"
@@ -89,13 +87,14 @@ def test_readers_share_a_lock_and_writers_have_it_alone():
     reading = THREE.replace("acquire a", "acquire a shared=true")
     assert judged(reading, "read-write", shared=True).verdict == "valid"
     writes = judged(reading + "4 acquire a\n4 ok", "read-write", shared=True)
-    assert writes.findings[0].message.splitlines()[0] == (
-        "key 'a': process 4 held the lock 1.997 s before the grant of process 3 (to read) could end"
-    )
+    assert cited(writes) == [3, 4]
     written = judged("4 acquire a\n4 ok\n" + reading, "read-write", shared=True)
-    assert written.findings[0].message.splitlines()[0] == (
-        "key 'a': process 1 (to read) held the lock 1.997 s before the grant of process 4 could end"
-    )
+    assert cited(written) == [4, 1]
+
+
+def cited(result):
+    assert (result.verdict, result.findings[0].data["kind"]) == ("invalid", "overlap")
+    return [one.process for one in result.findings[0].operations]
 
 
 def test_claims_about_one_holder_are_not_promised_by_a_lock_that_several_may_have():

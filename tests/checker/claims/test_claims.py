@@ -43,10 +43,10 @@ class TestMutualExclusion:
         assert finding.data["early_s"] == pytest.approx(0.499)
         assert [operation.process for operation in finding.operations] == [1, 2]
         assert finding.message.splitlines() == [
-            "key 'a': token 2 was held 0.499 s before token 1 could end",
+            "process 2 (token 2) acquired a while process 1 (token 1) held it, with 499 ms of its lease left",
             "- process 1 (n1) acquire, 0.000-0.001 s [0-1] ok, token 1: in force until 2.000 s at least"
             " (lease 2 s, not released)",
-            "- process 2 (n2) acquire, 1.500-1.501 s [2-3] ok, token 2: shows token 2 0.499 s too early",
+            "- process 2 (n2) acquire, 1.500-1.501 s [2-3] ok, token 2: acquired the lock meanwhile",
         ]
 
     def test_the_lease_counts_from_the_invoke(self) -> None:
@@ -109,11 +109,8 @@ class TestMutualExclusion:
 
     def test_a_release_after_the_second_grant_ends_the_overlap(self) -> None:
         (finding,) = self.judge("1 acquire a\n1 ok 1\n2 acquire a\n2 ok 2\n@ 0.5\n1 release a 1\n1 ok").findings
-        assert finding.message.splitlines()[:2] == [
-            "key 'a': token 2 was held 0.497 s before token 1 could end",
-            "- process 1 (n1) acquire, 0.000-0.001 s [0-1] ok, token 1: in force until 0.500 s at least (lease 2 s,"
-            " given up at 0.500 s)",
-        ]
+        assert finding.data["in_force_until_s"] == 0.5
+        assert finding.data["lease_left_s"] == pytest.approx(1.997), "the release does not shorten the lease"
 
     @pytest.mark.parametrize(("rate", "verdict"), [(0.1, Verdict.INVALID), (2, Verdict.UNKNOWN)])
     def test_a_slow_clock_ends_no_lease_early(self, rate: float, verdict: Verdict) -> None:
@@ -144,11 +141,9 @@ class TestMutualExclusion:
         renewed = "1 acquire a lease_ms=1000\n1 ok 1\n@ 0.5\n1 renew a 1 lease_ms=1000\n{}\n@ 1.2\n2 acquire a\n2 ok 2"
         result = self.judge(renewed.format("1 ok"))
         assert result.verdict is Verdict.INVALID
-        granted, extended, shows = result.findings[0].message.splitlines()[1:]
-        assert granted.endswith("ok, token 1: granted token 1")
-        assert "renew" in extended
-        assert extended.endswith("in force until 1.500 s at least (lease 1 s, not released)")
-        assert "0.299 s too early" in shows
+        (finding,) = result.findings
+        assert [one.f for one in finding.operations] == ["acquire", "renew", "acquire"]
+        assert finding.data["lease_left_s"] == pytest.approx(0.299)
         assert self.judge(renewed.format("1 info")).verdict is Verdict.VALID
         assert self.judge(renewed.format("1 fail not-held")).verdict is Verdict.VALID
 

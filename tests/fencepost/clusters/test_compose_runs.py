@@ -51,7 +51,7 @@ def test_a_jump_of_the_wall_clock_of_redis_gives_two_holders(tmp_path, jumps):
     code, output = team.fencepost(tmp_path, "run", "s.yaml")
     team.assert_no_password(tmp_path, output)
     assert code == (2 if jumps else 0)
-    assert ("too early" in " ".join(output.split())) == jumps
+    assert ("assumed clock error" in " ".join(output.split())) == jumps
 
 
 @pytest.mark.slow
