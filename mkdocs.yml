@@ -20,6 +20,7 @@ nav:
       - guides/reproduce.md
       - guides/audits.md
       - guides/test.md
+      - guides/mistakes.md
       - guides/programs.md
       - guides/pytest.md
       - guides/clusters.md

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from junitparser import JUnitXml, TestCase, TestSuite
@@ -18,9 +18,11 @@ def xml_safe(text: str) -> str:
     return _FORBIDDEN.sub("�", text)
 
 
-def write_suite(path: Path, name: str, cases: Iterable[TestCase]) -> None:
+def write_suite(path: Path, name: str, cases: Iterable[TestCase], properties: Mapping[str, str] | None = None) -> None:
     """Write one test suite as a JUnit XML file. Raises OSError."""
     suite = TestSuite(xml_safe(name))
+    for key, value in (properties or {}).items():
+        suite.add_property(key, xml_safe(value))
     for case in cases:
         suite.add_testcase(case)
     suite.update_statistics()  # type: ignore[no-untyped-call]

@@ -39,9 +39,9 @@ def load_adapter(root: str, file: str, module: str, name: str) -> Any:
 
 def main(fd: str, *adapter: str) -> None:
     load_file(RUNTIME, os.path.join(os.path.dirname(__file__), "runtime", "__init__.py"))
-    call_dispatch, fork_server, call_routing, subreaper, private_network = (
+    call_dispatch, fork_server, call_routing, subreaper, private_network, line_trace = (
         importlib.import_module(f"{RUNTIME}.{name}")
-        for name in ("call_dispatch", "fork_server", "call_routing", "subreaper", "private_network")
+        for name in ("call_dispatch", "fork_server", "call_routing", "subreaper", "private_network", "line_trace")
     )
     channel = socket.socket(fileno=int(fd))
     subreaper.adopt_orphans()
@@ -56,6 +56,8 @@ def main(fd: str, *adapter: str) -> None:
     except BaseException as error:
         call_routing.send(channel, {"id": 0, "python": sys.version.split()[0], **call_dispatch.raised(error)})
         raise
+    if trace := os.environ.pop(line_trace.VARIABLE, None):
+        line_trace.LineTrace(trace).start()
     call_routing.send(channel, {"id": 0, "ok": {}})
     call_routing.Scheduler(channel, factory).run()
 

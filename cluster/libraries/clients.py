@@ -33,6 +33,7 @@ from cluster.libraries.adapter_metadata import SECOND_RELEASE, Adapter
 from cluster.libraries.client_process import CHANNEL, ClientGoneError, ClientProcess, Spawn
 from cluster.libraries.message_formats import ClientProtocol, JsonProtocol, LineProtocol
 from cluster.libraries.program_adapter import Program, prepare
+from cluster.libraries.runtime import line_trace
 from cluster.places import ownership_markers
 from cluster.places.base import Directory, HostsClients, Place
 from cluster.places.processes.reaper import MARK_VARIABLE, Reaper
@@ -210,8 +211,11 @@ class LibraryClients:
         adapter = self.adapter
         argv = [self._python, "-u", DRIVER, CHANNEL, adapter.root, adapter.file, adapter.module, adapter.class_name]
         stage = f"{process.name} did not start"
+        environment = self._environment(process.name)
+        if self._launcher is not None and self._launcher.traces:
+            environment[line_trace.VARIABLE] = str(self._folder / "clients" / f"{process.name}{line_trace.SUFFIX}")
         try:
-            answer = await process.start([str(word) for word in argv], self._environment(process.name), self._watch)
+            answer = await process.start([str(word) for word in argv], environment, self._watch)
             if "raised" in answer:
                 raise PlaceError(
                     f"{adapter.file} can't be loaded: {answer['raised']}: {answer['says']} (Python {answer['python']};"

@@ -26,9 +26,12 @@ current: ContextVar[Launcher | None] = ContextVar("launcher", default=None)
 
 
 @contextlib.asynccontextmanager
-async def shared_launcher(*, fork: bool = True) -> AsyncIterator[None]:
-    """Make all `LibraryClients` created inside the block share one launcher. Raises OSError."""
-    launcher = Launcher(fork=fork)
+async def shared_launcher(*, fork: bool = True, trace: bool = False) -> AsyncIterator[None]:
+    """Make all `LibraryClients` created inside the block share one launcher. Raises OSError.
+
+    With `trace`, Python clients record which lines of the lock's code they run (`runtime.line_trace`).
+    """
+    launcher = Launcher(fork=fork, trace=trace)
     await launcher.reaper.start()
     token = current.set(launcher)
     try:
@@ -39,7 +42,8 @@ async def shared_launcher(*, fork: bool = True) -> AsyncIterator[None]:
 
 
 class Launcher:
-    def __init__(self, *, fork: bool) -> None:
+    def __init__(self, *, fork: bool, trace: bool = False) -> None:
+        self.traces = trace
         self.reaper = Reaper()
         self.forks = fork and sys.platform == "linux"  # forked clients are awaited through a pidfd
         self._controls: dict[tuple[str, ...], socket.socket | None] = {}

@@ -85,7 +85,7 @@ def _failure(
     With `claim`, only that claim's failures count. Raises Finished if there is no run to explain, and UserError if
     `number` is too large.
     """
-    failures = [failure for failure in test.failures if claim in (None, failure.claim)]
+    failures = test.failures if claim is None else [failure for failure in test.parts if failure.claim == claim]
     if not failures:
         make_console(as_json).print(
             f"{folder}: the test has no matching failure; its verdict is {test.verdict}", markup=False

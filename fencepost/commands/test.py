@@ -11,6 +11,7 @@ import typer
 from cluster.pip_requirements import INSTALLED
 from cluster.quantities import NS_PER_MS, parse_duration_ns
 from fencepost.atomic_files import write_text
+from fencepost.commands import fail_on
 from fencepost.commands.adapter_options import adapter_scenario
 from fencepost.commands.app import (
     EPILOG,
@@ -25,8 +26,10 @@ from fencepost.commands.app import (
     write_file,
 )
 from fencepost.exits import Finished, UserError
+from fencepost.findings import accepted
 from fencepost.locktest import runner
-from fencepost.locktest.results import html_report, junit
+from fencepost.locktest.results import html_report, junit, markdown
+from fencepost.locktest.tolerance import Tolerance
 from fencepost.scenario.lock_test import A_LEASE, LEASE_MS, LEASES_MS, LockTestSpec
 from fencepost.scenario.reader import override
 
@@ -68,9 +71,19 @@ def run_test(
     keep_going: Annotated[
         bool, typer.Option("--keep-going", help="Run every case, even after a failure that needs no fault.")
     ] = False,
+    fails_on: Annotated[
+        list[str] | None,
+        typer.Option("--fail-on", metavar="any|safety", help="Which failures give exit code 1. Default: any."),
+    ] = None,
+    accepted_file: Annotated[
+        Path | None, typer.Option("--accepted", metavar="FILE", help="Known failures that do not fail the test.")
+    ] = None,
     junit_file: Annotated[Path | None, typer.Option("--junit", metavar="FILE", help="Write JUnit XML.")] = None,
     html_file: Annotated[
         Path | None, typer.Option("--html", metavar="FILE", help="Write a copy of the HTML report.")
+    ] = None,
+    markdown_file: Annotated[
+        Path | None, typer.Option("--markdown", metavar="FILE", help="Write the summary as Markdown, for CI.")
     ] = None,
     store: StoreOption = Path("store"),
     quiet: QuietOption = False,
@@ -79,17 +92,21 @@ def run_test(
 ) -> None:
     """Test a lock by injecting each fault at each of its requests.
 
-    Needs only an adapter. Lists which guarantees hold under which faults, and names the request behind each failure.
+    Needs only an adapter. Says whether the lock is safe, and names the request and the line behind each failure.
     """
     if installed and version is not None:
         raise UserError("use either --installed or --library-version")
-    for path in filter(None, (junit_file, html_file)):
+    for path in filter(None, (junit_file, html_file, markdown_file)):
         expect_writable(path)
+    safety_only = fail_on.SAFETY in fail_on.parse(fails_on, (fail_on.ANY, fail_on.SAFETY))
+    tolerance = Tolerance(safety_only, {} if accepted_file is None else accepted.load(accepted_file))
+    # A tolerated failure must not end the test before another is found.
+    keep_going = keep_going or safety_only or bool(tolerance.accepted)
     version = INSTALLED if installed else version or None
     spec = LockTestSpec(thorough, _lease_ms(lease), tuple(only or ()), fork=not no_fork)
     scenario = override(adapter_scenario(adapter, spec, system, compose), version=version)
     console = make_console(as_json, quiet=quiet, verbose=verbose)
-    result, _ = runner.run(scenario, store, console, jobs, keep_going=keep_going)
+    result, _ = runner.run(scenario, store, console, jobs, keep_going=keep_going, tolerance=tolerance)
     if as_json:
         print_json(msgspec.to_builtins(result))
     elif quiet:
@@ -98,6 +115,8 @@ def run_test(
         write_file(junit_file, lambda path: junit.write(path, result))
     if html_file is not None:
         write_file(html_file, lambda path: write_text(path, html_report.render(result, path.parent)))
+    if markdown_file is not None:
+        write_file(markdown_file, lambda path: write_text(path, markdown.page(result)))
     raise Finished(result.exit_code)
 
 

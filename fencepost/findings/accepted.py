@@ -109,9 +109,9 @@ def of_violation(violation: Violation, run: RunFolder, accepted: Mapping[str, Ac
     return next((one for one in entries if one.holds(datetime.now(UTC).date(), release, server)), None)
 
 
-def line(signature: Signature) -> str:
-    """Return the line of an accepted file that accepts a signature, once its reason is filled in."""
-    return f"- {{signature: {signature.id}, reason: WHY}}"
+def line(signature: str) -> str:
+    """Return the line of an accepted file that accepts a signature's ID, once its reason is filled in."""
+    return f"- {{signature: {signature}, reason: WHY}}"
 
 
 def narrower_ids(old: str, causes: Sequence[Signature]) -> str:

@@ -254,7 +254,8 @@ class AdapterChecks:
         key, what = await self._key(), f"an unreleased lock (lease {SHORT_LEASE_S:g} s)"
         before = time.monotonic()
         first, _ = await self._acquire(0, key, lease_s=SHORT_LEASE_S)
-        free, answer = await self._free_after(before, key, SHORT_LEASE_S + LATE_S)
+        late_s = SHORT_LEASE_S * (self._promises.expiry_factor or 1) + LATE_S
+        free, answer = await self._free_after(before, key, late_s)
         if unclear := _unclear(what, first, answer):
             yield unclear
             return
@@ -274,7 +275,9 @@ class AdapterChecks:
             return
         before = time.monotonic()
         await self._clients.kill([CLIENTS[0]])
-        budget_s = max(SESSION_S, (self._promises.session_timeout_s or 0) + LATE_S)
+        budget_s = max(
+            SESSION_S, (self._promises.session_timeout_s or 0) * (self._promises.expiry_factor or 1) + LATE_S
+        )
         free, answer = await self._free_after(before, key, budget_s)
         await self._clients.restart([CLIENTS[0]])
         if unclear := _unclear(what, first, answer):

@@ -2,36 +2,60 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from checker.claims.catalog import EXCLUSION
 from checker.severity import worst_first
+from fencepost.findings.lock_tests import Trigger
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
-from fencepost.locktest import guarantee_states, root_causes
+from fencepost.locktest import guarantee_states, mistakes, root_causes, source_lines
 from fencepost.locktest.case_executor import Attempt
+from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.results.result import BASICS, Failure
 from fencepost.locktest.root_causes import Cause
 from fencepost.locktest.scheduler import Findings
 
 
-def entries(findings: Findings, folder: Path) -> list[Failure]:
-    """Return the failures, the worst first. A contradicted promise stands alone, unless a check saw two holders."""
+@dataclass(slots=True)
+class _Entry:
+    """A failure, and the evidence by which it is matched with others.
+
+    `call` and `labels` name the call and the requests at fault. `violated` has all claims that its run violated.
+    """
+
+    failure: Failure
+    cause: Cause
+    call: str | None = None
+    labels: frozenset[str] = frozenset()
+    violated: tuple[str, ...] = ()
+
+
+def entries(findings: Findings, folder: Path, root: Path) -> list[Failure]:
+    """Return the failures, the worst first. A contradicted promise stands alone, unless a check saw two holders.
+
+    `folder` is the test's directory, and `root` the adapter's.
+    """
     wrong = {f"try.{n}": one for n, one in enumerate(findings.basics, 1) if one.mark is CheckStatus.WRONG}
     if findings.contradiction is not None:
         shown = [(name, one) for name, one in wrong.items() if one.promise or one.claim in EXCLUSION]
         return [_of_check(name, one) for name, one in sorted(shown, key=lambda item: item[1].promise is None)]
-    by_cause = findings.entries()
-    failures = {cause: _of_cause(cause, attempts, findings, folder) for cause, attempts in by_cause.items()}
+    found = {cause: _of_cause(cause, runs, findings, folder, root) for cause, runs in findings.entries().items()}
     for name, check in wrong.items():
         # A case's run shows more than a check does: it has a history, and can be reproduced.
-        same = (cause for cause in failures if cause.faultless and cause.claim == check.claim)
+        same = (cause for cause in found if cause.faultless and cause.claim == check.claim)
         cause = next(same, Cause(check.claim, name, None, promised=True, faultless=True))
-        failure = failures.get(cause) or _of_check(name, check)
-        failures[cause] = replace(failure, cases=tuple(sorted({*failure.cases, name})))
-    return _merged(failures[cause] for cause in sorted(failures, key=_rank))
+        entry = found.setdefault(cause, _Entry(_of_check(name, check), cause))
+        entry.failure = replace(entry.failure, cases=tuple(sorted({*entry.failure.cases, name})))
+    bugs: list[list[_Entry]] = []
+    for entry in sorted(found.values(), key=lambda one: _rank(one.cause)):
+        if (bug := next((bug for bug in bugs if _same_bug(bug[0], entry)), None)) is None:
+            bugs.append(bug := [])
+        bug.append(entry)
+    return [replace(first.failure, also=tuple(one.failure for one in rest)) for first, *rest in bugs]
 
 
 def relative(attempt: Attempt, folder: Path) -> str:
@@ -39,34 +63,52 @@ def relative(attempt: Attempt, folder: Path) -> str:
 
 
 def _rank(cause: Cause) -> tuple[object, ...]:
-    return worst_first(cause.claim), not cause.faultless, cause.late is None, cause.origin
+    return worst_first(cause.claim), not cause.faultless, cause.late is None, cause.origin, bool(cause.late)
+
+
+def _same_bug(first: _Entry, other: _Entry) -> bool:
+    """Return whether the evidence attributes `other` to the bug behind `first`, which is at least as serious."""
+    if first.cause.faultless and other.cause.late is None and other.cause.claim in first.violated:
+        return other.cause.claim != first.cause.claim  # the same claim was kept apart for a reason
+    mistakes = [one.failure.mistake.name for one in (first, other) if one.failure.mistake is not None]
+    if first.call != other.call or len(set(mistakes)) > 1:
+        return False
+    return len(mistakes) > 1 or not first.labels.isdisjoint(other.labels)
 
 
 def _of_check(name: str, check: CheckResult) -> Failure:
-    return Failure(BASICS, None, check.tried, check.found, (name,))
+    trigger = Trigger(f"{NO_FAULT}: {check.tried}")
+    return Failure(BASICS, None, check.tried, check.found, (name,), None, trigger, check.claim, check.promise)
 
 
-def _of_cause(cause: Cause, attempts: Sequence[Attempt], findings: Findings, folder: Path) -> Failure:
+def _of_cause(cause: Cause, attempts: Sequence[Attempt], findings: Findings, folder: Path, root: Path) -> _Entry:
     attempt = findings.confirmed[cause]
+    blame = root_causes.blame_of(attempt, cause.claim)
     labels = {one.label for one in map(root_causes.suspect, findings.by_cause[cause]) if one is not None}
     traces = ([request.label for request in requests] for requests in findings.protocol.values())
     sent = next((trace for trace in traces if labels.issubset(trace)), [])
-    ordered = [label for label in dict.fromkeys([*sent, *sorted(labels)]) if label in labels]
-    return Failure(
+    requests = " and ".join(label for label in dict.fromkeys([*sent, *sorted(labels)]) if label in labels)
+    failure = Failure(
         cause.claim,
-        f"{' and '.join(ordered)} in {cause.origin}" if ordered else root_causes.dropped_request(attempt),
+        f"{requests} in {cause.origin}" if requests else root_causes.dropped_request(attempt),
         attempt.case.title + " (this fault did not take effect)" * root_causes.missed_fault(attempt),
-        guarantee_states.headline(root_causes.finding_of(attempt, cause.claim)),
+        guarantee_states.headline(blame.finding),
         tuple(sorted(one.case.name for one in attempts)),
         relative(attempt, folder),
+        _trigger(cause, requests),
+        source=source_lines.locate(blame, attempt.outcome.folder, root),
+        mistake=mistakes.recognize(blame),
     )
+    if blame.request is not None:
+        labels.add(blame.request.label)
+    return _Entry(failure, cause, blame.call and blame.call.f, frozenset(labels), attempt.violated)
 
 
-def _merged(failures: Iterable[Failure]) -> list[Failure]:
-    """Merge the failures of one claim at one request, such as when that request was lost and when it was delayed."""
-    merged: dict[tuple[str, str], Failure] = {}
-    for failure in failures:
-        key = failure.claim, failure.request or failure.title
-        first = merged.get(key, failure)
-        merged[key] = replace(first, cases=tuple(sorted({*first.cases, *failure.cases})))
-    return list(merged.values())
+def _trigger(cause: Cause, requests: str) -> Trigger:
+    """Return what identifies a failure from run to run. That excludes which of its cases confirmed it."""
+    if cause.late is not None:
+        fault = "request delayed" if cause.late else "request lost"
+        return Trigger(NO_FAULT if cause.faultless else fault, cause.origin, requests)
+    if not cause.faultless:
+        return Trigger(cause.origin)
+    return Trigger(NO_FAULT if cause.claim in EXCLUSION or cause.origin == NO_FAULT else f"{NO_FAULT}: {cause.origin}")

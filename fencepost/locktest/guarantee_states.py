@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 from checker import COVERAGE, Finding, Verdict
+from checker.claims.catalog import EXCLUSION
+from checker.faults.exemptions import STATE_LOSSES
+from checker.operations import thread_of
 from checker.verdict import ASSUMPTION_BROKEN, ClaimResult
+from cluster.libraries.call_options import FORK
+from fencepost.locktest.blame import Blame
 from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases.case_scenario import KEY
 from fencepost.locktest.results.result import State
+from nemesis.kinds import CLIENT_CLOCK, CLOCK
 
 #: Kinds of `unknown` that follow from the lock's own terms: it never expires, or relies on the server's clock.
 _BY_DESIGN = ("held-forever", ASSUMPTION_BROKEN)
-#: Claims whose exemptions are real overlaps. Those of other claims only count calls that a fault disturbed.
-EXCLUSION = ("mutual-exclusion", "permits", "read-write")
 
 
 def guarantees(attempt: Attempt) -> dict[str, State]:
@@ -38,6 +42,7 @@ def _state(name: str, claim: ClaimResult, promised: bool) -> State:
     if claim.verdict is Verdict.UNKNOWN:
         by_design = all(one.data.get("kind") in _BY_DESIGN for one in claim.findings if one.verdict is Verdict.UNKNOWN)
         return State.NOT_PROMISED if (claim.findings and by_design) or not promised else State.UNKNOWN
+    # The exemptions of an exclusion claim are real overlaps. Those of others only count calls that a fault disturbed.
     if claim.verdict is Verdict.NOT_PROMISED or (name in EXCLUSION and any(claim.exempted.values())):
         return State.NOT_PROMISED
     return State.HELD if claim.verdict is Verdict.VALID else State.NOT_EXERCISED
@@ -58,6 +63,30 @@ def state_of(attempt: Attempt) -> tuple[State, str]:
     claim = results.claims[next(name for name in (*results.violated, *states) if states[name] is state)]
     reasons = (headline(one) for one in claim.findings if one.verdict is not Verdict.VALID)
     return state, next(reasons, f"two clients held the lock; exempted: {', '.join(claim.exempted)}")
+
+
+def notable_overlap(attempt: Attempt) -> bool:
+    """Return whether a run had too many holders for a reason that not nearly every lock shares.
+
+    Nearly every lock yields to a shifted clock, to a holder that is cut off past its lease, and to a fork. A thread
+    that acquires its own lock again has found a reentrant lock.
+    """
+    results, scenario = attempt.outcome.results, attempt.case.scenario
+    if results is None or attempt.history is None:
+        return False
+    if any(fault.fault in (CLOCK, CLIENT_CLOCK) for fault in scenario.nemesis):
+        return False
+    if any(step.do == FORK or step.child for step in scenario.workload.steps or ()):
+        return False
+    for claim in (results.claims[name] for name in EXCLUSION if name in results.claims):
+        if any(count for reason, count in claim.exempted.items() if reason in STATE_LOSSES):
+            return True
+        for finding in claim.findings:
+            blame = Blame(finding, attempt.history, (), scenario.workload.clients)
+            holders = {(blame.client(grant), thread_of(grant)) for grant in blame.grants}
+            if finding.verdict is Verdict.INVALID and not len(holders) < len(blame.grants):
+                return True
+    return False
 
 
 def headline(finding: Finding) -> str:

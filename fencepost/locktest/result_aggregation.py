@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from checker import Verdict
+from checker.faults.exemptions import RESTART, declaration
 from checker.severity import worst_first
 from cluster.libraries.adapter_metadata import SECOND_RELEASE
 from cluster.plurals import counted
@@ -17,11 +18,11 @@ from fencepost.locktest.cases import baseline_cases, request_cases, server_cases
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import BASICS, CaseResult, LockTestResult, State
 from fencepost.locktest.scheduler import Findings, starved
+from fencepost.locktest.tolerance import Tolerance
 from fencepost.runs.results.caveats import caveats
 
 _REQUEST_ROWS = tuple(fault.row for fault in request_cases.FAULTS)
 _ROWS = (baseline_cases.NO_FAULT, *_REQUEST_ROWS, *standard_cases.ROWS, *server_cases.ROWS)
-_EXITS = {State.BROKEN: Exit.VIOLATED, State.ERROR: Exit.HARNESS, State.UNKNOWN: Exit.UNKNOWN}
 _CHECK_STATES = {CheckStatus.WRONG: State.BROKEN, CheckStatus.UNKNOWN: State.UNKNOWN}
 _MISJUDGED = "it was judged by a promise that the lock does not keep"
 _UNCONFIRMED = "seen once, but not again with separately started clients (if forking is the cause, use --no-fork)"
@@ -34,19 +35,21 @@ def summarize(
     server: str,
     seconds: float,
     ended: Sequence[tuple[Exit, str]],
+    tolerance: Tolerance,
 ) -> LockTestResult:
     """Return the result of a test from its runs.
 
     `ended` has an exit code and a message for each interrupt or harness failure that ended the test early.
     """
-    cases = sorted((_case(one, findings, folder) for one in findings.attempts), key=lambda case: case.name)
+    cases = sorted((_case(one, subject, findings, folder) for one in findings.attempts), key=lambda case: case.name)
     for number, answer in enumerate(findings.basics, 1):
         state = _CHECK_STATES.get(answer.mark, State.HELD)
         cases.append(CaseResult(f"try.{number}", BASICS, answer.tried, state, answer.found))
-    failures = failure_entries.entries(findings, folder)
+    failures = failure_entries.entries(findings, folder, subject.adapter.root)
     problems = list(ended) or [(Exit.COVERAGE, gap) for gap in _gaps(subject, findings, cases)]
-    code = worst([*(code for code, _ in problems), *(_EXITS.get(case.state, Exit.VALID) for case in cases)])
-    return LockTestResult(
+    incomplete = worst(code for code, _ in problems)
+    code = worst([incomplete, *(case.state.exit for case in cases)])
+    result = LockTestResult(
         library=subject.adapter.name,
         server=server,
         verdict={Exit.VALID: Verdict.VALID, Exit.VIOLATED: Verdict.INVALID}.get(code, Verdict.UNKNOWN).value,
@@ -64,9 +67,10 @@ def summarize(
         },
         cases=cases,
     )
+    return tolerance.apply(result, incomplete)
 
 
-def _case(attempt: Attempt, findings: Findings, folder: Path) -> CaseResult:
+def _case(attempt: Attempt, subject: LockUnderTest, findings: Findings, folder: Path) -> CaseResult:
     state, reason = guarantee_states.state_of(attempt)
     guarantees = guarantee_states.guarantees(attempt)
     if findings.contradiction is not None and (state is not State.HELD or attempt.case.row != baseline_cases.NO_FAULT):
@@ -76,8 +80,11 @@ def _case(attempt: Attempt, findings: Findings, folder: Path) -> CaseResult:
         guarantees = {name: State.UNKNOWN if one is State.BROKEN else one for name, one in guarantees.items()}
     case, where = attempt.case, failure_entries.relative(attempt, folder)
     notes = caveats(attempt.outcome.to_dict())
+    overlap = state is State.NOT_PROMISED and guarantee_states.notable_overlap(attempt)
+    if overlap and case.promised:
+        reason += f" ({declaration(RESTART, subject.promises)})"
     return CaseResult(
-        case.name, case.row, case.title, state, reason, guarantees, round(attempt.seconds, 1), where, notes
+        case.name, case.row, case.title, state, reason, guarantees, round(attempt.seconds, 1), where, notes, overlap
     )
 
 

@@ -5,13 +5,14 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from checker import Finding, Verdict
+from checker.claims.catalog import EXCLUSION
 from checker.severity import worst_first
 from cluster.wire import log
+from fencepost.locktest.blame import Blame
 from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.cases.case_scenario import Suspect
 from fencepost.locktest.cases.standard_cases import CLOCK_JUMP, DISCONNECTED, PAUSED
-from fencepost.report import request_diagram
 
 #: The cases of these rows are variations of one event.
 _ALIKE = {PAUSED: DISCONNECTED, DISCONNECTED: DISCONNECTED, CLOCK_JUMP: CLOCK_JUMP}
@@ -39,18 +40,19 @@ def finding_of(attempt: Attempt, claim: str) -> Finding:
     return next(finding for finding in findings if finding.verdict is Verdict.INVALID)
 
 
+def blame_of(attempt: Attempt, claim: str) -> Blame:
+    assert attempt.history is not None
+    wire, clients = log.read(attempt.outcome.folder.wire), attempt.case.scenario.workload.clients
+    return Blame(finding_of(attempt, claim), attempt.history, wire, clients)
+
+
 def suspect(attempt: Attempt) -> Suspect | None:
     """Return the request to blame for a violation: a release that freed another client's lock, else the fault's target.
 
     Return None if there is no such release, and the fault did not take effect or did not target a request.
     """
-    assert attempt.history is not None
-    assert attempt.outcome.results is not None
-    finding = finding_of(attempt, min(attempt.violated, key=worst_first))
-    if label := request_diagram.third_party_release(
-        finding.to_dict(), attempt.history.events, log.read(attempt.outcome.folder.wire)
-    ):
-        return Suspect(label, "release", late=True)
+    if release := blame_of(attempt, min(attempt.violated, key=worst_first)).foreign_release:
+        return Suspect(release.label, "release", late=True)
     return None if missed_fault(attempt) else attempt.case.request
 
 
@@ -82,8 +84,13 @@ def cause_of(attempt: Attempt) -> Cause:
 def repeats(cause: Cause, root: Cause, *, cautious: bool) -> bool:
     """Return whether `cause` is the fault-free failure `root` again: what breaks without a fault breaks with one too.
 
-    The same violation at a targeted request may also be a second bug. It is kept apart if the caller is `cautious`.
+    The same violation at a targeted request, or a lesser one in another fault-free case, may also be a second bug. It
+    is kept apart if the caller is `cautious`.
     """
     if not root.faultless or (cause.claim, cause.promised) != (root.claim, root.promised):
         return False
-    return not cautious or cause.late is None or (cause.origin, cause.late) == (root.origin, root.late)
+    if not cautious or (cause.origin, cause.late) == (root.origin, root.late):
+        return True
+    if cause.late is not None or not cause.faultless:
+        return cause.late is None
+    return root.origin == NO_FAULT or (cause.claim in EXCLUSION and root.late is None)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import time
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -19,13 +20,14 @@ from cluster.libraries.fork_launcher import shared_launcher
 from cluster.systems.server import missing
 from fencepost.atomic_files import unwritable, write_json, write_text
 from fencepost.exits import Exit, UserError
-from fencepost.locktest import case_directories, result_aggregation
+from fencepost.locktest import case_directories, result_aggregation, source_lines
 from fencepost.locktest.case_executor import Executor, started
 from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
 from fencepost.locktest.results import html_report, result, terminal
 from fencepost.locktest.results.merged_outcome import merged
 from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.scheduler import Findings, Scheduler
+from fencepost.locktest.tolerance import Tolerance
 from fencepost.run_folder import RunFolder
 from fencepost.runs import event_loop, userns_fork
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable
@@ -44,19 +46,26 @@ OPEN_FILES = 16_384
 
 
 def run(
-    scenario: Scenario, store: Path, console: Console, jobs: int | None = None, *, keep_going: bool = True
+    scenario: Scenario,
+    store: Path,
+    console: Console,
+    jobs: int | None = None,
+    *,
+    keep_going: bool = True,
+    tolerance: Tolerance | None = None,
 ) -> tuple[LockTestResult, Outcome]:
     """Run the cases of a scenario with a `test` field, `jobs` at a time, and print the result. Raises UserError.
 
     Unless `keep_going` is set, a failure without a fault ends the test early. Suites and audits track every failure.
     """
     subject = subject_of(scenario)
-    work = partial(_run, scenario, subject, store, console, jobs, keep_going)
+    create = partial(_Test, subject, jobs=jobs, keep_going=keep_going, tolerance=tolerance or Tolerance())
+    work = partial(_run, scenario, subject, store, console, create)
     return userns_fork.run(work) if userns_fork.is_needed(subject.base) else work()
 
 
 def _run(
-    scenario: Scenario, subject: LockUnderTest, store: Path, console: Console, jobs: int | None, keep_going: bool
+    scenario: Scenario, subject: LockUnderTest, store: Path, console: Console, create: Callable[[RunFolder], _Test]
 ) -> tuple[LockTestResult, Outcome]:
     base = subject.base
     if (
@@ -74,7 +83,7 @@ def _run(
 
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, OPEN_FILES)), hard))
-    test = _Test(subject, folder, jobs, keep_going)
+    test = create(folder)
     with layout.logging_to(folder.log), terminable():
         end_with_caller()
         try:
@@ -91,7 +100,10 @@ def _run(
 
 
 class _Test:
-    def __init__(self, subject: LockUnderTest, folder: RunFolder, jobs: int | None, keep_going: bool) -> None:
+    def __init__(
+        self, subject: LockUnderTest, folder: RunFolder, jobs: int | None, keep_going: bool, tolerance: Tolerance
+    ) -> None:
+        self._tolerance = tolerance
         self._subject = subject
         self._folder = folder
         self._jobs = jobs
@@ -139,7 +151,10 @@ class _Test:
         for cause, attempts in findings.by_cause.items():
             case_directories.write_reports(findings.confirmed.get(cause, attempts[0]).outcome)
         seconds = time.monotonic() - self._began
-        done = result_aggregation.summarize(self._subject, findings, folder.path, server, seconds, self._ended)
+        done = result_aggregation.summarize(
+            self._subject, findings, folder.path, server, seconds, self._ended, self._tolerance
+        )
+        source_lines.discard(folder)
         write_json(folder.path / result.FILE, msgspec.to_builtins(done))
         write_text(folder.report, html_report.render(done, folder.path))
         results = merged(done, [one.outcome.results for one in findings.attempts if one.outcome.results is not None])

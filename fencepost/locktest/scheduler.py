@@ -2,7 +2,7 @@
 
 The fault-free cases start first. The cases that target a call's requests start as soon as a fault-free run has recorded
 those requests. A case without a clear result is repeated. The first violation of each cause is confirmed by a rerun
-with client processes that are not forked.
+with client processes that are not forked, and that record the lines of the lock's code.
 
 A confirmed failure without a fault ends the test early, because the cases with faults would mostly repeat it. Unless it
 already shows too many holders, the cases that are most likely to show those still run, so that a lesser problem does
@@ -74,8 +74,11 @@ class Findings:
     def root_of(self, cause: Cause) -> Cause | None:
         """Return the confirmed cause under which `cause` is reported, or None if there is none."""
         roots = (root for root in self.confirmed if root_causes.repeats(cause, root, cautious=self.keep_going))
-        best = min(roots, key=lambda root: root_causes.missed_fault(self.confirmed[root]), default=None)
-        return best or (cause if cause in self.confirmed else None)
+        return min(roots, key=self._preference, default=cause if cause in self.confirmed else None)
+
+    def _preference(self, root: Cause) -> tuple[bool, bool]:
+        """Return a sort key that puts the simplest case first: a trace, and one that planned no fault."""
+        return root_causes.missed_fault(self.confirmed[root]), root.origin != baseline_cases.NO_FAULT
 
     def entries(self) -> dict[Cause, list[Attempt]]:
         """Return the violating runs of each confirmed cause, including those that only repeat it."""
@@ -218,7 +221,7 @@ class Scheduler:
                 known = self._findings.root_of(cause) or self._findings.contradiction
                 if known or self._confirmations[cause] > CAUSE_CONFIRMATIONS_MAX:
                     return
-                async with shared_launcher(fork=False):
+                async with shared_launcher(fork=False, trace=True):
                     attempt = await self._executor.run(case)
                 if cause.claim in attempt.violated:
                     self._findings.confirmed[cause] = attempt

@@ -27,7 +27,7 @@ from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import RunState, StoredRun
 from fencepost.store.index import Run
 from fencepost.store.layout import STAMP
-from fencepost.suites import journal, lock_test_failures
+from fencepost.suites import journal
 
 #: A run on another machine counts as killed once it has written nothing for this long.
 SILENCE = timedelta(days=1)
@@ -105,7 +105,7 @@ def remove(store: Path, runs: Sequence[Run], others: Sequence[Path] = ()) -> int
 def _is_filed(folder: RunFolder, known: Sequence[Finding]) -> bool:
     try:
         if (test := lock_test.read(folder.path)) is not None:
-            violations = [lock_test_failures.identify(failure, test, folder) for failure in test.failures]
+            violations = [test.identify(failure, folder) for failure in test.parts]
         else:
             entry = Entry(folder.scenario, "", Status.VIOLATION, results=document(folder.results))
             violations = [one for one in Sighting(0, entry, folder).violations() if not one.repeat]

@@ -12,9 +12,7 @@ import msgspec
 from checker import Finding, Verdict
 from checker.verdict import ClaimResult
 from fencepost.atomic_files import document, write_json
-from fencepost.findings import lock_tests
-from fencepost.findings.lock_tests import FailureRecord, Trigger
-from fencepost.findings.violations import Violation
+from fencepost.findings.lock_tests import FailureRecord
 from fencepost.locktest.results import result
 from fencepost.locktest.results.result import Failure, LockTestResult, State
 from fencepost.run_folder import RunFolder
@@ -29,7 +27,7 @@ def split(entry: Entry, store: Path) -> list[Entry]:
         return [entry]
     rest = Entry(entry.file, entry.name, Status.VIOLATION)
     entries = []
-    for failure in test.failures:
+    for failure in test.parts:
         described = replace(rest, message=f"{failure.headline}: {failure.title}: {failure.message}")
         try:
             entries.append(_with_run(described, failure, test, RunFolder(entry.folder), store))
@@ -47,15 +45,6 @@ def gaps(entry: Entry) -> list[str]:
     return [] if test is None else _gaps(test)
 
 
-def identify(failure: Failure, test: LockTestResult, folder: RunFolder) -> Violation:
-    """Return the signatures of a failure of the test in `folder`."""
-    cases = [failure.folder, *(case.folder for case in test.cases if case.name in failure.cases)]
-    trigger = getattr(failure, "trigger", None) or Trigger(failure.request or failure.title)
-    return lock_tests.identify(
-        folder, failure.claim, trigger, (RunFolder(folder.path / case) for case in cases if case is not None)
-    )
-
-
 def _gaps(test: LockTestResult) -> list[str]:
     undecided = (case for case in test.cases if case.state in (State.UNKNOWN, State.ERROR))
     return [*test.problems, *(f"{case.title}: {case.reason}" for case in undecided)]
@@ -63,8 +52,8 @@ def _gaps(test: LockTestResult) -> list[str]:
 
 def _claims(failure: Failure) -> object:
     """Return the `claims` of a `results.json` that has only this failure."""
-    found = Finding(failure.claim, Verdict.INVALID, f"{failure.title}: {failure.message}")
-    return json.loads(msgspec.json.encode({failure.claim: ClaimResult(Verdict.INVALID, (found,))}))
+    found = Finding(failure.violated, Verdict.INVALID, f"{failure.title}: {failure.message}")
+    return json.loads(msgspec.json.encode({failure.violated: ClaimResult(Verdict.INVALID, (found,))}))
 
 
 def _with_run(entry: Entry, failure: Failure, test: LockTestResult, folder: RunFolder, store: Path) -> Entry:
@@ -83,7 +72,7 @@ def _with_run(entry: Entry, failure: Failure, test: LockTestResult, folder: RunF
         if folder.code.is_dir():
             shutil.copytree(folder.code, run.code)
         results = document(folder.results) | {"claims": _claims(failure)}
-    violation = identify(failure, test, folder)
+    violation = test.identify(failure, folder)
     record = FailureRecord(violation.signature, violation.former, "/".join(folder.path.parts[-2:]), not _gaps(test))
     results["run"] |= {"scenario": entry.name, "folder": str(run.path), record.KEY: msgspec.to_builtins(record)}
     write_json(run.results, results)

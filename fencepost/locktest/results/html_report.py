@@ -11,6 +11,7 @@ from cluster.wire import log
 from fencepost import command_hints, report
 from fencepost.atomic_files import document
 from fencepost.locktest.results.result import Failure, LockTestResult, State
+from fencepost.locktest.results.terminal import facts
 from fencepost.report import explanation, request_diagram
 from fencepost.report.glossary import CLAIMS, VERDICTS
 from fencepost.run_folder import RunFolder
@@ -30,6 +31,7 @@ def render(result: LockTestResult, directory: Path) -> str:
             cases=[(state, [case for case in result.cases if case.state is state]) for state in reversed(State)],
             chips=_CHIPS,
             meanings=CLAIMS,
+            facts=facts,
         )
     )
 

@@ -8,7 +8,9 @@ from junitparser import Error, Failure, Skipped, TestCase
 
 from fencepost import command_hints
 from fencepost.junit_file import write_suite, xml_safe
+from fencepost.locktest.results import result as lock_test
 from fencepost.locktest.results.result import CaseResult, LockTestResult, State
+from fencepost.locktest.results.terminal import facts
 
 _ELEMENTS: dict[State, type[Failure | Error | Skipped]] = {
     State.BROKEN: Failure,
@@ -20,18 +22,30 @@ _ELEMENTS: dict[State, type[Failure | Error | Skipped]] = {
 
 
 def write(path: Path, result: LockTestResult) -> None:
-    """Write the result as JUnit XML; each reason why the test is incomplete becomes an error case. Raises OSError."""
+    """Write the result as JUnit XML, the worst failures first. Raises OSError.
+
+    Each reason why the test is incomplete becomes an error case. A tolerated failure is skipped.
+    """
     gaps = [CaseResult("complete", "test", "the test is complete", State.ERROR, one) for one in result.problems]
-    write_suite(path, result.library, [_element(case, result) for case in (*result.cases, *gaps)])
+    failures = {name: failure for failure in result.parts for name in failure.cases}
+    order = {name: position for position, name in enumerate(failures)}
+    cases = sorted((*result.cases, *gaps), key=lambda case: order.get(case.name, len(order)))
+    elements = [_element(case, failures.get(case.name), result) for case in cases]
+    write_suite(path, result.library, elements, {"summary": result.summary})
 
 
-def _element(case: CaseResult, result: LockTestResult) -> TestCase:
+def _element(case: CaseResult, failure: lock_test.Failure | None, result: LockTestResult) -> TestCase:
     classname = f"{result.library.replace('.', '-')}.{case.fault}"  # Jenkins reads a dot as a package
     element = TestCase(xml_safe(case.name), classname=xml_safe(classname), time=case.seconds)
-    if case.state in _ELEMENTS:
-        element.result = [
-            _ELEMENTS[case.state](message=xml_safe(f"{case.title}: {case.reason}"), type_=case.state.value)
-        ]
+    if (kind := _ELEMENTS.get(case.state)) is not None:
+        message = f"{case.title}: {case.reason}"
+        if failure is not None:
+            message = f"{failure.tolerated or ('unsafe' if failure.safety else 'availability problem')}: {message}"
+            kind = Skipped if failure.tolerated else kind
+        outcome = kind(message=xml_safe(message), type_=case.state.value)
+        if failure is not None:
+            outcome.text = xml_safe("\n".join(f"{name:<8}{text}" for name, text in facts(failure)))
+        element.result = [outcome]
     if case.folder is not None:
         again = command_hints.command(["repro", str(Path(result.folder, case.folder, "repro.yaml"))])
         element.system_out = xml_safe("\n".join([case.title, *case.caveats, again]))

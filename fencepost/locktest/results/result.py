@@ -3,13 +3,21 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from enum import StrEnum
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import force_setattr
 
-from fencepost.exits import UserError
+from checker import severity
+from checker.claims.catalog import EXCLUSION
+from cluster.plurals import counted
+from fencepost.exits import Exit, UserError
+from fencepost.findings import lock_tests
+from fencepost.findings.lock_tests import Trigger
+from fencepost.findings.violations import Violation
+from fencepost.run_folder import RunFolder
 
 FILE = "test.json"
 #: Stands for both the fault and the claim in the checks of `fencepost try`.
@@ -26,6 +34,11 @@ class State(StrEnum):
     ERROR = "error"
     BROKEN = "broken"
 
+    @property
+    def exit(self) -> Exit:
+        codes = {State.BROKEN: Exit.VIOLATED, State.ERROR: Exit.HARNESS, State.UNKNOWN: Exit.UNKNOWN}
+        return codes.get(self, Exit.VALID)
+
     @staticmethod
     def worst(states: Iterable[State]) -> State:
         return max(states, key=list(State).index, default=State.NOT_EXERCISED)
@@ -35,7 +48,7 @@ class CaseResult(msgspec.Struct, frozen=True):
     """The result of one case.
 
     `folder` is the case's run directory, relative to the test's directory. It is None for the checks of `fencepost
-    try`, which have no run.
+    try`, which have no run. `overlap` marks too many holders outside the lock's promises, unless most locks show them.
     """
 
     name: str
@@ -47,12 +60,46 @@ class CaseResult(msgspec.Struct, frozen=True):
     seconds: float = 0
     folder: str | None = None
     caveats: tuple[str, ...] = ()
+    overlap: bool = False
+
+
+class Frame(msgspec.Struct, frozen=True):
+    """A line of the lock's own code."""
+
+    file: str
+    line: int
+    function: str
+    code: str
+
+    @property
+    def place(self) -> str:
+        return f"{self.file}:{self.line} in {self.function}"
+
+
+class Source(msgspec.Struct, frozen=True):
+    """The line at fault and its callers, innermost first. `did` is what the line was seen to do, such as "sent DEL"."""
+
+    did: str
+    frames: tuple[Frame, ...]
+
+
+class Mistake(msgspec.Struct, frozen=True):
+    """A well-known mistake that the evidence matches. `name` is a heading in the manual; `seen` is that evidence."""
+
+    name: str
+    seen: str
+
+    @property
+    def page(self) -> str:
+        return f"mistakes#{self.name.replace(' ', '-')}"
 
 
 class Failure(msgspec.Struct, frozen=True):
     """One bug: the violating cases that share a cause.
 
-    `title`, `message` and `folder` come from the run that confirmed the violation.
+    `title`, `message`, `folder`, `source` and `mistake` come from the run that confirmed the violation. A failure of
+    basic use `violates` a claim in effect, and may contradict a `promise`. `also` has other symptoms of the same bug.
+    `id` is the signature that accepts the failure, and `tolerated` says why it does not fail the test.
     """
 
     claim: str
@@ -61,9 +108,36 @@ class Failure(msgspec.Struct, frozen=True):
     message: str
     cases: tuple[str, ...]
     folder: str | None = None
+    trigger: Trigger | None = None
+    violates: str | None = None
+    promise: str | None = None
+    source: Source | None = None
+    mistake: Mistake | None = None
+    also: tuple[Failure, ...] = ()
+    id: str | None = None
+    tolerated: str | None = None
+    severity: str = ""
+
+    def __post_init__(self) -> None:
+        force_setattr(self, "severity", str(severity.severity_of(self.violated)))
+
+    @property
+    def violated(self) -> str:
+        """The name of one of the checker's claims, also for a failure of basic use."""
+        return self.violates or self.claim
+
+    @property
+    def safety(self) -> bool:
+        return severity.is_safety(self.violated)
+
+    @property
+    def parts(self) -> tuple[Failure, ...]:
+        return self, *self.also
 
     @property
     def headline(self) -> str:
+        if self.promise is not None:
+            return f"the promise `{self.promise}` is not kept"
         return f"{self.claim} is broken" + (f" at {self.request}" if self.request else "")
 
 
@@ -71,7 +145,8 @@ class LockTestResult(msgspec.Struct, frozen=True):
     """The result of `fencepost test`.
 
     `guarantees` maps fault to claim to state. `protocol` lists the requests that the client sent in each situation
-    (`fencepost.locktest.cases.baseline_cases`), and `problems` says why the test is incomplete.
+    (`fencepost.locktest.cases.baseline_cases`), and `problems` says why the test is incomplete. `summary` says in one
+    line how bad the result is.
     """
 
     library: str
@@ -86,6 +161,57 @@ class LockTestResult(msgspec.Struct, frozen=True):
     notes: list[str]
     protocol: dict[str, list[str]]
     cases: list[CaseResult]
+    summary: str = ""
+
+    def __post_init__(self) -> None:
+        force_setattr(self, "summary", "; ".join(self._summary()))
+
+    def _summary(self) -> Iterator[str]:
+        violated = [failure.violated for failure in self.failures]
+        states = [item for case in self.cases for item in case.guarantees.items()]
+        if promise := next((one.headline for one in self.failures if one.promise), None):
+            yield severity.headline(violated) if any(one.safety for one in self.failures) else "no verdict on safety"
+            yield promise
+            return
+        if any(map(severity.is_safety, violated)) or any(one in EXCLUSION and s is State.HELD for one, s in states):
+            judged = sum(case.state not in (State.NOT_EXERCISED, State.ERROR) for case in self.cases)
+            undecided = (claim for claim, state in states if state is State.UNKNOWN)
+            yield severity.headline(violated, cases=judged, undecided=undecided)
+        else:
+            yield "no verdict on safety"
+            yield from [counted(len(violated), "availability problem")] if violated else []
+        if self.overlaps:
+            yield f"too many holders in {counted(len(self.overlaps), 'case')} outside the lock's promises"
+        if self.unexercised:
+            yield f"not exercised: {', '.join(self.unexercised)}"
+        if self.problems and not any(one.safety for one in self.failures):
+            yield "incomplete"
+
+    @property
+    def parts(self) -> list[Failure]:
+        """The failures, each followed by the other symptoms of its bug."""
+        return [part for failure in self.failures for part in failure.parts]
+
+    def identify(self, failure: Failure, folder: RunFolder) -> Violation:
+        """Return the signatures of one of the failures. `folder` is where the test's directory is now."""
+        cases = [failure.folder, *(case.folder for case in self.cases if case.name in failure.cases)]
+        runs = (RunFolder(folder.path / case) for case in cases if case is not None)
+        trigger = failure.trigger or Trigger(failure.request or failure.title)  # earlier releases stored none
+        return lock_tests.identify(folder, failure.violated, trigger, runs)
+
+    @property
+    def overlaps(self) -> list[CaseResult]:
+        return [case for case in self.cases if case.overlap]
+
+    @property
+    def unexercised(self) -> list[str]:
+        """The faults that have cases, none of which could show whether the lock excludes other clients."""
+        tried = {case.fault for case in self.cases}
+        return [
+            fault
+            for fault, states in self.guarantees.items()
+            if fault in tried and any(states.get(claim) is State.NOT_EXERCISED for claim in EXCLUSION)
+        ]
 
     @property
     def passed(self) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
 from rich import box
@@ -15,8 +15,9 @@ from rich.text import Text
 
 from cluster.plurals import counted
 from fencepost import command_hints
-from fencepost.locktest.results.result import LockTestResult, State
-from fencepost.terminal_escaping import escape_controls
+from fencepost.findings import accepted
+from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
+from fencepost.terminal_escaping import escape_controls, indented
 
 #: How often progress is shown in a terminal, and in a log.
 LIVE_INTERVAL_S, LOG_INTERVAL_S = 0.5, 15.0
@@ -24,10 +25,10 @@ LIVE_INTERVAL_S, LOG_INTERVAL_S = 0.5, 15.0
 LISTED_MAX = 4
 
 _STYLES = {State.HELD: "green", State.BROKEN: "bold red", State.UNKNOWN: "yellow", State.NOT_EXERCISED: "dim"}
+_VERDICT_STYLES = {"valid": "bold green", "invalid": "bold red"}
 _HEADINGS = {
     State.ERROR: "The harness failed",
     State.UNKNOWN: "No verdict",
-    State.NOT_PROMISED: "Observed, but not promised",
     State.NOT_EXERCISED: "Not exercised",
 }
 
@@ -49,7 +50,9 @@ async def show_progress(progress: Callable[[], str], console: Console) -> None:
 
 
 def show(result: LockTestResult, console: Console) -> None:
-    console.print(Text(escape_controls(f"{result.library} on {result.server}"), style="bold"))
+    verdict = Text(escape_controls(verdict_line(result)), style=_VERDICT_STYLES.get(result.verdict, "bold yellow"))
+    console.print(verdict, soft_wrap=True)
+    console.print(Text(escape_controls(f"{result.library} on {result.server}")))
     for situation, requests in result.protocol.items():
         console.print(Text(f"  {situation}: {', '.join(requests) or 'no requests'}", style="dim"), soft_wrap=True)
     table = Table(box=box.SIMPLE_HEAD, pad_edge=False, collapse_padding=True)
@@ -59,38 +62,78 @@ def show(result: LockTestResult, console: Console) -> None:
         table.add_row(fault, *(Text(state, style=_STYLES.get(state, "")) for state in states.values()))
     if result.protocol:
         console.print(table)
-    for line in details(result):
-        console.print(Text(escape_controls(line), style="" if line.startswith(" ") else "bold"), soft_wrap=True)
+    for line in _details(result):
+        text = Text(indented(line), style="" if line.startswith(" ") else "bold")
+        console.print(verdict if text.plain == verdict.plain else text, soft_wrap=True)
+
+
+def verdict_line(result: LockTestResult) -> str:
+    return f"{result.verdict.upper()}  {result.summary}"
 
 
 def details(result: LockTestResult) -> Iterator[str]:
-    """Yield the lines below the table of guarantees: failures, other cases that did not pass, and the verdict."""
-    folder = Path(result.folder)
+    """Yield the result as text, without the table of guarantees."""
+    yield verdict_line(result)
+    yield from _details(result)
+
+
+def _details(result: LockTestResult) -> Iterator[str]:
+    """Yield the failures, the other cases that did not pass, and the verdict again, which is what stays on screen."""
     for number, failure in enumerate(result.failures, 1):
-        yield f"{number}. {failure.headline} ({counted(len(failure.cases), 'case')}, confirmed by a second run)"
-        yield f"   when  {failure.title}"
-        yield f"   then  {failure.message}"
-        if failure.folder is None:
-            yield f"   {command_hints.command(['try', result.library])}"
-        else:
-            yield f"   {command_hints.command(['explain', str(folder / failure.folder)])}"
-            yield f"   {command_hints.command(['repro', str(folder / failure.folder / 'repro.yaml')])}"
+        yield f"{number}. {failure.headline} ({failure.severity}, {counted(len(failure.cases), 'case')})"
+        yield from (f"   {name:<8}{text}" for name, text in (*facts(failure), *_commands(failure, result)))
         yield ""
+    yield from _listed("Too many holders, outside the lock's promises", result.overlaps)
     for state, heading in _HEADINGS.items():
-        by_reason: dict[str, list[str]] = {}
-        for case in result.cases:
-            if case.state is state:
-                by_reason.setdefault(case.reason, []).append(case.title)
-        if by_reason:
-            yield f"{heading}:"
-        for reason, titles in list(by_reason.items())[:LISTED_MAX]:
-            yield f"   {titles[0] if len(titles) == 1 else counted(len(titles), 'case')}: {reason}"
-        if len(by_reason) > LISTED_MAX:
-            yield f"   and {len(by_reason) - LISTED_MAX} more in the report"
+        yield from _listed(heading, (case for case in result.cases if case.state is state))
     if result.notes:
         yield "Notes:"
         yield from (f"   {note}" for note in result.notes)
     yield from (f"Incomplete: {problem}" for problem in result.problems)
-    total = counted(len(result.cases), "case")
-    yield f"{result.verdict.upper()}  {total} in {result.seconds:.0f} s: {result.tally or 'none ran'}"
-    yield f"   report  {folder / 'report.html'}"
+    yield verdict_line(result)
+    yield f"   {counted(len(result.cases), 'case')} in {result.seconds:.0f} s: {result.tally or 'none ran'}"
+    if tolerated := sum(all(part.tolerated for part in failure.parts) for failure in result.failures):
+        yield f"   exit code {result.exit_code}, with {counted(tolerated, 'failure')} tolerated"
+    yield f"   report  {Path(result.folder, 'report.html')}"
+
+
+def facts(failure: Failure) -> Iterator[tuple[str, str]]:
+    """Yield what is known about a failure, as rows of a label and a text. An empty label continues the row above."""
+    yield "when", failure.title
+    yield "then", failure.message
+    if failure.source is not None:
+        line, *callers = failure.source.frames
+        yield "where", f"{line.place} {failure.source.did}"
+        yield from [("", f"  {line.code}")] if line.code else []
+        yield from (("", f"called from {caller.place}") for caller in callers)
+    if failure.mistake is not None:
+        yield "seen", failure.mistake.seen
+        yield "matches", f"{failure.mistake.name}: {command_hints.command(['docs', failure.mistake.page])}"
+    for other in failure.also:
+        yield "also", f"{other.claim} is broken when {other.title}"
+    for reason in dict.fromkeys(part.tolerated for part in failure.parts if part.tolerated):
+        yield "status", reason
+    for part in failure.parts:
+        if part.id is not None and part.tolerated is None and part.promise is None:
+            yield "accept", accepted.line(part.id)
+
+
+def _commands(failure: Failure, result: LockTestResult) -> Iterator[tuple[str, str]]:
+    if failure.folder is None:
+        yield "again", command_hints.command(["try", result.library])
+    else:
+        run = Path(result.folder, failure.folder)
+        yield "explain", command_hints.command(["explain", str(run)])
+        yield "again", command_hints.command(["repro", str(run / "repro.yaml")])
+
+
+def _listed(heading: str, cases: Iterable[CaseResult]) -> Iterator[str]:
+    by_reason: dict[str, list[str]] = {}
+    for case in cases:
+        by_reason.setdefault(case.reason, []).append(case.title)
+    if by_reason:
+        yield f"{heading}:"
+    for reason, titles in list(by_reason.items())[:LISTED_MAX]:
+        yield f"   {titles[0] if len(titles) == 1 else counted(len(titles), 'case')}: {reason}"
+    if len(by_reason) > LISTED_MAX:
+        yield f"   and {len(by_reason) - LISTED_MAX} more in the report"

@@ -12,6 +12,7 @@ from fencepost.locktest import result_aggregation
 from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.scheduler import Findings, Scheduler
+from fencepost.locktest.tolerance import Tolerance
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario.lock_test import LockTestSpec
@@ -71,7 +72,7 @@ def subject():
     return subject_of(for_test("planted:Correct", LockTestSpec()))
 
 
-def result_of(folder, histories, basics=(), **options):
+def result_of(folder, histories, basics=(), tolerance=None, **options):
     lock, findings = subject(), Findings(**options)
     asyncio.run(Scheduler(lock, Executor(folder, histories, basics), findings, jobs=1).run())
-    return result_aggregation.summarize(lock, findings, folder, "redis", 1, [])
+    return result_aggregation.summarize(lock, findings, folder, "redis", 1, [], tolerance or Tolerance())

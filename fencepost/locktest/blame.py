@@ -1,0 +1,99 @@
+"""Finds the call and the request at fault in a run that violated a claim, from its history and its wire log."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cached_property
+
+from checker import Finding
+from checker.history import OPEN, History, Operation
+from checker.timeline import Timeline
+from cluster.wire.log import Record
+from nemesis.faults.clients import client_name
+
+#: These follow a release without changing the lock.
+_AFTERMATH = ("PUBLISH", "NOTIFY", "COMMIT", "quit")
+
+
+def start_of(call: Operation) -> int:
+    return call.invoke.time
+
+
+def end_of(call: Operation) -> int:
+    return OPEN if call.completion is None else call.completion.time
+
+
+class Blame:
+    """The evidence around one finding. Times are ns since the start of the run."""
+
+    def __init__(self, finding: Finding, history: History, wire: Sequence[Record], clients: int) -> None:
+        self.finding = finding
+        self.history = history
+        self.wire = wire
+        self._clients = clients
+        self._records = {one.index: one for one in wire}
+        self._fates = {one.of: one for one in wire if one.kind not in ("request", "reply", "truncated")}
+        self._replies = {one.of: one for one in reversed(wire) if one.kind == "reply"}
+        cited = {one.index for one in finding.operations}
+        #: The calls that the finding cites, in the order in which they ended.
+        self.cited = sorted((one for one in history.operations if one.index in cited), key=end_of)
+        self.grants = [one for one in self.cited if (one.f, one.outcome) == ("acquire", "ok")]
+
+    @cached_property
+    def timeline(self) -> Timeline:
+        return Timeline.of(self.history.events)
+
+    def client(self, call: Operation) -> int:
+        return call.process % self._clients
+
+    def requests(self, call: Operation) -> list[Record]:
+        """Return the requests that the call's client sent during it."""
+        name, start, end = client_name(self.client(call)), start_of(call), end_of(call)
+        return [one for one in self.wire if one.kind == "request" and one.client == name and start <= one.time <= end]
+
+    def arrival(self, message: Record) -> int | None:
+        """Return when the proxy passed a message on, or None if no peer received it."""
+        fate = self._fates.get(message.index, message)
+        received = fate is message or (fate.kind == "delivered" and not (fate.abandoned and message.kind == "reply"))
+        return fate.time if received else None
+
+    def answered(self, request: Record, call: Operation) -> bool:
+        """Return whether the server got the request, and its reply reached the client before the call ended."""
+        reply = self._replies.get(request.index)
+        arrival = None if reply is None or self.arrival(request) is None else self.arrival(reply)
+        return arrival is not None and arrival <= end_of(call)
+
+    @cached_property
+    def targeted(self) -> Record | None:
+        """The first request that a fault hit, itself or at its reply."""
+        message = self._records.get(next(iter(self._fates), None) or -1)
+        return self._records.get(message.of or -1) if message is not None and message.kind == "reply" else message
+
+    @cached_property
+    def foreign_release(self) -> Record | None:
+        """A third client's release request that reached the server between two overlapping grants."""
+        if len(self.grants) < 2:
+            return None
+        holders, first, last = set(map(self.client, self.grants)), end_of(self.grants[0]), end_of(self.grants[-1])
+        between = [
+            (arrival, request.index, request)
+            for call in self.history.by_key[self.grants[0].key]
+            if call.f == "release" and self.client(call) not in holders
+            for request in self.requests(call)
+            if request.label not in _AFTERMATH
+            if (arrival := self.arrival(request)) is not None and first <= arrival <= last
+        ]
+        return max(between)[-1] if between else None
+
+    @property
+    def request(self) -> Record | None:
+        """The request at fault, if the evidence singles one out."""
+        return self.foreign_release or self.targeted
+
+    @cached_property
+    def call(self) -> Operation | None:
+        """The call that sent the request at fault. Without such a request, the call that completed the violation."""
+        if (request := self.request) is None:
+            return self.cited[-1] if self.cited else None
+        own = (one for one in reversed(self.history.operations) if client_name(self.client(one)) == request.client)
+        return next((one for one in own if start_of(one) <= request.time <= end_of(one)), None)

@@ -1,0 +1,101 @@
+"""Recognizes well-known mistakes in the evidence of a violation. Each has a section in `docs/guides/mistakes.md`.
+
+A rule returns one sentence on what was seen, or None. It cannot see the lock's code, so a match is only a hint.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from checker.claims import fencing
+from checker.claims.catalog import EXCLUSION
+from checker.severity import is_safety
+from fencepost.locktest.blame import Blame, end_of, start_of
+from fencepost.locktest.results.result import Mistake
+from nemesis.faults.clients import client_name
+from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, KILL
+
+
+def _client_clocks(blame: Blame) -> str | None:
+    shifted = [one for one in blame.timeline.faults if one.took_effect]
+    if shifted and all(one.kind == CLIENT_CLOCK for one in shifted):
+        return f"the only fault was a shift of the clock of {', '.join(shifted[0].targets)}"
+    return None
+
+
+def _unreplicated_grant(blame: Blame) -> str | None:
+    if blame.finding.claim not in EXCLUSION or len(blame.grants) < 2:
+        return None
+    first, second = blame.grants[0], blame.grants[-1]
+    for fault in blame.timeline.faults:
+        down = first.end < fault.start < second.end and (fault.healing is None or second.end < fault.healing)
+        if fault.kind == KILL and fault.took_effect and down:
+            return f"{', '.join(fault.targets)} was killed after the first grant, and was still down at the second"
+    return None
+
+
+def _failing_open(blame: Blame) -> str | None:
+    if len({one.node for one in blame.wire}) > 1:  # a majority may have answered
+        return None
+    for call in filter(None, (blame.call, *blame.grants)):
+        requests = blame.requests(call)
+        if call.outcome != "ok":
+            continue
+        if requests and requests[-1] is blame.targeted and not blame.answered(requests[-1], call):
+            return f"{call.f} reported success, although its last request, {requests[-1].label}, failed"
+        faults = (one for one in blame.timeline.active(call.index, call.index) if one.kind == CLIENT_DISCONNECT)
+        cut_off = any(client_name(blame.client(call)) in one.targets for one in faults)
+        if cut_off and not any(blame.answered(one, call) for one in requests):
+            return f"{call.f} reported success while its client was cut off from the server"
+    return None
+
+
+def _blind_retry(blame: Blame) -> str | None:
+    request, call = blame.targeted, blame.call
+    if request is None or call is None or blame.arrival(request) is None or blame.answered(request, call):
+        return None
+    if any(one.label == request.label and one.index > request.index for one in blame.requests(call)):
+        return f"the server executed {request.label}, its reply did not arrive, and {call.f} sent it again"
+    return None
+
+
+def _interleaved(blame: Blame) -> str | None:
+    """Describe another client's grant between two different requests of the call at fault, if there was one."""
+    if (call := blame.call) is None or not is_safety(blame.finding.claim):
+        return None
+    arrivals = [(time, one.label) for one in blame.requests(call) if (time := blame.arrival(one)) is not None]
+    for other in blame.history.by_key[call.key]:
+        if (other.f, other.outcome) != ("acquire", "ok") or blame.client(other) == blame.client(call):
+            continue
+        before = [label for time, label in arrivals if time < start_of(other)]
+        after = [label for time, label in arrivals if time > end_of(other)]
+        if before and after and before[-1] != after[0]:
+            return f"client {blame.client(other)} acquired the lock between {before[-1]} and {after[0]} of one {call.f}"
+    return None
+
+
+def _token_outside_lock(blame: Blame) -> str | None:
+    return _interleaved(blame) if blame.finding.claim == fencing.CLAIM else None
+
+
+def _unchecked_release(blame: Blame) -> str | None:
+    if (request := blame.foreign_release) is None or blame.call is None:
+        return None
+    sender, holder = blame.client(blame.call), blame.client(blame.grants[0])
+    return f"{request.label} from client {sender} reached the server while client {holder} held the lock"
+
+
+#: By the heading of the manual's section. The first match wins, so the more specific rules come first.
+RULES: dict[str, Callable[[Blame], str | None]] = {
+    "client clocks": _client_clocks,
+    "an unreplicated grant": _unreplicated_grant,
+    "failing open": _failing_open,
+    "blind retry": _blind_retry,
+    "a token drawn outside the lock": _token_outside_lock,
+    "check then act": _interleaved,
+    "release without an owner check": _unchecked_release,
+}
+
+
+def recognize(blame: Blame) -> Mistake | None:
+    return next((Mistake(name, seen) for name, rule in RULES.items() if (seen := rule(blame))), None)
