@@ -102,6 +102,7 @@ class _Key:
         self._time = time
         self._exemptions = time.exemptions
         self._calm = time.faults
+        self._scripted = options.plan is not None and options.plan.scripted
         self._bound_ns = nanoseconds(options.recovery_s_max)
         self._spans = list(possible_spans(operations, time.exemptions, options.late_s_max))
         self._acquires = [one for one in operations if one.f == "acquire" and _counts(one)]
@@ -208,9 +209,7 @@ class _Key:
                 yield self._finding(Verdict.INVALID, "stuck", f"{headline}, although no client held the lock", roles)
             elif holder is None or holder.end + FREE_NS < last.last_time:
                 yield self._finding(Verdict.UNKNOWN, "unrecovered", f"{headline}: {last.error}", roles)
-            elif (
-                holder.kept if holder.end == FOREVER else refused(last) and holder.end - last.last_time > LONG_LEASE_NS
-            ):
+            elif self._outlasts_run(holder, last):
                 exempted["key still held at the end"] += 1
             elif holder.end == FOREVER:
                 headline += ": the lock never expires, and its holder died or could not release it"
@@ -219,6 +218,15 @@ class _Key:
                 yield self._finding(
                     Verdict.UNKNOWN, "unrecovered", f"{headline}; a grant may not have expired yet", roles
                 )
+
+    def _outlasts_run(self, holder: Span, last: Operation) -> bool:
+        """Return whether the workload meant the grant to be in force still when the attempt `last` ended."""
+        if holder.end == FOREVER:
+            return holder.kept
+        running = holder.by.invoke.time + (holder.by.lease_ns or 0) > last.last_time
+        return refused(last) and (
+            holder.end - last.last_time > LONG_LEASE_NS or (self._scripted and holder.kept and running)
+        )
 
     def hung(self) -> Iterator[Finding]:
         """Yield a finding for each call that hung while no fault was active and no other client held the key."""

@@ -85,3 +85,16 @@ def test_a_script_need_not_release_but_a_release_that_it_lists_must_work(scripte
         f'0 acquire a\n0 ok 1\n{release.replace("release a", "release a 1")}\nnemesis phase {{"name": "final"}}'
     )
     assert checker.check(events, ["mutual-exclusion"], Options(plan=Plan(1, scripted))).exit_code == code
+
+
+@pytest.mark.parametrize(
+    ("scripted", "then", "expected"),
+    [(True, "", "valid"), (False, "", "unknown"), (True, "0 release a 1\n0 info timeout\n", "unknown")],
+)
+def test_a_script_may_keep_a_lock_beyond_the_final_phase(scripted, then, expected):
+    text = (
+        f'0 acquire a lease_ms=60000\n0 ok 1\n{then}nemesis ready {{"seconds": 0}}\nnemesis phase {{"name": "final"}}\n'
+        "1 acquire a wait_ms=6000\n@ 6.1\n1 fail timeout"
+    )
+    results = checker.check(script.events(text), ["recovery"], Options(plan=Plan(2, scripted)))
+    assert results.claims["recovery"].verdict == expected
