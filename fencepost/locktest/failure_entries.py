@@ -101,7 +101,7 @@ def _of_cause(cause: Cause, attempts: Sequence[Attempt], findings: Findings, fol
     )
     if blame.request is not None:
         labels.add(blame.request.label)
-    return _Entry(failure, cause, blame.call and blame.call.f, frozenset(labels), attempt.violated)
+    return _Entry(failure, cause, None if blame.call is None else blame.call.f, frozenset(labels), attempt.violated)
 
 
 def _trigger(cause: Cause, requests: str) -> Trigger:

@@ -5,10 +5,8 @@ from __future__ import annotations
 from checker import COVERAGE, Finding, Verdict
 from checker.claims.catalog import EXCLUSION
 from checker.faults.exemptions import STATE_LOSSES
-from checker.operations import thread_of
 from checker.verdict import ASSUMPTION_BROKEN, ClaimResult
 from cluster.libraries.call_options import FORK
-from fencepost.locktest.blame import Blame
 from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases.case_scenario import KEY
 from fencepost.locktest.results.result import State
@@ -68,25 +66,17 @@ def state_of(attempt: Attempt) -> tuple[State, str]:
 def notable_overlap(attempt: Attempt) -> bool:
     """Return whether a run had too many holders for a reason that not nearly every lock shares.
 
-    Nearly every lock yields to a shifted clock, to a holder that is cut off past its lease, and to a fork. A thread
-    that acquires its own lock again has found a reentrant lock.
+    Nearly every lock yields to a shifted clock, to a holder that is cut off past its lease, and to a fork.
     """
     results, scenario = attempt.outcome.results, attempt.case.scenario
-    if results is None or attempt.history is None:
+    if results is None:
         return False
     if any(fault.fault in (CLOCK, CLIENT_CLOCK) for fault in scenario.nemesis):
         return False
     if any(step.do == FORK or step.child for step in scenario.workload.steps or ()):
         return False
-    for claim in (results.claims[name] for name in EXCLUSION if name in results.claims):
-        if any(count for reason, count in claim.exempted.items() if reason in STATE_LOSSES):
-            return True
-        for finding in claim.findings:
-            blame = Blame(finding, attempt.history, (), scenario.workload.clients)
-            holders = {(blame.client(grant), thread_of(grant)) for grant in blame.grants}
-            if finding.verdict is Verdict.INVALID and not len(holders) < len(blame.grants):
-                return True
-    return False
+    claims = (results.claims[name] for name in EXCLUSION if name in results.claims)
+    return any(one.verdict is Verdict.INVALID or any(map(one.exempted.get, STATE_LOSSES)) for one in claims)
 
 
 def headline(finding: Finding) -> str:

@@ -24,7 +24,7 @@ CODE_CHARACTERS_MAX = 160
 
 class _Entry(NamedTuple):
     time: int
-    request: bool
+    kind: str
     frames: list[tuple[str, int, str]]
 
 
@@ -41,7 +41,7 @@ def locate(blame: Blame, run: RunFolder, root: Path) -> Source | None:
         if requests := blame.requests(call):
             entry = _sender(requests[-1], blame.wire, entries)
             did = f"sent {requests[-1].label}, the last request of {whose}"
-        elif marked := [one for one in during if one.request]:
+        elif marked := [one for one in during if one.kind != line_trace.LINE]:
             entry, did = marked[-1], f"did the last I/O of {whose}"
         else:
             entry, did = during[-1] if during else None, f"was the last line of {whose}"
@@ -54,7 +54,8 @@ def _sender(request: Record, wire: Sequence[Record], entries: Sequence[_Entry]) 
     previous = max((one.time for one in own if one.index < request.index), default=0)
     before = [one for one in entries if one.time <= request.time]
     return next(
-        (one for one in reversed(before) if one.request and one.time > previous), before[-1] if before else None
+        (one for one in reversed(before) if one.kind == line_trace.SEND and one.time > previous),
+        before[-1] if before else None,
     )
 
 

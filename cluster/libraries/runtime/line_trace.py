@@ -24,9 +24,10 @@ import time
 from types import CodeType, FrameType
 from typing import Any, Callable
 
-#: Names the file to which each entry is appended, as `[monotonic ns, is a request, [[file, line, function], ...]]`.
+#: Names the file to which each entry is appended, as `[monotonic ns, kind, [[file, line, function], ...]]`.
 VARIABLE = "FENCEPOST_LINE_TRACE"
 SUFFIX = ".lines"
+LINE, SEND, FILE = "line", "send", "file"
 ENTRIES_MAX, FRAMES_MAX = 50_000, 4
 INSTALLED = re.compile(r".*/(?:site|dist)-packages/")
 
@@ -68,14 +69,14 @@ class LineTrace:
 
     def _marking(self, send: Callable[..., Any]) -> Callable[..., Any]:
         def marked(*arguments: Any) -> Any:
-            self._note(inspect.currentframe(), request=True)
+            self._note(inspect.currentframe(), SEND)
             return send(*arguments)
 
         return marked
 
     def _audit(self, event: str, _: object) -> None:
         if _FILE_OPERATIONS.match(event):
-            self._note(inspect.currentframe(), request=True)
+            self._note(inspect.currentframe(), FILE)
 
     def _call(self, frame: FrameType, *_: object) -> Any:
         return self._step if self._entries < ENTRIES_MAX and _own(frame.f_code) else None
@@ -87,7 +88,7 @@ class LineTrace:
             self._note(frame.f_back)
         return self._step
 
-    def _note(self, frame: FrameType | None, *, request: bool = False) -> None:
+    def _note(self, frame: FrameType | None, kind: str = LINE) -> None:
         frames: list[tuple[str, int, str]] = []
         while frame is not None and len(frames) < FRAMES_MAX:
             if _own(frame.f_code):
@@ -96,7 +97,7 @@ class LineTrace:
         if frames and self._entries < ENTRIES_MAX:
             self._entries += 1
             # An entry without frames says that later lines are unknown.
-            entry = [time.monotonic_ns(), request, frames if self._entries < ENTRIES_MAX else []]
+            entry = [time.monotonic_ns(), kind, frames if self._entries < ENTRIES_MAX else []]
             try:
                 os.write(self._file, json.dumps(entry).encode() + b"\n")
             except OSError:  # a full disk must not raise inside the lock's code

@@ -1,14 +1,16 @@
 """Runs the real scheduler and checker on the real cases, with a constructed history in place of each run."""
 
 import asyncio
+import contextlib
 import itertools
 from fnmatch import fnmatchcase
+from unittest import mock
 
 import checker
 from checker import Options, Promises
 from checker.history import History
 from cluster.wire.log import WireLog
-from fencepost.locktest import result_aggregation
+from fencepost.locktest import result_aggregation, scheduler
 from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.scheduler import Findings, Scheduler
@@ -68,11 +70,12 @@ class Executor:
         return list(self.answers)
 
 
-def subject():
-    return subject_of(for_test("planted:Correct", LockTestSpec()))
+def subject(only=()):
+    return subject_of(for_test("planted:Correct", LockTestSpec(only=only)))
 
 
-def result_of(folder, histories, basics=(), tolerance=None, **options):
-    lock, findings = subject(), Findings(**options)
-    asyncio.run(Scheduler(lock, Executor(folder, histories, basics), findings, jobs=1).run())
+def result_of(folder, histories, basics=(), tolerance=None, only=(), **options):
+    lock, findings = subject(only), Findings(**options)
+    with mock.patch.object(scheduler, "shared_launcher", return_value=contextlib.nullcontext()):
+        asyncio.run(Scheduler(lock, Executor(folder, histories, basics), findings, jobs=1).run())
     return result_aggregation.summarize(lock, findings, folder, "redis", 1, [], tolerance or Tolerance())

@@ -1,21 +1,13 @@
 """Which cases run, and how their violations become failures."""
 
-import contextlib
-
 import pytest
 
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
-from fencepost.locktest import scheduler
 from tests.fencepost.locktest.scripted_lock import LATE_RELEASE, SLOW, TWO_HOLDERS, result_of
 
 RACE = "release.DEL.hold-request"
 PROMISE = CheckResult("an unreleased lock", "stays", CheckStatus.WRONG, "available", "lease")
 EARLY = CheckResult("a second release", "frees the lock", CheckStatus.WRONG, "mutual-exclusion")
-
-
-@pytest.fixture(autouse=True)
-def no_launcher(monkeypatch):
-    monkeypatch.setattr(scheduler, "shared_launcher", lambda **_: contextlib.nullcontext())
 
 
 def entries(result):

@@ -1,0 +1,116 @@
+"""Which request is blamed for a violation, and which well-known mistake its evidence matches."""
+
+import re
+
+import pytest
+
+import checker
+from checker import Options, Promises
+from checker.history import History
+from cluster.wire.log import Record
+from fencepost.locktest import mistakes
+from fencepost.locktest.blame import Blame
+from fencepost.locktest.results.result import Mistake
+from tests.checker import script
+from tests.docs.markdown import DOCS
+
+
+def blame(claim, text, **promises):
+    """Return the evidence of a violation. Beside history events, `text` has lines `> CLIENT REQUEST` for an exchange,
+    `held CLIENT REQUEST`, `delivered CLIENT REQUEST`, `lost CLIENT REQUEST` and `unanswered CLIENT REQUEST`."""
+    events, wire = [], []
+
+    def add(kind, of=None):
+        wire.append(Record(len(wire) + 1, number * 10**8, kind, f"client-{client}", "n1", 1, label, of))
+        return len(wire)
+
+    for number, line in enumerate(text.split(";"), 1):
+        if not (found := re.fullmatch(r"\s*(>|held|delivered|lost|unanswered) (\d) (\w+)", line)):
+            events.append(f"@ {number / 10}\n{line}")
+            continue
+        verb, client, label = found.groups()
+        request = next(one.of for one in wire if one.kind == "held") if verb == "delivered" else add("request")
+        if fate := {"held": "held", "delivered": "delivered", "lost": "dropped"}.get(verb):
+            add(fate, request)
+        if verb not in ("held", "lost"):
+            reply = add("reply", request)
+            if verb == "unanswered":
+                add("dropped", reply)
+    history = History.of(script.events("\n".join(events)))
+    results = checker.check(history, [claim], Options(promises=Promises(**promises)))
+    assert results.violated == (claim,)
+    return Blame(results.claims[claim].findings[0], history, wire, 3)
+
+
+def grant(client, lease_ms=9000):
+    return f"{client} acquire k lease_ms={lease_ms}; > {client} SET; {client} ok"
+
+
+def fault(kind, target):
+    return f'nemesis {kind} {{"fault": "f", "action": "injected", "targets": ["{target}"], "evidence": "seen"}}'
+
+
+EXPIRED = grant(0, 100)
+OVERLAPS = {
+    "get, then delete": (
+        f"{EXPIRED}; 0 release k; > 0 GET; held 0 DEL; {grant(1)}; delivered 0 DEL; > 0 PUBLISH; 0 ok; {grant(2)}",
+        ("DEL", "release", "check then act"),
+    ),
+    "a late delete": (
+        f"{EXPIRED}; {grant(1)}; 0 release k; > 0 DEL; 0 ok; {grant(2)}",
+        ("DEL", "release", "release without an owner check"),
+    ),
+    "a delayed delete": (
+        f"{EXPIRED}; 0 release k; held 0 DEL; {grant(1)}; delivered 0 DEL; 0 ok; {grant(2)}",
+        ("DEL", "release", "release without an owner check"),
+    ),
+    "exists, then set": (
+        f"0 acquire k; > 0 EXISTS; held 0 SET; {grant(1)}; delivered 0 SET; 0 ok",
+        ("SET", "acquire", "check then act"),
+    ),
+    "an error is a grant": (f"{grant(1)}; 0 acquire k; lost 0 SET; 0 ok", ("SET", "acquire", "failing open")),
+    "an outage is a grant": (
+        f"{grant(1)}; {fault('client-disconnect', 'client-0')}; 0 acquire k; 0 ok",
+        (None, "acquire", "failing open"),
+    ),
+    "another client's outage": (
+        f"{grant(1)}; {fault('client-disconnect', 'client-2')}; 0 acquire k; 0 ok",
+        (None, "acquire", None),
+    ),
+    "a shifted clock": (
+        f"{fault('client-clock', 'client-1')}; {grant(0)}; {grant(1)}",
+        (None, "acquire", "client clocks"),
+    ),
+    "a failover": (f"{grant(0)}; {fault('kill', 'n1')}; {grant(1)}", (None, "acquire", "an unreplicated grant")),
+    "no evidence": (f"{grant(0)}; {grant(1)}", (None, "acquire", None)),
+    "a slow poll": (f"0 acquire k; > 0 SET; held 0 SET; {grant(1)}; delivered 0 SET; 0 ok", ("SET", "acquire", None)),
+}
+
+
+def seen(found):
+    mistake = mistakes.recognize(found)
+    return found.request and found.request.label, found.call.f, mistake and mistake.name
+
+
+@pytest.mark.parametrize("name", OVERLAPS)
+def test_two_holders(name):
+    text, expected = OVERLAPS[name]
+    assert seen(blame("mutual-exclusion", text, survives=("restart", "failover", "minority"))) == expected
+
+
+def test_a_token_that_was_drawn_before_the_grant():
+    rival = "1 acquire k; > 1 INCR; > 1 SET; 1 ok 2; 1 release k 2; 1 ok"
+    text = f"0 acquire k; > 0 INCR; held 0 SET; {rival}; delivered 0 SET; 0 ok 2"
+    assert seen(blame("fencing", text, tokens="per-key")) == ("SET", "acquire", "a token drawn outside the lock")
+
+
+def test_a_release_that_is_sent_again():
+    text = f"{grant(0)}; 0 release k; unanswered 0 EVAL; > 0 EVAL; 0 fail not-held"
+    assert seen(blame("answers", text)) == ("EVAL", "release", "blind retry")
+
+
+def test_every_mistake_has_a_section_in_the_manual():
+    headings = re.findall("^## (.*)", (DOCS / "guides/mistakes.md").read_text(), re.MULTILINE)
+    assert {f"mistakes#{one.lower().replace(' ', '-')}" for one in headings} == {
+        Mistake(name, "").page for name in mistakes.RULES
+    }

@@ -1,0 +1,85 @@
+"""The exit code under --fail-on and --accepted, and what each form of the result leads with."""
+
+import pytest
+from junitparser import JUnitXml, Skipped
+
+from fencepost.findings import accepted
+from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
+from fencepost.locktest.results import junit, markdown, terminal
+from fencepost.locktest.results.result import CaseResult, LockTestResult, State
+from fencepost.locktest.tolerance import Tolerance
+from tests.fencepost.locktest.scripted_lock import LATE_RELEASE, SLOW, TWO_HOLDERS, result_of
+
+RACE = {"release.DEL.hold-request": LATE_RELEASE}
+MINOR = {"holder-killed": SLOW}
+ONLY = ("release.DEL.hold-request", "holder-killed", "threads", "fork-exit", "try")
+
+
+def run(folder, histories, tolerance=None, basics=()):
+    return result_of(folder, histories, basics, tolerance, only=ONLY, keep_going=True)
+
+
+@pytest.mark.parametrize(
+    ("histories", "code", "verdict"),
+    [
+        (MINOR, 0, "invalid"),
+        (MINOR | RACE, 1, "invalid"),
+        ({"holder-killed": [SLOW]}, 0, "unknown"),
+        (MINOR | {"release.DEL.hold-request": [LATE_RELEASE]}, 2, "invalid"),
+    ],
+)
+def test_fail_on_safety(histories, code, verdict, tmp_path):
+    result = run(tmp_path, histories, Tolerance(safety_only=True))
+    assert (result.exit_code, result.verdict) == (code, verdict)
+
+
+def test_a_tolerated_promise_leaves_the_test_incomplete(tmp_path):
+    promise = CheckResult("a lock", "stays", CheckStatus.WRONG, "available", "lease")
+    result = run(tmp_path, {}, Tolerance(safety_only=True), [promise])
+    assert result.exit_code == 3
+    assert result.summary.startswith("no verdict on safety")
+
+
+def test_the_printed_line_accepts_its_failure_and_no_other(tmp_path):
+    lines = [line.split(None, 1)[1] for line in terminal.details(run(tmp_path / "a", MINOR)) if "accept" in line[:10]]
+    (tmp_path / "accepted.yaml").write_text("\n".join(["accepted:", *lines]))
+    tolerance = Tolerance(accepted=accepted.load(tmp_path / "accepted.yaml"))
+    known = run(tmp_path / "b", MINOR, tolerance)
+    assert (known.exit_code, known.verdict) == (0, "invalid")
+    junit.write(tmp_path / "junit.xml", known)
+    (suite,) = JUnitXml.fromfile(str(tmp_path / "junit.xml"))
+    assert (suite.failures, type(next(iter(suite)).result[0])) == (0, Skipped)
+    more = run(tmp_path / "c", MINOR | RACE, tolerance)
+    assert (more.exit_code, [one.tolerated is None for one in more.failures]) == (1, [True, False])
+
+
+@pytest.mark.parametrize(("histories", "unsafe"), [(MINOR, False), (MINOR | RACE, True)])
+def test_every_form_leads_with_severity(histories, unsafe, tmp_path):
+    result = run(tmp_path, histories)
+    assert result.summary.startswith("unsafe") is unsafe
+    junit.write(tmp_path / "junit.xml", result)
+    (suite,) = JUnitXml.fromfile(str(tmp_path / "junit.xml"))
+    assert next(iter(suite)).result[0].message.startswith("unsafe") is unsafe
+    for first in (
+        next(terminal.details(result)),
+        markdown.page(result).splitlines()[0],
+        next(suite.properties()).value,
+    ):
+        assert result.summary in first
+
+
+def test_an_unpromised_overlap_is_prominent_unless_most_locks_have_it(tmp_path):
+    result = run(tmp_path, {"threads": TWO_HOLDERS, "fork-exit": TWO_HOLDERS})
+    threads, fork = (next(one for one in result.cases if one.name == name) for name in ("threads", "fork-exit"))
+    assert (result.exit_code, result.overlaps, fork.state) == (0, [threads], State.NOT_PROMISED)
+    text = "\n".join(terminal.details(result))
+    assert (threads.title in text, fork.title in text) == (True, False)
+
+
+def test_a_fault_whose_cases_showed_nothing_is_named_beside_the_verdict():
+    states = {"no fault": State.HELD, "failover": State.NOT_EXERCISED, "no such case": State.NOT_EXERCISED}
+    table = {row: {"mutual-exclusion": state} for row, state in states.items()}
+    cases = [CaseResult(row, row, row, states[row], "", table[row]) for row in ("no fault", "failover")]
+    result = LockTestResult("mine", "redis", "valid", 0, 1, ".", table, [], [], [], {}, cases)
+    assert result.unexercised == ["failover"]
+    assert "failover" in result.summary

@@ -1,0 +1,72 @@
+"""A request is traced to the line that sent it, however the library does its I/O."""
+
+import json
+import subprocess
+import sys
+
+import pytest
+
+from checker import Finding, Verdict
+from checker.history import Event, History
+from checker.verdict import CitedOperation
+from cluster.libraries.runtime import line_trace
+from cluster.wire.log import Record
+from fencepost.locktest import source_lines
+from fencepost.locktest.blame import Blame
+from fencepost.run_folder import RunFolder
+
+#: A client library. `arrived` has the times at which a proxy would have seen its requests.
+DRIVER = """
+import asyncio, socket, time
+from concurrent.futures import ThreadPoolExecutor
+arrived, (ours, theirs) = [], socket.socketpair()
+def native(): arrived.append(time.monotonic_ns())
+def post(): ours.sendall(b"x")
+def threaded(): ThreadPoolExecutor().submit(native).result()
+async def awaited():
+    asyncio.get_running_loop().call_soon(native)
+    await asyncio.sleep(0.01)
+"""
+LIBRARY = "import driver\nclass Lock:\n    def take(self):\n        driver.native()  # here\n"
+LOCKS = {
+    "a C extension": "x = 1\ndriver.native()  # here\nx = 2",
+    "an I/O thread": "driver.threaded()  # here\nx = 2",
+    "no wait for the reply": "driver.post()  # here\ndriver.native()",
+    "after a helper": "def check():\n    return True\ncheck() and driver.native()  # here",
+    "a thread": "def renew():\n    driver.native()  # here\nimport threading\nthreading.Thread(target=renew).run()",
+    "asyncio": """
+async def check():
+    await driver.asyncio.sleep(0)
+async def take():
+    await check() or await driver.awaited()  # here
+    return 1
+driver.asyncio.run(take())""",
+    "a library's lock": "import mylib\nmylib.Lock().take()",
+    "a file": "open(__file__).close()  # here\nx = 2",
+}
+
+
+@pytest.mark.parametrize("name", LOCKS)
+def test_the_sending_line_is_named(name, tmp_path):
+    for folder in ("site-packages", "clients", "nodes"):
+        (tmp_path / folder).mkdir()
+    (tmp_path / "site-packages/driver.py").write_text(DRIVER)
+    (tmp_path / "site-packages/mylib.py").write_text(LIBRARY)
+    (tmp_path / "mine.py").write_text(f"import driver\n{LOCKS[name]}\n")
+    (tmp_path / "nodes/origin.json").write_text('{"clock": "", "at_ns": 0}')
+    program = f"""
+import runpy, sys
+sys.path.append({str(tmp_path / "site-packages")!r})
+import driver
+runpy.run_path({line_trace.__file__!r})["LineTrace"]("clients/client-0.lines").start()
+runpy.run_path({str(tmp_path / "mine.py")!r})
+print(driver.arrived)
+"""
+    output = subprocess.run([sys.executable, "-Sc", program], cwd=tmp_path, stdout=subprocess.PIPE, check=True).stdout
+    wire = [Record(1, time, "request", "client-0", "n1", 1, "SET") for time in json.loads(output)]
+    history = History.of([Event(0, 0, 0, "invoke", "acquire", "k", {"lease_ms": 1})])
+    cited = CitedOperation(0, None, 0, None, "acquire", "k", "info", None, None, 0, None, "")
+    blame = Blame(Finding("available", Verdict.INVALID, "", "k", (cited,)), history, wire, 1)
+    frames = source_lines.locate(blame, RunFolder(tmp_path), tmp_path).frames
+    assert frames[0].code.endswith("# here")
+    assert frames[-1].file == "mine.py"
