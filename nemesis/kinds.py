@@ -96,6 +96,7 @@ CLIENT_CLOCK = "client-clock"
 CLIENT_DISCONNECT = "client-disconnect"
 DROP_REQUEST = "drop-request"
 DROP_REPLY = "drop-reply"
+ERROR_REPLY = "error-reply"
 HOLD_REQUEST = "hold-request"
 HOLD_REPLY = "hold-reply"
 CLOCK = "clock"
@@ -115,7 +116,9 @@ RANDOM = "random"
 
 DROPS = (DROP_REQUEST, DROP_REPLY)
 HOLDS = (HOLD_REQUEST, HOLD_REPLY)
-MESSAGE_FAULTS = (*DROPS, *HOLDS)
+#: These end one request with an error, and have no duration.
+FAILURES = (*DROPS, ERROR_REPLY)
+MESSAGE_FAULTS = (*DROPS, *HOLDS, ERROR_REPLY)
 #: These need a proxy per client.
 WIRE_FAULTS = (*MESSAGE_FAULTS, CLIENT_DISCONNECT)
 

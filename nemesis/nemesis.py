@@ -28,7 +28,7 @@ from nemesis.fault_ledger import Entry, Ledger
 from nemesis.faults.clocks import EXACT, ClockBound
 from nemesis.faults.registry import built_in
 from nemesis.injector import Fault, FaultInjector, NeedsLookahead, Skipped, SupportsClientTimeout, SupportsLateEvidence
-from nemesis.kinds import DROPS, MESSAGE_FAULTS
+from nemesis.kinds import FAILURES, MESSAGE_FAULTS
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FOR_NS_MIN, FaultSpec, Trigger
 from nemesis.step_signals import HEALED, TIMEOUT, Signals
@@ -172,7 +172,7 @@ class Nemesis:
 
     async def _last(self, spec: FaultSpec, fault: Fault) -> None:
         """Wait until a fault that has just taken effect should end: after its duration, or at an `until` event."""
-        if spec.fault in DROPS:
+        if spec.fault in FAILURES:
             return
         injector = self._injectors[spec.fault]
         ends = [asyncio.sleep(min(spec.for_ns, self._left_ns()) / 1e9)]

@@ -447,7 +447,7 @@ def _signal_problems(spec: FaultSpec) -> Iterator[Problem]:
         yield Problem(
             "step", f"`step` on the fault {spec.fault}", f"`after`, or one of {_listing(kinds.MESSAGE_FAULTS)}"
         )
-    if spec.until and spec.fault in kinds.DROPS:
+    if spec.until and spec.fault in kinds.FAILURES:
         yield Problem("until", f"`until` on the fault {spec.fault}", "no `until`: a drop has no duration")
     if spec.uses_signals and (spec.every_ns is not None or spec.fault == RANDOM):
         yield Problem("fault", "id, after, until or step on a repeated or random fault", "a fault that happens once")

@@ -32,8 +32,9 @@ from typing import Any, Protocol, runtime_checkable
 
 import msgspec
 
+from checker.error_reasons import ABANDONED, NOT_CONNECTED, UNENDING
 from checker.history import Event
-from checker.operations import SHARED
+from checker.operations import SHARED, UNLIMITED
 from cluster.concurrency import within
 from cluster.libraries import call_options
 from cluster.systems.base import (
@@ -57,11 +58,7 @@ from workloads.script_thread_mapping import STEP
 Connect = Callable[[str, int], Awaitable[LockClient]]
 Call = Callable[[Op], Awaitable[Outcome]]
 
-#: The error of a call that was never sent. Clients report the same error when they detect this themselves.
-NOT_CONNECTED = "not-connected"
-ABANDONED = "abandoned"
 KILLED = "killed"
-UNENDING = "no-end"
 BACKOFF_MS_MIN = 50
 BACKOFF_MS_MAX = 1000
 #: The time limit for closing a connection, which can hang if the node is paused or cut off.
@@ -269,10 +266,10 @@ class Interpreter:
                 self._forget(step.op)
             worker = self._workers[step.op.thread]
             worker.call = asyncio.create_task(self._execute(worker, step))
-            if self._timeout_s is not None and step.op.f not in self._calls:
-                wait_s = (step.op.value or {}).get("wait_ms", 0) / 1000
+            wait_ms = (step.op.value or {}).get("wait_ms", 0)
+            if self._timeout_s is not None and step.op.f not in self._calls and wait_ms != UNLIMITED:
                 # Doubled, because the client may have to connect first.
-                limit_s = 2 * (self._timeout_s + SLACK_S) + wait_s
+                limit_s = 2 * (self._timeout_s + SLACK_S) + wait_ms / 1000
                 loop = asyncio.get_running_loop()
                 worker.limit = loop.call_later(limit_s, self._give_up, worker, step.op, limit_s)
             # Start the call before further invocations, to keep its interval in the history narrow.

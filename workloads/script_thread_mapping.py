@@ -35,7 +35,8 @@ def assign(spec: WorkloadSpec) -> tuple[Step, ...]:
             "child": child,
             "instance": step.instance,
             "reuse": step.reuse,
-            "raises": step.do == "raise",
+            "raises": step.do == "raise" or step.callback_raises,
+            "slow_files_ms": step.slow_files_ms,
             STEP: step.id,
         }
         value = (*step.value, *(field for field in usage.items() if field[1]))

@@ -45,6 +45,10 @@ class Step:
     reuse: bool = False
     #: Cancel the asynchronous call after this time.
     cancel_ms: int | None = None
+    #: Whether the callback that reports this candidate's election raises an exception.
+    callback_raises: bool = False
+    #: Delay each change that the call makes to a file by this long.
+    slow_files_ms: int = 0
     #: Stop repeating at the first of these signals, or at a refusal if they include ANSWER. With `until`, a renewal or
     #: a question is repeated for as long as the lock is held.
     until: tuple[str, ...] = ()

@@ -97,6 +97,7 @@ TRAITS: Mapping[str, FaultTraits] = {
     "lose-reply": FaultTraits("clients", Effect.DROPS, "A reply from {} is lost", client_facing=True),
     "drop-request": FaultTraits("clients", Effect.DROPS, "A request from {} is lost"),
     "drop-reply": FaultTraits("clients", Effect.DROPS, "A reply to {} is lost"),
+    "error-reply": FaultTraits("clients", Effect.REJECTS, "A request from {} is answered with an error"),
     "hold-request": FaultTraits("clients", Effect.DELAYS, "A request from {} is delayed"),
     "hold-reply": FaultTraits("clients", Effect.DELAYS, "A reply to {} is delayed"),
     # No injector has this name; histories of other tools do.

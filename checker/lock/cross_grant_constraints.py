@@ -46,9 +46,9 @@ import msgspec
 from checker.lock.lease_constraints import TimedOperations
 from checker.lock.operation_index import Duplicate, OperationIndex, TokenEvidence
 from checker.lock.sweep import (
-    NO_LIMIT,
     NOT_BEFORE_START,
     START,
+    UNLIMITED,
     Bound,
     LaterBound,
     PartialLinearization,
@@ -366,15 +366,15 @@ class _Search:
         for number, evidence in enumerate(key.facts.token_evidence):
             top = sweep.tops[2 * number + 1]
             gap = key.timed.latest_enter(evidence.token, top.latest)
-            known = found.get((place, 2 * number), NO_LIMIT)
+            known = found.get((place, 2 * number), UNLIMITED)
             if gap < known.gap:
                 found[place, 2 * number] = Bound(gap, LaterBound(sweep, top, key.timed.leases[evidence.token].grant))
 
     def _limits(self, found: Mapping[tuple[int, int], Bound]) -> list[list[Bound]]:
         """Return the tightest upper bound on each grant's start and end, including those of all that must follow."""
-        limits = [[NO_LIMIT] * (2 * len(key.facts.token_evidence) + 1) for key in self._keys]
-        of_key = [NO_LIMIT] * len(self._keys)
-        of_all = NO_LIMIT
+        limits = [[UNLIMITED] * (2 * len(key.facts.token_evidence) + 1) for key in self._keys]
+        of_key = [UNLIMITED] * len(self._keys)
+        of_all = UNLIMITED
         for place, number in reversed(self._order):
             evidence = self._keys[place].facts.token_evidence[number]
             limit = of_key[place]

@@ -102,7 +102,7 @@ class Bound(NamedTuple):
 
 
 NOT_BEFORE_START = Bound(START, None)
-NO_LIMIT = Bound(OPEN, None)
+UNLIMITED = Bound(OPEN, None)
 
 
 class LaterBound(NamedTuple):
@@ -332,7 +332,7 @@ class Sweep:
 
 def _limits(token_evidence: Sequence[TokenEvidence]) -> list[Bound]:
     """Return the tightest upper bound on each grant's start and end, including those of all later ones."""
-    limit = NO_LIMIT
+    limit = UNLIMITED
     limits = [limit]
     for evidence in reversed(token_evidence):
         for operation in (evidence.release, evidence.first_shown):

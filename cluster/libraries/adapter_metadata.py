@@ -23,6 +23,8 @@ from cluster.venvs.interpreters import A_PYTHON, specifier
 NEEDED_CALLS = ("acquire", "release")
 #: In `unpromised`: the API has no way to release a grant twice, so no workload does.
 SECOND_RELEASE = "second-release"
+#: In `unpromised`: the lock relies on its clients' clocks.
+CLOCKS = "clocks"
 
 _ATTRIBUTES = ("server", "packages", "promises", "unpromised", "python", "safe_for")
 #: The scenario fields with which an adapter describes the user's own containers.
@@ -78,10 +80,11 @@ class Adapter:
         Pass `asynchronous` once a run has shown whether the adapter's calls are asynchronous.
         """
         if self.form in ("election", "program"):
-            return frozenset()
+            return frozenset(["callback_raises"] if self.form == "election" else [])
         known = self.asynchronous if asynchronous is None else asynchronous
         by_mode = {True: ["cancel"], False: ["fork"], None: ["cancel", "fork"]}[known]
-        return frozenset(["thread", "instance", *by_mode, *(["reuse", "raise"] if self.form == "context" else [])])
+        by_form = ["reuse", "raise"] if self.form == "context" else []
+        return frozenset(["thread", "instance", "slow_files", *by_mode, *by_form])
 
 
 def find(name: str, folders: Sequence[Path]) -> Adapter:
@@ -166,6 +169,7 @@ def _read(name: str, file: Path, root: Path, module: str, class_name: str) -> Ad
             elif attribute in CLUSTER_FIELDS:
                 with contextlib.suppress(UnknownNameError):  # the adapter may have its own use for the name
                     said[attribute] = _literal(value, constants, what)
+    unpromised = _choices(said, "unpromised", (*OPTIONAL_CLAIMS, CLOCKS), file)
     return Adapter(
         name,
         file.resolve(),
@@ -177,7 +181,7 @@ def _read(name: str, file: Path, root: Path, module: str, class_name: str) -> Ad
         ({"lease": "renewed"} if form == "election" else {}) | _promises(said.get("promises", {}), file),
         can,
         makes_locks,
-        OPTIONAL_CLAIMS if form == "election" else _choices(said, "unpromised", OPTIONAL_CLAIMS, file),
+        (*OPTIONAL_CLAIMS, *{CLOCKS}.intersection(unpromised)) if form == "election" else unpromised,
         may_have_more=not whole,
         python=_python(said.get("python"), file),
         form=form,

@@ -16,6 +16,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import logging
+import math
 import os
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
@@ -25,6 +26,7 @@ from typing import Any
 
 import psutil
 
+from checker.operations import UNLIMITED
 from cluster import pip_requirements, venvs
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
@@ -333,15 +335,16 @@ class LibraryClient:
 
     async def _acquire(self, call: str, key: str, lease_ms: int, wait_ms: int) -> Outcome:
         lock = next(self._numbers)
-        limit_s = self._timeout + wait_ms / 1000
-        times = {"lease_s": lease_ms / 1000, "wait_s": wait_ms / 1000, "timeout_s": self._timeout}
+        wait_s = UNLIMITED if wait_ms == UNLIMITED else wait_ms / 1000
+        limit_s = math.inf if wait_ms == UNLIMITED else self._timeout + wait_s
+        times = {"lease_s": lease_ms / 1000, "wait_s": wait_s, "timeout_s": self._timeout}
         answer = await self._ask(limit_s, call, key=key, lock=lock, **times)
         if isinstance(answer, Outcome):
             return answer
         if answer.get("fail") == UNABLE:
             return Outcome("fail", error=UNABLE)
         if "fail" in answer:
-            return Outcome("info", error=GAVE_UP) if wait_ms > 0 else Outcome("fail", error=HELD)
+            return Outcome("info", error=GAVE_UP) if wait_ms else Outcome("fail", error=HELD)
         return Outcome("ok", {**answer["ok"], "grant": lock})
 
     async def release(self, key: str, token: int) -> Outcome:

@@ -12,6 +12,7 @@ import re
 from collections.abc import Callable, Collection, Iterator
 from typing import Protocol
 
+from checker.operations import UNLIMITED
 from cluster.errors import PlaceError
 from cluster.libraries.runtime.call_dispatch import PROCESS_GONE, UNABLE, Message
 from cluster.redaction import redact
@@ -86,7 +87,7 @@ class LineProtocol:
             return {"fail": UNABLE}
         words = [name, grant]
         if name.startswith("acquire"):
-            words += [round(call["lease_s"] * 1000), round(call["wait_s"] * 1000), call["key"]]
+            words += [round(call["lease_s"] * 1000), max(round(call["wait_s"] * 1000), UNLIMITED), call["key"]]
         elif grant not in (self._granted if name == "release" else self._held):
             return {"fail": PROCESS_GONE}
         elif from_notices:

@@ -5,20 +5,20 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable
 from pathlib import Path
-from typing import BinaryIO, Literal
+from typing import Any, BinaryIO, Literal
 
 import msgspec
 
 #: About 10 MB. A final `truncated` record marks a log that reached it.
 RECORDS_MAX = 100_000
 
-Kind = Literal["request", "reply", "held", "delivered", "dropped", "truncated"]
+Kind = Literal["request", "reply", "held", "delivered", "dropped", "rejected", "truncated"]
 
 
 class Record(msgspec.Struct, frozen=True, omit_defaults=True):
     """One line of the wire log: a message that reached the proxy, or a fault's action on a message.
 
-    `of` is the `index` of the request that a reply answers, or of the message that was held, delivered or dropped.
+    `of` is the `index` of the request that a reply answers, or of the message that was held, and of its fate.
     `abandoned` marks a delivery after the client had closed the connection.
     """
 
@@ -31,6 +31,8 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
     label: str
     of: int | None = None
     abandoned: bool = False
+    #: Whether the proxy could answer this request with an error.
+    can_fail: bool = False
 
 
 class WireLog:
@@ -44,12 +46,10 @@ class WireLog:
     def open(self, path: Path, clock: Callable[[], int]) -> None:
         self._file, self._clock = path.open("wb", buffering=0), clock
 
-    def add(
-        self, kind: Kind, route: tuple[str, str, int], label: str, of: int | None = None, *, abandoned: bool = False
-    ) -> Record:
+    def add(self, kind: Kind, route: tuple[str, str, int], label: str, of: int | None = None, **marks: Any) -> Record:
         """Return a new record, and write it if the log is open. `route` is (client, node, connection number)."""
         self._count += 1
-        record = Record(self._count, self._clock(), kind, *route, label, of, abandoned)
+        record = Record(self._count, self._clock(), kind, *route, label, of, **marks)
         if self._file is not None:
             full = self._count > RECORDS_MAX
             line = msgspec.json.encode(msgspec.structs.replace(record, kind="truncated") if full else record)

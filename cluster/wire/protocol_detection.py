@@ -33,6 +33,10 @@ class AutoDecoder:
     def __init__(self) -> None:
         self._decoder: Decoder | None = None
 
+    @property
+    def detected(self) -> Decoder | None:
+        return self._decoder
+
     def feed(self, chunk: bytes, *, from_client: bool) -> list[Message]:
         if self._decoder is None:
             known = (_CLIENT_FIRST if from_client else _SERVER_FIRST).items()

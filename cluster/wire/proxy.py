@@ -16,18 +16,27 @@ from functools import partial
 from cluster.errors import PlaceError
 from cluster.places.proxies.streams import Connection, Gate, ProxyListener
 from cluster.systems.base import Address
+from cluster.wire.error_replies import Substitute, substitute
 from cluster.wire.log import Kind, Record, WireLog
 from cluster.wire.protocol_detection import AutoDecoder
 
 #: Older unanswered requests of a connection are forgotten.
 OPEN_REQUESTS_MAX = 1000
+#: How long a client has to read a reply that ends its connection.
+LINGER_S = 5.0
 
 
 class HeldMessage:
-    """A message that waits in the proxy. `request` is the message itself, or the request that it answers."""
+    """A message that waits in the proxy. `request` is the message itself, or the request that it answers.
 
-    def __init__(self, message: Record, request: Record, connection: Connection, log: WireLog) -> None:
+    `error` is what makes a request fail, if anything does.
+    """
+
+    def __init__(
+        self, message: Record, request: Record, connection: Connection, log: WireLog, error: Substitute | None = None
+    ) -> None:
         self.request = request
+        self.error = error
         self._message = message
         self._connection = connection
         self._end = connection.front if message is request else connection.back
@@ -52,6 +61,23 @@ class HeldMessage:
         self._waiting = False
         self._record("dropped")
         self._connection.close()
+
+    def reject(self) -> None:
+        """Discard the request, and have its client receive an error reply."""
+        error, connection = self.error, self._connection
+        assert error is not None
+        assert connection.observer is not None
+        self._waiting = False
+        self._record("rejected")
+        self._end.discard_held()
+        connection.back.write(error.to_server)
+        if error.to_client:
+            connection.observer(error.to_client, from_client=False)
+            connection.front.write(error.to_client)
+        if error.last:  # the rest of the request must not reach the server
+            asyncio.get_running_loop().call_later(LINGER_S, connection.close)
+        else:
+            self._end.resume()
 
     def _record(self, kind: Kind, *, abandoned: bool = False) -> None:
         message = self._message
@@ -138,8 +164,12 @@ class _Observer:
     def __call__(self, chunk: bytes, *, from_client: bool) -> int:
         passing = len(chunk)
         for message in self._decoder.feed(chunk, from_client=from_client):
+            error = None
             if from_client:
-                record = self._log.add("request", self._route, message.label)
+                if message.channel is not None:
+                    data = chunk[message.offset :]
+                    error = substitute(self._decoder.detected, message.label, data, queued=bool(self._open))
+                record = self._log.add("request", self._route, message.label, can_fail=error is not None)
                 if message.channel is not None:
                     self._open.append((message.channel, record.index))
             else:
@@ -147,7 +177,7 @@ class _Observer:
             for trap in self._traps:
                 if trap.catches(record):
                     assert trap.request is not None
-                    trap.caught.set_result(HeldMessage(record, trap.request, self._connection, self._log))
+                    trap.caught.set_result(HeldMessage(record, trap.request, self._connection, self._log, error))
                     passing = min(passing, message.offset)
         return passing
 

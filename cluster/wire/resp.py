@@ -20,7 +20,7 @@ _PUBLISHED = (b"message", b"pmessage", b"smessage", b"invalidate")
 
 class Resp:
     def __init__(self) -> None:
-        self._requests, self._replies = FrameBuffer(_length), FrameBuffer(_length)
+        self._requests, self._replies = FrameBuffer(length), FrameBuffer(length)
 
     def requests(self, chunk: bytes) -> Iterator[Message]:
         for offset, frame in self._requests.feed(chunk):
@@ -35,7 +35,8 @@ class Resp:
                 yield Message(_result(frame), offset)
 
 
-def _length(buffer: bytes) -> int | None:
+def length(buffer: bytes) -> int | None:
+    """Return the size in bytes of the first value; None if it is not known yet."""
     return _parse(buffer)[0]
 
 

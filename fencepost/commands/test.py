@@ -44,7 +44,7 @@ def run_test(
     ],
     thorough: Annotated[
         bool,
-        typer.Option("--thorough", help="Also test pairs of faults, and hold and wait times of up to five minutes."),
+        typer.Option("--thorough", help="Also test every combination, pairs of faults, and holds of five minutes."),
     ] = False,
     only: Annotated[
         list[str] | None,
@@ -53,6 +53,9 @@ def run_test(
     lease: Annotated[
         str, typer.Option(metavar="DURATION", help="The lease duration. Some cases wait for it to expire.")
     ] = f"{LEASE_MS // 1000}s",
+    seed: Annotated[
+        int, typer.Option(min=0, help="Add this slice of the combinations that --thorough runs in full. 0 adds none.")
+    ] = 0,
     system: Annotated[str | None, typer.Option(metavar="NAME", help="Override the adapter's server.")] = None,
     compose: ComposeOption = None,
     version: Annotated[
@@ -104,7 +107,7 @@ def run_test(
     keep_going = keep_going or safety_only or bool(tolerance.accepted)
     version = INSTALLED if installed else version or None
     spec = LockTestSpec(thorough, _lease_ms(lease), tuple(only or ()), fork=not no_fork)
-    scenario = override(adapter_scenario(adapter, spec, system, compose), version=version)
+    scenario = override(adapter_scenario(adapter, spec, system, compose), version=version, seed=seed)
     console = make_console(as_json, quiet=quiet, verbose=verbose)
     result, _ = runner.run(scenario, store, console, jobs, keep_going=keep_going, tolerance=tolerance)
     if as_json:

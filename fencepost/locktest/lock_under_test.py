@@ -55,8 +55,8 @@ class LockUnderTest:
     def expiry_s(self, lease_s: float) -> float:
         """Return the seconds that an abandoned grant may take to expire; 0 if grants never expire."""
         if self.promises.lease == "session":
-            return self.promises.session_timeout_s or max(SESSION_S, lease_s)
-        return 0 if self.promises.lease == "never" else lease_s
+            lease_s = self.promises.session_timeout_s or max(SESSION_S, lease_s)
+        return 0 if self.promises.lease == "never" else lease_s * (self.promises.expiry_factor or 1)
 
 
 def subject_of(scenario: Scenario) -> LockUnderTest:

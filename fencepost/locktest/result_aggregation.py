@@ -8,7 +8,7 @@ from pathlib import Path
 from checker import Verdict
 from checker.faults.exemptions import RESTART, declaration
 from checker.severity import worst_first
-from cluster.libraries.adapter_metadata import SECOND_RELEASE
+from cluster.libraries.adapter_metadata import CLOCKS, SECOND_RELEASE
 from cluster.plurals import counted
 from fencepost.exits import Exit, worst
 from fencepost.libraries.adapter_checks import CheckStatus
@@ -94,7 +94,7 @@ def _table(subject: LockUnderTest, cases: Sequence[CaseResult]) -> dict[str, dic
             return State.NOT_PROMISED
         return State.worst(case.guarantees[claim] for case in cases if case.fault == row and claim in case.guarantees)
 
-    claims = sorted({*subject.base.checks, *subject.adapter.unpromised} - {SECOND_RELEASE}, key=worst_first)
+    claims = sorted({*subject.base.checks, *subject.adapter.unpromised} - {SECOND_RELEASE, CLOCKS}, key=worst_first)
     rows = dict.fromkeys([*_ROWS, *(case.fault for case in cases if case.fault != BASICS)])
     return {row: {claim: cell(row, claim) for claim in claims} for row in rows}
 

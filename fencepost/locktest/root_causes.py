@@ -10,9 +10,10 @@ from checker.severity import worst_first
 from cluster.wire import log
 from fencepost.locktest.blame import Blame
 from fencepost.locktest.case_executor import Attempt
-from fencepost.locktest.cases.baseline_cases import NO_FAULT
+from fencepost.locktest.cases.baseline_cases import NO_FAULT, PAUSED
 from fencepost.locktest.cases.case_scenario import Suspect
-from fencepost.locktest.cases.standard_cases import CLOCK_JUMP, DISCONNECTED, PAUSED
+from fencepost.locktest.cases.contention_cases import CONTENTION
+from fencepost.locktest.cases.standard_cases import CLOCK_JUMP, DISCONNECTED
 
 #: The cases of these rows are variations of one event.
 _ALIKE = {PAUSED: DISCONNECTED, DISCONNECTED: DISCONNECTED, CLOCK_JUMP: CLOCK_JUMP}
@@ -86,9 +87,13 @@ def repeats(cause: Cause, root: Cause, *, cautious: bool) -> bool:
 
     The same violation at a targeted request, or a lesser one in another fault-free case, may also be a second bug. It
     is kept apart if the caller is `cautious`.
+
+    A race that free contention hit is also the one that a delayed request shows, and that case names the request.
     """
-    if not root.faultless or (cause.claim, cause.promised) != (root.claim, root.promised):
+    if (cause.claim, cause.promised) != (root.claim, root.promised):
         return False
+    if not root.faultless:
+        return cause.origin == CONTENTION and bool(root.late)
     if not cautious or (cause.origin, cause.late) == (root.origin, root.late):
         return True
     if cause.late is not None or not cause.faultless:

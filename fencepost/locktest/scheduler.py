@@ -13,8 +13,8 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter, defaultdict
-from collections.abc import Callable, Coroutine, Iterable
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Coroutine, Iterable, Sequence
+from dataclasses import dataclass, field
 from typing import Any
 
 from checker.claims.catalog import EXCLUSION
@@ -25,7 +25,14 @@ from cluster.wire import log
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest import root_causes
 from fencepost.locktest.case_executor import Attempt, Executor
-from fencepost.locktest.cases import baseline_cases, baseline_requests, request_cases, server_cases, standard_cases
+from fencepost.locktest.cases import (
+    baseline_cases,
+    baseline_requests,
+    combined_cases,
+    server_cases,
+    standard_cases,
+    traced_cases,
+)
 from fencepost.locktest.cases.baseline_cases import Situation
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.cases.case_scenario import Case
@@ -125,8 +132,9 @@ class Scheduler:
                 self._spawn(self._basics())
             self._start_all(untraced)
             self._spawn(cluster_schedule.run(subject, self._executor, self._findings, self._is_wanted))
-            for situation in baseline_cases.situations_of(subject):
+            for situation in (situations := list(baseline_cases.situations_of(subject))):
                 self._spawn(self._enumerate(situation))
+            self._spawn(self._combine(situations))
 
     async def _unusable(self) -> str | None:
         """Return the reason if the lock fails even without faults, which makes further cases pointless; else None."""
@@ -149,7 +157,7 @@ class Scheduler:
 
     def _start_all(self, cases: Iterable[Case]) -> None:
         for case in cases:
-            if not self._selected(case.name):
+            if not any(self._selected(one.name) for one in (case, *case.then)):
                 continue
             if self._wanted(case):
                 self._open[self._start(case)] = case
@@ -175,17 +183,18 @@ class Scheduler:
         return baseline_requests.requests(situation, attempt.history, wire, attempt.case.scenario.workload.clients)
 
     async def _enumerate(self, situation: Situation) -> None:
-        requests = self._findings.protocol[situation] = await self._requests(situation)
-        if (await self._traces[situation.name]).violated:
-            return  # otherwise every fault would be blamed for a violation that needs none
-        if situation.contended and not situation.blocks and not self._subject.thorough:
-            # Until it gives up, such a call sends what a waiter sends.
-            waiting = {one.name for one in await self._requests(baseline_cases.WAIT) if not one.woken}
-            requests = [one for one in requests if one.name not in waiting]
-        free = {one.label for one in await self._requests(baseline_cases.ACQUIRE)}
-        for request in requests:
-            marked = replace(request, contended=situation.contended and request.label not in free)
-            self._start_all(request_cases.cases(self._subject, situation, marked))
+        self._findings.protocol[situation] = await self._requests(situation)
+        if not (await self._traces[situation.name]).violated:  # or every fault would be blamed for what needs none
+            needed = (situation, baseline_cases.ACQUIRE, baseline_cases.WAIT)
+            self._start_all(traced_cases.cases(self._subject, situation, await self._all_requests(needed)))
+
+    async def _combine(self, situations: Sequence[Situation]) -> None:
+        traces = await self._all_requests(situations)
+        sound = [one for one in situations if not (await self._traces[one.name]).violated]
+        self._start_all(combined_cases.cases(self._subject, {one: traced_cases.marked(one, traces) for one in sound}))
+
+    async def _all_requests(self, situations: Iterable[Situation]) -> traced_cases.Traces:
+        return {one: await self._requests(one) for one in situations}
 
     async def _run(self, case: Case) -> Attempt:
         async with self._slots:
@@ -201,6 +210,8 @@ class Scheduler:
             self._findings.by_cause[cause].append(attempt)
             if case.promised:
                 self._spawn(self._confirm(cause, case))
+        elif state_of(attempt)[0] is State.HELD:
+            self._start_all(case.then)
         return attempt
 
     def _needs_repeat(self, attempt: Attempt) -> bool:
@@ -210,7 +221,7 @@ class Scheduler:
             return self._starved <= STARVED_REPEATS_MAX
         # A poll can come too early for a fault, and a lease can end before a slow step.
         missed = state is State.NOT_EXERCISED and (attempt.case.request is not None or attempt.unmet is not None)
-        unclear = missed or state in (State.UNKNOWN, State.ERROR)
+        unclear = (missed and not attempt.case.optional) or state in (State.UNKNOWN, State.ERROR)
         self._unclear += unclear
         return unclear and self._unclear <= UNCLEAR_REPEATS_MAX
 

@@ -65,7 +65,7 @@ class _Recording:
     def __init__(self, events: Sequence[Event], wire: Sequence[Record]) -> None:
         self.timeline = Timeline.of(events)
         self.records = {one.index: one for one in wire}
-        self.fates = {one.of: one for one in wire if one.kind in ("held", "delivered", "dropped")}
+        self.fates = {one.of: one for one in wire if one.kind in ("held", "delivered", "dropped", "rejected")}
         self._count = self.timeline.clients or 1 + max(map(_client, wire))
         self.calls = [call for call in pair(events) if isinstance(call.invoke.process, int)]
         self._by_client: defaultdict[int, list[Call]] = defaultdict(list)
@@ -91,27 +91,6 @@ class _Recording:
 
 def _client(record: Record) -> int:
     return int(record.client.removeprefix("client-"))
-
-
-def third_party_release(finding: Mapping[str, Any], events: Sequence[Event], wire: Sequence[Record]) -> str | None:
-    """Return the label of a third client's release request that reached the server between two overlapping grants.
-
-    Return None if there is no such request.
-    """
-    grants = [one for one in finding["operations"] if (one["f"], one["type"]) == ("acquire", "ok")]
-    if len(grants) < 2 or not wire:
-        return None
-    seen = _Recording(events, wire)
-    holders = {seen.client(one["process"]) for one in grants}
-    times = [one["completed_s"] * NANOSECONDS for one in grants]
-    for record in reversed(wire):
-        arrival, call = seen.fates.get(record.index, record), seen.call(record)
-        if record.kind != "request" or arrival.kind in ("held", "dropped") or call is None:
-            continue
-        foreign = _client(record) not in holders and (call.invoke.f, call.invoke.key) == ("release", finding["key"])
-        if foreign and min(times) <= arrival.time <= max(times):
-            return record.label
-    return None
 
 
 def diagram(finding: Mapping[str, Any], events: Sequence[Event], wire: Sequence[Record]) -> Diagram | None:
@@ -177,7 +156,9 @@ def _message_rows(seen: _Recording, wire: Sequence[Record], key: str | None) -> 
                 yield Row(record.time, lane, f"{label} arrives {late}", kind, fault=True)
             elif record.kind == "dropped":
                 yield Row(record.time, lane, f"{kind} '{label}' is lost; connection reset", fault=True)
-            elif seen.fates[record.of].kind != "dropped":
+            elif record.kind == "rejected":
+                yield Row(record.time, lane, f"{kind} '{label}' is not executed; the reply is an error", fault=True)
+            elif seen.fates[record.of].kind not in ("dropped", "rejected"):
                 yield Row(record.time, lane, f"{kind} '{label}' is delayed", fault=True)
 
 

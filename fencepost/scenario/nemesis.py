@@ -13,7 +13,7 @@ from cluster.trigger_spec import Trigger
 from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.value_parsers import COUNT_MAX
 from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, choice, match_name, one_of
-from nemesis.kinds import DROPS, KINDS, RANDOM, Form, TargetType, Value, parameters
+from nemesis.kinds import FAILURES, KINDS, RANDOM, Form, TargetType, Value, parameters
 from nemesis.random_faults import RANDOM_THROUGHOUT
 from nemesis.spec import CLIENT, CLIENT_TARGETS, FOR_NS_MIN, ROLES, SHAPES, TARGETS, FaultSpec
 
@@ -44,7 +44,7 @@ def _fault(item: Item) -> FaultSpec:
         at_ns=fields.get("at", value_parsers.time_ns, None),
         every_ns=fields.get("every", value_parsers.duration_ns, None),
         for_ns=fields.get("for", value_parsers.duration_ns, FOR_NS_MIN)
-        if kind in DROPS
+        if kind in FAILURES
         else fields.need("for", value_parsers.duration_ns, 0, f"how long the fault lasts: {quantities.A_DURATION}"),
         cuts=fields.get("cuts", lambda cuts: cuts.each("links, such as [n1, n2]", _cut), None),
         options=tuple(_options(fields, kind)),

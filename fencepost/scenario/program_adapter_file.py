@@ -15,7 +15,7 @@ import yaml
 from checker import promises
 from cluster import redaction
 from cluster.libraries import adapter_metadata
-from cluster.libraries.adapter_metadata import CLUSTER_FIELDS, NEEDED_CALLS, OPTIONAL_CLAIMS, SAFE_FOR, Adapter
+from cluster.libraries.adapter_metadata import CLOCKS, CLUSTER_FIELDS, NEEDED_CALLS, OPTIONAL_CLAIMS, SAFE_FOR, Adapter
 from cluster.libraries.program_adapter import Program, matches
 from cluster.libraries.runtime.command_wrapper import PLACEHOLDERS, SUBSTITUTION
 from cluster.registry import UnknownNameError
@@ -100,7 +100,7 @@ def _adapter(name: str, file: Path, fields: Fields) -> Adapter:
             fields.document.add_problem(field, f"this field {'with' if wraps else 'without'} `wrap`", f"no `{field}`")
     promised: dict[str, Any] = fields.get("promises", _promises, {})
     calls = {*NEEDED_CALLS, *fields.get("calls", _some_of((*OPTIONAL_CALLS, *NEEDED_CALLS)), ())}
-    unpromised: tuple[str, ...] = fields.get("unpromised", _some_of(OPTIONAL_CLAIMS), ())
+    unpromised: tuple[str, ...] = fields.get("unpromised", _some_of((*OPTIONAL_CLAIMS, CLOCKS)), ())
     if "token" in fields or promised.get("tokens", "none") != "none":
         calls.add("token")
     if wraps:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from checker.operations import UNLIMITED
 from cluster import quantities
 from fencepost.scenario.nemesis import read_signals, read_trigger
 from fencepost.scenario.syntax import value_parsers
@@ -39,7 +40,7 @@ VALUE_FIELDS = ("lease_ms", "wait_ms", "abandon_ms", "token", "grant", "data", "
 SWITCHES = ("guarded", "shared")
 STEP_FIELDS = ("at", "client", "do", "key", "value", "grant", "when", "lose", "id", "after", "retry")
 REPEAT_FIELDS = ("until", "turns", "hold")
-USAGE_FIELDS = ("thread", "child", "instance", "reuse", "cancel")
+USAGE_FIELDS = ("thread", "child", "instance", "reuse", "cancel", "callback_raises", "slow_files")
 LANES_MAX = 100
 RESOURCE_FIELDS = ("write_delay",)
 CLIENTS_MAX = 10_000
@@ -102,6 +103,8 @@ def _step(item: Item) -> Step:
         instance=fields.get("instance", lambda number: number.integer(0, LANES_MAX), 0),
         reuse=fields.get("reuse", Item.boolean, False),
         cancel_ms=fields.get("cancel", value_parsers.duration_ms, None),
+        callback_raises=fields.get("callback_raises", Item.boolean, False),
+        slow_files_ms=fields.get("slow_files", value_parsers.duration_ms, 0),
         until=fields.get("until", read_signals, ()),
         turns=fields.get("turns", lambda number: number.integer(1, COUNT_MAX), 0),
         hold_ns=fields.get("hold", value_parsers.time_ns, 0),
@@ -113,8 +116,13 @@ def _value(item: Item) -> tuple[tuple[str, int | bool], ...]:
     parts: dict[str, int | bool] = {}
     for name in VALUE_FIELDS:
         if name in fields:
-            parts[name] = fields.get(name, Item.boolean, True) if name in SWITCHES else fields.get(name, _part, 0)
+            number = _wait_ms if name == "wait_ms" else _part
+            parts[name] = fields.get(name, Item.boolean, True) if name in SWITCHES else fields.get(name, number, 0)
     return tuple(parts.items())
+
+
+def _wait_ms(item: Item) -> int:
+    return item.integer(UNLIMITED, SEED_MAX)
 
 
 def _part(item: Item) -> int:

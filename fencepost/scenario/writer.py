@@ -167,6 +167,7 @@ def _step(step: Step) -> dict[str, Any]:
         plain["thread"] = step.thread
     if step.cancel_ms is not None:
         plain["cancel"] = f"{step.cancel_ms}ms"
+    plain |= _given(slow_files=step.slow_files_ms and f"{step.slow_files_ms}ms", callback_raises=step.callback_raises)
     return plain | _given(child=step.child, instance=step.instance, reuse=step.reuse)
 
 

@@ -10,6 +10,7 @@ minute:
 - Workloads rotate too, because each masks some bugs. With long leases, a few clients that overrun their leases keep all
   keys for the whole run, so no fault hits an acquire or release. With short leases, whatever a long fault leaves behind
   expires before it is judged.
+- Timed faults rarely fall between two requests, so every few seeds run combined cases of `fencepost test` instead.
 """
 
 from __future__ import annotations
@@ -23,15 +24,18 @@ from pathlib import Path
 from checker.claims import guarded_resource
 from checker.verdict import COVERAGE, Verdict
 from cluster.plurals import counted
+from fencepost.locktest.cases import combined_cases
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Expectation, Scenario, adapters
+from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.suite_file import SuiteEntry
+from fencepost.scenario.workload import LIBRARY_PLACEHOLDER
 from fencepost.search.coverage_gaps import RunGaps
 from fencepost.search.fuzz import JobResult, Tally
 from fencepost.suites import local_workers
 from fencepost.suites.planning import Job
-from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, HOLDS, KILL, LOSE_REPLY, MESSAGE_FAULTS, PAUSE
+from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, DROPS, HOLDS, KILL, LOSE_REPLY, PAUSE
 from nemesis.spec import FaultSpec
 
 MS = 1_000_000
@@ -46,6 +50,10 @@ ROTATING_FAULTS = (
     (CLIENT_KILL, (500, 4_000)),
     (KILL, (3_000, 8_000)),
 )
+#: The faults that can hit any request; not every request can get an error reply.
+ANY_MESSAGE = (*DROPS, *HOLDS)
+#: One seed in this many runs a slice of the combined cases.
+COMBINED_EVERY = 7
 #: The number of rotating faults per run.
 ROTATING_FAULTS_PER_RUN = 2
 QUIET_MS = (3_000, 5_000)
@@ -103,7 +111,7 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
     if scenario.system != "files":  # file locks send no requests
         for place in range(ROTATING_FAULTS_PER_RUN):
             at_ms += draws.randint(*QUIET_MS)
-            kind = MESSAGE_FAULTS[(seed + 2 * place) % len(MESSAGE_FAULTS)]
+            kind = ANY_MESSAGE[(seed + 2 * place) % len(ANY_MESSAGE)]
             lasts_ms = draws.randint(*LONG_PAUSE[1]) if kind in HOLDS else 1_000
             nth = (("nth", draws.randint(1, 3)),)
             faults.append(FaultSpec(kind, "all", at_ns=at_ms * MS, for_ns=lasts_ms * MS, options=nth))
@@ -135,6 +143,14 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
         expect=Expectation(),
         test=None,
     )
+
+
+def combinations(scenario: Scenario, seed: int) -> Scenario:
+    """Return a `fencepost test` of the scenario's library that runs only its combined cases, with the seed's slice."""
+    spec = replace(scenario.test or LockTestSpec(), only=(combined_cases.PREFIX,))
+    workload = replace(LIBRARY_PLACEHOLDER, asks=scenario.workload.asks)
+    drawn = variant(scenario, seed)
+    return replace(drawn, workload=workload, nemesis=(), coverage={}, time_limit_ns=spec.usual_ns, test=spec)
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,7 +187,8 @@ class Search:
         scenario, seed = next(self._plans, (None, 0))
         if scenario is None:
             return None
-        plan = variant(scenario, seed)
+        testable = scenario.place == "local" or scenario.deployment is not None
+        plan = (combinations if testable and (seed + 1) % COMBINED_EVERY == 0 else variant)(scenario, seed)
         self._number += 1
         return Job(self._number, seed, GeneratedEntry(scenario.path or Path(scenario.name), plan=plan))
 

@@ -9,7 +9,7 @@ from dataclasses import replace
 from cluster.wire.proxy import HeldMessage, Trap, WireProxy
 from nemesis.faults.clients import ClientControl, ClientFaults, client_number
 from nemesis.injector import Fault, Skipped
-from nemesis.kinds import CLIENT_DISCONNECT, DROP_REPLY, DROPS, HOLD_REPLY
+from nemesis.kinds import CLIENT_DISCONNECT, DROP_REPLY, DROPS, ERROR_REPLY, HOLD_REPLY
 from nemesis.schedule import PlannedFault
 from nemesis.step_signals import Signals
 
@@ -34,9 +34,9 @@ class _ProxyFaults(ClientFaults):
 
 
 class MessageFaults(_ProxyFaults):
-    """Drops or delays one request or reply. The fault starts when a client's proxy intercepts that message.
+    """Drops, delays or rejects one request or reply.
 
-    `prepare` blocks until then.
+    The fault starts when a client's proxy intercepts that message. `prepare` blocks until then.
     """
 
     def __init__(self, kind: str, clients: ClientControl, proxies: Mapping[str, WireProxy], signals: Signals) -> None:
@@ -84,6 +84,11 @@ class MessageFaults(_ProxyFaults):
         if self.kind in DROPS:
             held.drop()
             return f"{message} was dropped and the connection reset"
+        if self.kind == ERROR_REPLY:
+            if held.error is None:
+                raise Skipped(f"the proxy knows no error reply to {message}")
+            held.reject()
+            return f"{message} was not executed, and was answered with an error"
         return f"{message} is held in the proxy"
 
     async def client_timeout(self, fault: Fault) -> None:

@@ -27,7 +27,7 @@ class UnknownOutcomeError(Exception):
 
 
 class CriticalSectionError(Exception):
-    """The exception that a `raise` step throws inside the `with` block."""
+    """The exception that a `raise` step throws inside the `with` block, or that a leader's callback throws."""
 
 
 @dataclass
@@ -43,6 +43,8 @@ class Request:
     reuse: bool
     in_event_loop: bool
     lost: Callable[[], None]
+    #: Whether an election's `started` callback raises.
+    raises: bool = False
 
 
 @dataclass

@@ -22,6 +22,7 @@ from .adapter_forms import (
     maybe_await,
 )
 from .election import Election
+from .slow_files import delayed
 
 Message = Dict[str, Any]
 
@@ -68,7 +69,8 @@ class Client:
         The only exception that escapes is NeedsEventLoopError.
         """
         try:
-            answer: Message = await getattr(self, call["call"])(call)
+            with delayed(call.get("slow_files_ms", 0) / 1000):
+                answer: Message = await getattr(self, call["call"])(call)
             return answer
         except NeedsEventLoopError:
             raise
@@ -123,6 +125,7 @@ class Client:
             reuse=call.get("reuse", False),
             in_event_loop=self.in_event_loop,
             lost=lambda: self._notify({"lost": call["lock"]}),
+            raises=call.get("raises", False),
         )
         try:
             grant = await form.acquire(request)

@@ -39,7 +39,7 @@ class Attempt:
     """One execution of the lock command."""
 
     def __init__(self, options: argparse.Namespace, grant: str, lease_ms: str, wait_ms: str, key: str) -> None:
-        self._options, self._grant, self._wait_s = options, grant, int(wait_ms) / 1000
+        self._options, self._grant, self._wait_s = options, grant, -1 if wait_ms == "-1" else int(wait_ms) / 1000
         self._releasing = False
         # Inside the run directory, so that a killed client leaves nothing elsewhere.
         self._folder = Path(tempfile.mkdtemp(prefix=".wrap-", dir=os.environ["FENCEPOST_FOLDER"]))
@@ -64,7 +64,7 @@ class Attempt:
     def acquire(self) -> bool:
         """Wait until the lock command acquires or fails. Reply to the harness, and return whether it acquired."""
         limited = "{wait_" in self._options.command
-        deadline = math.inf if limited else time.monotonic() + max(self._wait_s, WAIT_S_MIN)
+        deadline = math.inf if limited or self._wait_s < 0 else time.monotonic() + max(self._wait_s, WAIT_S_MIN)
         gave_up = False
         while self._process.poll() is None:
             if select.select([self._running], [], [], POLL_S)[0] and (token := os.read(self._running, 100)):

@@ -17,7 +17,15 @@ from concurrent.futures import Future, wait
 from functools import partial
 from typing import Any, Callable
 
-from .adapter_forms import AcquireReleaseForm, Grant, Request, UnknownOutcomeError, UnsupportedError, maybe_await
+from .adapter_forms import (
+    AcquireReleaseForm,
+    CriticalSectionError,
+    Grant,
+    Request,
+    UnknownOutcomeError,
+    UnsupportedError,
+    maybe_await,
+)
 
 #: Elections have no try-lock, and a candidate that is withdrawn too early makes a free lock look unavailable. Many
 #: connect and wait before they lead, so a wait of up to this long is replaced by this plus the lease: a Kubernetes
@@ -67,6 +75,8 @@ class Election(AcquireReleaseForm):
             raise UnsupportedError
         candidate = Candidate(request)
         campaign = partial(self.adapter.campaign, request.key, request.lease_s)
+        if request.raises:
+            campaign = partial(_with_failing_callback, campaign)
         if inspect.iscoroutinefunction(self.adapter.campaign):
             _start_task(campaign, candidate)
         elif hasattr(self.adapter, "resign"):
@@ -74,8 +84,8 @@ class Election(AcquireReleaseForm):
             threading.Thread(target=_run, args=(campaign, *callbacks), daemon=True).start()
         else:
             _start_process(campaign, candidate)
-        wait_s = request.wait_s
-        if wait_s <= WAIT_S_MIN:
+        wait_s = None if request.wait_s < 0 else request.wait_s
+        if wait_s is not None and wait_s <= WAIT_S_MIN:
             wait_s = max(WAIT_S_MIN, min(WAIT_S_MIN + request.lease_s, request.timeout_s - WITHDRAW_S))
         try:
             if request.in_event_loop:
@@ -110,6 +120,14 @@ class Election(AcquireReleaseForm):
                 await maybe_await(self.adapter.resign(candidate.key))
         finally:
             await maybe_await(candidate.terminate())
+
+
+def _with_failing_callback(campaign: Callable[..., Any], started: Callable[[], None], stopped: Any) -> Any:
+    def start_and_fail(*_: object) -> None:
+        started()
+        raise CriticalSectionError("raised by the leader's callback")
+
+    return campaign(start_and_fail, stopped)
 
 
 def _run(campaign: Callable[..., Any], started: Any, stopped: Any, crashed: Callable[[BaseException], None]) -> None:

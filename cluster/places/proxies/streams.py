@@ -29,6 +29,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import random
 import select
 import socket
@@ -177,6 +178,10 @@ class _End(asyncio.Protocol):
     def resume(self) -> None:
         self._holds -= 1
         self.gate_changed()
+
+    def discard_held(self) -> None:
+        """Forget the data that has waited since `hold`."""
+        self._flow.pop(math.inf)
 
     def _pump(self) -> None:
         """Forward the chunks that are due, schedule the next ones, and forward a pending EOF or close."""

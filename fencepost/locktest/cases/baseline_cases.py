@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from fencepost.locktest.cases.case_scenario import RIVAL, VICTIM, Case, Script
+from fencepost.locktest.cases import requirements
+from fencepost.locktest.cases.case_scenario import EXPIRY_SLACK_S, RIVAL, VICTIM, Case, Script
 from fencepost.locktest.lock_under_test import LockUnderTest
+from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE
+from nemesis.step_signals import HEALED
 
-NO_FAULT = "no fault"
+NO_FAULT, KILLED, PAUSED = "no fault", "client killed", "client paused"
 #: Step ids: the call under test, the victim's earlier grant, and the rival's grant that blocks the call.
 CALL, OWN, BLOCKER = "call", "own", "blocker"
 #: Long enough for the checker to tell a waiter that missed its wake-up from a slow one.
@@ -22,6 +25,8 @@ class Situation:
     """A state of the lock, and the call that the client under test makes in it.
 
     `do` is that call, or None if the client only holds the lock. `contended` means that another client holds it.
+    `before` is how an earlier grant ended: "released" or "expired". `late` means that the caller's own grant has
+    expired, and that the lock has a new holder.
     """
 
     name: str
@@ -31,6 +36,8 @@ class Situation:
     wait_s: float = 0
     shared: bool = False
     warm: bool = True
+    before: str | None = None
+    late: bool = False
 
     @property
     def grant(self) -> str:
@@ -41,26 +48,40 @@ class Situation:
         """Whether the call returns only after the other client has released the lock."""
         return self.wait_s == WAIT_S
 
-    def start(self, subject: LockUnderTest, lease_s: float = 0) -> Script:
-        """Return a script that sets up this lock state and starts the call under test, without awaiting it."""
+    def start(
+        self,
+        subject: LockUnderTest,
+        lease_s: float = 0,
+        *,
+        retries: bool = True,
+        successor: Mapping[str, int] | None = None,
+    ) -> Script:
+        """Return a script that sets up this lock state and starts the call under test, without awaiting it.
+
+        `retries` is whether a release that raises is made again. `successor` has the usage options of another thread,
+        if that is to hold the lock during a late call.
+        """
         script = Script(subject, lease_s, warm=self.warm)
-        if self.contended:
+        if self.before or self.contended:
             script.acquire(BLOCKER, RIVAL)
+            script.require(requirements.granted(BLOCKER, "the first holder"))
+        if self.before == "released":
+            script.release(BLOCKER)
+        elif self.before == "expired":  # a reentrant lock would let a surviving holder in again
+            script.fault("dead", CLIENT_KILL, RIVAL, for_s=0.5)
+            script.await_expiry()
+            script.join("dead" + HEALED)
+            script.refill()
         script.acquire(self.grant, VICTIM, wait_s=self.wait_s, shared=self.shared)
-        if self.do == "release":
-            script.use(self.do, OWN, id=CALL, retry_s=1)
-        elif self.do in ("renew", "lost"):
-            script.use(self.do, OWN, id=CALL)
+        if self.do != "acquire":
+            script.require(requirements.granted(OWN, "the tested client"))
+        if self.late:
+            _lose(script, successor)
+        if self.do not in (None, "acquire"):
+            script.use(self.do, OWN, id=CALL, retry_s=retries and self.do == "release")
         if self.do is not None:
             script.detach()
         return script
-
-    def finish(self, script: Script) -> None:
-        """Add steps that wait for the call to end and release the caller's grant, if it has one."""
-        if self.do is not None:
-            script.join(CALL)
-        if self.do != "release":
-            script.release(self.grant)
 
     def traced(self, subject: LockUnderTest) -> Case:
         script = self.start(subject)
@@ -68,12 +89,34 @@ class Situation:
             script.sleep(script.expiry_s)
         elif self.blocks:
             script.sleep(QUEUE_S)
-        else:
-            script.join(CALL)
-        if self.contended:
             script.release(BLOCKER)
-        self.finish(script)
-        return script.case(self.name, NO_FAULT, self.title, event=NO_FAULT)
+            script.require(requirements.blocked(CALL, "the waiter"))
+        elif self.contended:
+            script.require(requirements.refused(CALL, "the tested client"))
+        elif self.do == "acquire":
+            script.require(requirements.granted(CALL, "the tested client"))
+        if self.do is not None:
+            script.join(CALL)
+        if not self.late:
+            script.holder = BLOCKER if self.contended and not self.blocks else self.grant
+        row = NO_FAULT if not script.faults else PAUSED if self.late else KILLED
+        return script.case(self.name, row, self.title, event=NO_FAULT if row == NO_FAULT else None)
+
+
+def _lose(script: Script, successor: Mapping[str, int] | None) -> None:
+    """Add steps in which the tested client's grant expires, and another client or thread acquires the lock."""
+    paused = script.subject.kept_alive
+    if paused:
+        script.fault("asleep", CLIENT_PAUSE)
+    script.take_over()
+    script.require(requirements.granted("takeover", "the competing client"))
+    if paused:
+        script.heal("asleep")
+        script.sleep(QUEUE_S)  # time for the library to notice its loss
+    if successor:
+        script.release("takeover")
+        script.acquire("thread", VICTIM, retry_s=EXPIRY_SLACK_S, **successor)
+        script.holder = "thread"
 
 
 ACQUIRE = Situation("acquire", "acquiring a free lock", "acquire")
@@ -92,6 +135,17 @@ def situations_of(subject: LockUnderTest) -> Iterator[Situation]:
         yield Situation("hold", "holding the lock", None)
     if subject.can("renew"):
         yield Situation("renew", "renewing", "renew")
+    lease, election = subject.promises.lease, subject.adapter.form == "election"
+    if subject.networked and not election:  # a candidate's requests depend on how long it has watched the lease
+        yield Situation("acquire-released", "acquiring a released lock", "acquire", before="released")
+        if lease in ("ends", "renewed"):
+            yield Situation("acquire-expired", "acquiring an expired lock", "acquire", before="expired")
+    if lease in ("ends", "renewed") and not election:
+        yield Situation("late-release", "releasing an expired lock", "release", late=True)
+        if subject.can("renew"):
+            yield Situation("late-renew", "renewing an expired lock", "renew", late=True)
+        if subject.promises.shared:
+            yield Situation("late-release-shared", "releasing an expired read lock", "release", shared=True, late=True)
     if subject.promises.shared:
         yield Situation("acquire-shared", "acquiring a read lock", "acquire", shared=True)
         yield Situation("release-shared", "releasing a read lock", "release", shared=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -39,10 +40,16 @@ class Request:
     answered_late: bool = False
     #: Whether it is sent only by an acquire that finds the lock held.
     contended: bool = False
+    #: Whether the proxy can answer it with an error.
+    can_fail: bool = False
 
     @property
     def name(self) -> str:
         return self.label if self.nth == 1 else f"{self.label} #{self.nth}"
+
+    @property
+    def slug(self) -> str:
+        return re.sub(r"\W+", "-", self.name).strip("-")
 
 
 def requests(situation: Situation, history: History, wire: Sequence[Record], clients: int) -> list[Request]:
@@ -82,7 +89,8 @@ def requests(situation: Situation, history: History, wire: Sequence[Record], cli
             looping = polls and (one.time > first_sleep or totals[one.label] > REPEATS_MAX)
             if seen[one.label] <= (max(POLLS_MAX, nodes) if looping else REPEATS_MAX):
                 late = one.time <= woken < replies.get(one.index, 0)
-                yield Request(one.label, seen[one.label], one.index in replies, one.time > woken, late)
+                answered = one.index in replies
+                yield Request(one.label, seen[one.label], answered, one.time > woken, late, can_fail=one.can_fail)
 
     before, after = [one for one in sent if one.time <= woken], [one for one in sent if one.time > woken]
     # One more round of polling may or may not slip in while the rival releases.

@@ -3,27 +3,33 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
+from checker.bounds import CALL_S, STUCK_S
+from checker.claims.catalog import EXCLUSION
+from checker.operations import UNLIMITED
+from cluster.libraries.runtime.election import WAIT_S_MIN
+from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.requirements import Evidence, Requirement
 from fencepost.locktest.lock_under_test import LockUnderTest, with_nodes
 from fencepost.scenario import Scenario
 from nemesis.faults.clients import client_name
-from nemesis.kinds import Value
+from nemesis.kinds import CLIENT_KILL, Value
 from nemesis.spec import FaultSpec
 from nemesis.step_signals import HEALED, STARTED
-from workloads.spec import Step
+from workloads.spec import ANSWER, Step
 
 #: The fault's target, the client that competes with it, and one that must be refused while the rival holds the lock.
 VICTIM, RIVAL, WITNESS = 0, 1, 2
 KEY, OTHER_KEY = "k1", "k2"
 #: Servers expire grants late by up to this much.
 EXPIRY_SLACK_S = 2.0
-#: Refusals for this long after an expiry are enough for the checker to call a lock stuck.
-STUCK_S = 5.5
-#: What a call may take beyond its wait and the faults that delay it: more than the claim `timely` allows.
-CALL_S = 8.0
+#: A lease that is not renewed has ended this long after its length. Some servers look only once a second.
+PAST_LEASE_S = 1.0
+#: How long a client whose connection has broken may take to get an answer again.
+RECONNECT_S = 3.0
 
 
 class Suspect(NamedTuple):
@@ -46,6 +52,8 @@ class Case:
     the same `event` label are variations of one test, and their violations are reported as one failure.
 
     `requires` states the situation that a run must reach. If it does not, `fallback` runs next, or else the same case.
+    The cases in `then` run only after this one has held. An `optional` case tries something that an adapter need not
+    support, and is not repeated.
     """
 
     row: str
@@ -57,6 +65,8 @@ class Case:
     event: str | None = None
     requires: tuple[Requirement, ...] = ()
     fallback: Case | None = None
+    then: tuple[Case, ...] = ()
+    optional: bool = False
 
     @property
     def name(self) -> str:
@@ -65,6 +75,11 @@ class Case:
     def unmet(self, evidence: Evidence) -> str | None:
         """Return why a run did not reach the case's situation; None if it did."""
         return next(filter(None, (requirement(evidence) for requirement in self.requires)), None)
+
+    def safety_only(self) -> Case:
+        """Return the case without the claims that its unusual call would break in a correct lock."""
+        checks = tuple(name for name in self.scenario.checks if name in (*EXCLUSION, "fencing", "told"))
+        return replace(self, scenario=replace(self.scenario, checks=checks))
 
     def prefixed(self, prefix: str) -> Case:
         """Return the case with `prefix` prepended to the name of each lock."""
@@ -93,13 +108,18 @@ class Script:
         self.last: tuple[str, ...] = ()
         self._delay_s = 0.0
         self._requires: list[Requirement] = []
+        #: The grants that their clients will never release.
+        self._abandoned: set[str | None] = set()
+        #: The grant that must still be in force when the case ends, if it was granted.
+        self.holder: str | None = None
         if warm:  # handshakes and script uploads are not part of the lock's protocol
             self.acquire("warm-up", VICTIM, key=OTHER_KEY)
             self.question("warm-up")
             self.release("warm-up")
-        self._fillers = [f"permit-{number}" for number in range(1, subject.promises.permits)]
-        for number, filler in enumerate(self._fillers, WITNESS + 1):
-            self.acquire(filler, number)
+        #: The grants that hold a semaphore's other permits, by client.
+        self._fillers = {WITNESS + number: f"permit-{number}" for number in range(1, subject.promises.permits)}
+        for client, filler in self._fillers.items():
+            self.acquire(filler, client)
         #: The first client number without a role.
         self.spare = WITNESS + 1 + len(self._fillers)
 
@@ -118,12 +138,29 @@ class Script:
         """Make the next step wait only for the latest step to start, not to finish."""
         self.last = (f"{self.steps[-1].id}{STARTED}",)
 
+    def in_parallel(self, count: int) -> Iterator[int]:
+        """Yield `count` numbers. The steps added for each start together, and the next step waits for all of them."""
+        start, delay_s, ends = self.last, self._delay_s, list[str]()
+        for number in range(count):
+            self.last, self._delay_s = start, delay_s
+            yield number
+            ends += self.last
+        self.last = tuple(dict.fromkeys(ends)) or start
+
     def add(self, step: Step) -> None:
         assert step.id is not None
         self.steps.append(replace(step, after=self.last, at_ns=step.at_ns + _ns(self._delay_s)))
         self.last, self._delay_s = (step.id,), 0
 
-    def acquire(
+    def acquire(self, id: str, client: int, **options: Any) -> None:
+        """Add an acquire. `options` are those of `_acquire`."""
+        self.add(replace(self._acquire(id, client, **options), grant=id))
+
+    def take_turns(self, id: str, client: int, turns: int, hold_s: float, **options: Any) -> None:
+        """Add a step that acquires `turns` times, and releases each grant after `hold_s` seconds."""
+        self.add(self._acquire(id, client, turns=turns, hold_ns=_ns(hold_s), **options))
+
+    def _acquire(
         self,
         id: str,
         client: int,
@@ -134,10 +171,10 @@ class Script:
         key: str = KEY,
         shared: bool = False,
         **usage: Any,
-    ) -> None:
-        value = {"lease_ms": round((lease_s or self.lease_s) * 1000), "wait_ms": round(wait_s * 1000)}
+    ) -> Step:
+        value = {"lease_ms": round((lease_s or self.lease_s) * 1000), "wait_ms": max(round(wait_s * 1000), UNLIMITED)}
         value |= {"shared": True} if shared else {}
-        self.add(Step(0, client, "acquire", key, tuple(value.items()), id, id=id, retry_ns=_ns(retry_s), **usage))
+        return Step(0, client, "acquire", key, tuple(value.items()), id=id, retry_ns=_ns(retry_s), **usage)
 
     def use(self, do: str, grant: str, *, id: str | None = None, retry_s: float = 0, **usage: Any) -> None:
         acquire = next(step for step in self.steps if step.id == grant)
@@ -148,31 +185,74 @@ class Script:
     def release(self, grant: str) -> None:
         self.use("release", grant, retry_s=1)
 
+    def release_all(self, grants: Sequence[str]) -> None:
+        """Add releases that do not wait for one another, since one of the acquires may still be waiting."""
+        for place in self.in_parallel(len(grants)):
+            self.release(grants[-1 - place])  # a nested grant first
+
+    def abandon(self, grant: str) -> None:
+        """Leave a grant to expire."""
+        self._abandoned.add(grant)
+
+    def unreleased(self, client: int | None = None) -> list[str]:
+        """Return the grants, of one client or all, that no step releases yet. Their acquires may have failed."""
+        over = {step.grant for step in self.steps if step.do in ("release", "raise")}
+        over |= {*self._abandoned, *self._fillers.values()}
+        grants = (step.grant for step in self.steps if step.do == "acquire" and client in (None, step.client))
+        return [grant for grant in grants if grant is not None and grant not in over]
+
     def question(self, grant: str) -> None:
         """Add steps in which the holder checks its grant with `held` and `renew`, if the adapter has them."""
         for do, call in (("lost", "held"), ("renew", "renew")):
             if self.subject.can(call):
                 self.use(do, grant)
 
-    def probe(self, id: str, client: int, retry_s: float = 0) -> None:
+    def probe(self, id: str, client: int, retry_s: float = 0, **options: Any) -> None:
         """Add steps in which `client` tries to acquire, retrying for `retry_s` seconds, and releases at once."""
-        self.acquire(id, client, retry_s=retry_s)
+        self.acquire(id, client, retry_s=retry_s, **options)
         self.release(id)
         if self.subject.adapter.makes_locks:  # its acquire blocks until the holder releases
             self.last = (id + STARTED,)
-            self.sleep(1 + retry_s)
+            self.sleep(1 + (0 if "until" in options else retry_s))
 
-    def take_over(self) -> None:
+    def take_over(self, id: str = "takeover", *, shared: bool = False) -> None:
         """Add a step in which the competing client acquires the lock as soon as any current grant has expired."""
-        self.acquire("takeover", RIVAL, retry_s=self.expiry_s + EXPIRY_SLACK_S)
+        self.acquire(id, RIVAL, retry_s=self.expiry_s + EXPIRY_SLACK_S, shared=shared)
+        if self.subject.promises.lease == "ends":
+            self.require(requirements.granted(id, "the competing client"))
+        elif not self.subject.adapter.makes_locks:
+            self.require(requirements.answered(id, "the competing client"))
+        self.holder = id
+        self.refill()
+
+    def refill(self) -> None:
+        """Add steps that take a semaphore's other permits again, because their leases may have run out.
+
+        A longer lease would not do: some locks judge every grant by the lease of the client that asks.
+        """
+        clients = list(self._fillers) if self.subject.promises.lease == "ends" else []
+        for place in self.in_parallel(len(clients)):
+            client = clients[place]
+            self.release(self._fillers[client])
+            self._fillers[client] = f"permit-{client - WITNESS}-{len(self.steps)}"
+            self.acquire(self._fillers[client], client, retry_s=EXPIRY_SLACK_S)
+
+    def await_expiry(self) -> None:
+        """Make the next step wait until the grants of a killed client have ended. Its connections end at once."""
+        declared = self.subject.promises.lease != "session" or self.subject.promises.session_timeout_s
+        self.sleep((self.expiry_s if declared else self.lease_s * self.subject.networked) + PAST_LEASE_S)
+
+    def give_back(self, grant: str) -> None:
+        """Add steps in which a holder checks and releases a grant that it may have lost."""
+        self.question(grant)
+        self.release(grant)
 
     def late_release(self, grant: str) -> None:
         """Add steps in which a former holder releases its expired grant, and check that the new holder keeps the lock.
 
         Call this after `take_over`.
         """
-        self.question(grant)
-        self.release(grant)
+        self.give_back(grant)
         self.probe("witness", WITNESS)
         self.release("takeover")
 
@@ -187,6 +267,8 @@ class Script:
         **fields: Any,
     ) -> None:
         """Add a fault that lasts until `heal`, or for `for_s` seconds. An integer `target` is a client's number."""
+        if kind == CLIENT_KILL and isinstance(target, int):
+            self._abandoned.update(self.unreleased(target))
         target = (client_name(target),) if isinstance(target, int) else target
         spec = FaultSpec(
             kind, target, at_ns=_ns(self._delay_s), for_ns=_ns(for_s or self.timeout_s), id=id, after=self.last
@@ -198,29 +280,63 @@ class Script:
         self.faults = [replace(one, until=self.last) if one.id in ids else one for one in self.faults]
         self.join(*(id + HEALED for id in ids))
 
-    def case(self, name: str, row: str, title: str, *, nodes: int | None = None, **fields: Any) -> Case:
-        """Add two closing checks and return the finished case.
+    def _one_too_many(self, id: str, lease_s: float) -> requirements.Requirement:
+        """Add steps that ask for a lock that is held. Return the requirement that the last of them is refused."""
+        subject = self.subject
+        options: dict[str, Any] = {"retry_s": RECONNECT_S, "until": (ANSWER,), "lease_s": lease_s}
+        past_lease_s = min(lease_s, self.expiry_s) + PAST_LEASE_S
+        self.probe(id, WITNESS, **options)
+        if subject.adapter.makes_locks:
+            self.sleep(past_lease_s if subject.kept_alive else 1)
+            return requirements.blocked(id, "a client that asked for the held lock")
+        if subject.promises.shared:
+            self.probe(f"{id}-reader", WITNESS, shared=True, **options)
+        if subject.kept_alive and subject.adapter.form != "election":  # a candidate campaigns for longer than that
+            self.sleep(past_lease_s)
+            self.probe(id := f"{id}-later", WITNESS, **options)
+        return requirements.refused(id, "a client that asked for the held lock")
 
-        The checks are that the rival client can acquire the lock, and then that the victim client can. The run's final
-        phase follows them. With `nodes`, the case starts that many servers of its own.
+    def _end(self) -> None:
+        """Add the ending of every case.
+
+        One holder too many asks beside the grants that are still held, and again after a lease that renews itself. Then
+        the lock must become free, and must work as before for the client that met the fault.
         """
-        self.probe("free-again", RIVAL, retry_s=self.expiry_s + STUCK_S)
-        self.probe("works-again", VICTIM, retry_s=1)
-        for filler in self._fillers:
-            self.release(filler)
+        subject, held = self.subject, self.unreleased()
+        if any(step.key == KEY for step in self.steps if step.grant in held):
+            refused = self._one_too_many("one-more", self.lease_s)
+            if self.holder in held:
+                self.require(requirements.if_granted(self.holder, refused))
+        self.release_all(held)
+        self.acquire("free-again", RIVAL, retry_s=self.expiry_s + STUCK_S)
+        self.release("free-again")
+        # No earlier grant is left, so a shorter lease can save time.
+        short = subject.kept_alive and not self._fillers and subject.adapter.form != "election"
+        lease_s = subject.lease_s if short else self.lease_s
+        self.acquire("works-again", VICTIM, retry_s=RECONNECT_S, lease_s=lease_s)
+        self.refill()
+        self.require(requirements.granted("works-again", "the tested client"), self._one_too_many("last", lease_s))
+        self.release_all(["works-again", *self._fillers.values()])
+
+    def case(self, name: str, row: str, title: str, *, nodes: int | None = None, **fields: Any) -> Case:
+        """Add the common ending and return the finished case. The run's final phase follows the ending.
+
+        With `nodes`, the case starts that many servers of its own.
+        """
+        self._end()
         if self.subject.adapter.form == "election":  # a candidate may first have to watch a whole lease
             self.timeout_s = max(self.timeout_s, CALL_S + self.expiry_s)
         base = self.subject.base if nodes is None else with_nodes(self.subject.base, nodes)
         workload = replace(
             base.workload,
             clients=1 + max(step.client for step in self.steps),
-            keys=len({step.key for step in self.steps}),
+            keys=max(int(step.key[1:]) for step in self.steps),
             lease_ms=round(self.lease_s * 1000),
             timeout_ms=round(self.timeout_s * 1000),
             steps=tuple(self.steps),
             wire=True,
         )
-        limit_ns = sum(step.at_ns + step.retry_ns + dict(step.value).get("wait_ms", 0) * 10**6 for step in self.steps)
+        limit_ns = sum(step.at_ns + step.retry_ns + _ns(self._wait_s(step)) for step in self.steps)
         limit_ns += sum(fault.for_ns for fault in self.faults) + _ns(self.lease_s + 2 * self.timeout_s)
         scenario = replace(
             base,
@@ -230,6 +346,12 @@ class Script:
             time_limit_ns=limit_ns,
         )
         return Case(row, title, scenario, own_server=nodes is not None, requires=tuple(self._requires), **fields)
+
+    def _wait_s(self, step: Step) -> float:
+        """Return the seconds that a step's acquires may wait. A candidate campaigns even if it is not asked to wait."""
+        wait_ms: int = dict(step.value).get("wait_ms", 0)
+        campaigns = self.subject.adapter.form == "election" and step.do == "acquire"
+        return max(wait_ms / 1000, campaigns * (WAIT_S_MIN + self.lease_s))
 
 
 def _ns(seconds: float) -> int:

@@ -1,29 +1,36 @@
 """Generates a test case for each combination of a request in the lock's protocol and a fault.
 
-A lost message tests error handling and retries. A delayed message tests check-then-act races: it is held until the lock
-has changed hands. A kill tests what a half-finished call leaves behind.
+A lost message or an error reply tests error handling and retries. A delayed message tests check-then-act races: it is
+held until the lock has changed hands. A kill tests what a half-finished call leaves behind.
 """
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 
+from checker.bounds import CALL_S, STUCK_S
 from fencepost.locktest.cases.baseline_cases import BLOCKER, CALL, QUEUE_S, WAIT_S, Situation
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.cases.case_scenario import (
-    CALL_S,
     EXPIRY_SLACK_S,
     OTHER_KEY,
     RIVAL,
-    STUCK_S,
-    WITNESS,
     Case,
+    Script,
     Suspect,
 )
 from fencepost.locktest.lock_under_test import LockUnderTest
-from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, DROP_REPLY, DROP_REQUEST, DROPS, HOLD_REPLY, HOLD_REQUEST
+from nemesis.kinds import (
+    CLIENT_KILL,
+    CLIENT_PAUSE,
+    DROP_REPLY,
+    DROP_REQUEST,
+    ERROR_REPLY,
+    FAILURES,
+    HOLD_REPLY,
+    HOLD_REQUEST,
+)
 from nemesis.step_signals import HEALED, TIMEOUT
 
 #: A grant orphaned by a lost message must last long enough for the checker to see a stuck lock, even under load.
@@ -35,55 +42,59 @@ MISSED_WAKEUP_S = 1.5
 FAULT, SECOND = "fault", "second"
 
 
+def intercept(script: Script, situation: Situation, request: Request, fault: RequestFault) -> None:
+    """Add the fault that catches a request or its reply, and the release that it waits for, if any."""
+    armed = script.last
+    if request.woken or (request.answered_late and fault.on_reply):
+        script.sleep(QUEUE_S)
+        script.release(BLOCKER)
+        script.detach()
+    script.last = script.last if request.woken else armed
+    step = None if situation.do is None else CALL
+    script.fault(FAULT, fault.kind, step=step, options={"request": request.label, "nth": request.nth})
+
+
 class _Run:
     """Builds the steps of a test case, up to the point where the proxy intercepts the targeted request or reply."""
 
     def __init__(self, subject: LockUnderTest, situation: Situation, request: Request, fault: RequestFault) -> None:
         self.situation = situation
-        self.fault = fault
         hold_s = THOROUGH_TIMEOUT_S if subject.thorough else TIMEOUT_S
         lease_s = 0.0
         if fault.course is _lost and situation.do is not None:
-            lease_s = ORPHAN_LEASE_S if fault.kind in DROPS else hold_s + STUCK_S
+            lease_s = ORPHAN_LEASE_S if fault.kind in FAILURES else hold_s + STUCK_S
         script = self.script = situation.start(subject, lease_s)
-        step = None if situation.do is None else CALL
-        armed = script.last
-        #: Whether the rival still holds the lock.
-        self.blocked = situation.contended
-        if request.woken or (request.answered_late and fault.on_reply):
-            script.sleep(QUEUE_S)
-            self.unblock()
-            script.detach()
-        script.last = script.last if request.woken else armed
-        script.fault(FAULT, fault.kind, step=step, options={"request": request.label, "nth": request.nth})
-        if fault.course is _lost and fault.kind not in DROPS:
+        intercept(script, situation, request, fault)
+        if fault.course is _lost and fault.kind not in FAILURES:
             script.timeout_s = hold_s + (CALL_S if situation.blocks else script.timeout_s)
             script.faults[-1] = replace(script.faults[-1], until=(TIMEOUT,), for_ns=round(hold_s * 1e9))
         if fault.then is not None:
-            script.fault(SECOND, fault.then, step=step, options={"request": request.label})
+            script.fault(SECOND, fault.then, step=script.faults[-1].step, options={"request": request.label})
 
-    def unblock(self) -> None:
-        if self.blocked:
-            self.blocked = False
-            self.script.release(BLOCKER)
+    @property
+    def blocked(self) -> bool:
+        """Whether the rival still holds the lock that it held before the call."""
+        return BLOCKER in self.script.unreleased()
 
 
 def _lost(run: _Run) -> None:
-    """Add the steps after a lost or stalled message: wait for the call to end, then probe whether the lock is held."""
+    """Add the steps after a lost, rejected or stalled message: wait for the call to end."""
     script, situation = run.script, run.situation
     script.join(FAULT + HEALED)
     if situation.blocks and run.blocked:
         script.sleep(QUEUE_S)
     elif situation.do is not None:
         script.join(CALL)
+    if situation.late:
+        return
     if situation.do in (None, "renew"):  # the lease must be neither lost nor extended twice
         slack_s = EXPIRY_SLACK_S if script.subject.kept_alive else STUCK_S
         script.acquire("takeover", RIVAL, retry_s=script.expiry_s + slack_s)
-        script.late_release(situation.grant)
-        return
-    script.probe("witness", WITNESS if run.blocked else RIVAL)
-    run.unblock()
-    situation.finish(script)
+        script.holder = "takeover"
+        script.refill()
+        script.give_back(situation.grant)
+    elif situation.do == "release":
+        script.probe("witness", RIVAL)
 
 
 def _overtaken(run: _Run, faults: tuple[str, ...] = (FAULT,)) -> None:
@@ -94,26 +105,24 @@ def _overtaken(run: _Run, faults: tuple[str, ...] = (FAULT,)) -> None:
     script, situation = run.script, run.situation
     if run.blocked:
         script.sleep(QUEUE_S)
-        run.unblock()
+        script.release(BLOCKER)
         if situation.blocks:
             script.sleep(MISSED_WAKEUP_S)
             script.acquire("meanwhile", RIVAL, key=OTHER_KEY)
             script.heal(*faults)
             script.release("meanwhile")
-            situation.finish(script)
+            script.join(CALL)
             return
-    script.take_over()
+    if situation.late:
+        script.release("takeover")
+    script.take_over("next" if situation.late else "takeover")
     script.heal(*faults)
     if situation.wait_s or situation.do is None:
         script.sleep(QUEUE_S)
     else:
         script.join(CALL)
-    if situation.wait_s or situation.do == "release":
-        script.probe("witness", WITNESS)
-        script.release("takeover")
-        situation.finish(script)
-    else:
-        script.late_release(situation.grant)
+    if not situation.wait_s and situation.do != "release":
+        script.give_back(situation.grant)
 
 
 def _paused(run: _Run) -> None:
@@ -125,7 +134,6 @@ def _paused(run: _Run) -> None:
 def _killed(run: _Run) -> None:
     run.script.fault("kill", CLIENT_KILL, for_s=0.5)
     run.script.heal(FAULT)
-    run.unblock()
 
 
 def _retry_overtaken(run: _Run) -> None:
@@ -152,12 +160,22 @@ class RequestFault:
     def on_reply(self) -> bool:
         return self.kind in (DROP_REPLY, HOLD_REPLY)
 
+    def applies(self, request: Request) -> bool:
+        return request.can_fail if self.kind == ERROR_REPLY else request.answered or not self.on_reply
+
+    def promised(self, subject: LockUnderTest, situation: Situation) -> bool:
+        """Return whether the lock must survive this fault. Only a lease frees what a client could not release."""
+        if self.kind == ERROR_REPLY and situation.do == "release":
+            return subject.promises.lease in ("ends", "renewed")
+        return self.course is not _killed or subject.promises.lease != "never"
+
 
 STALLED, PAIRS_ROW = "reply stalled", "two faults"
 FAULTS = (
     RequestFault("timeout", STALLED, "the reply to {} stalls", HOLD_REPLY, _lost),
     RequestFault("drop-reply", "reply lost", "the reply to {} is lost", DROP_REPLY, _lost),
     RequestFault("drop-request", "request lost", "{} is lost", DROP_REQUEST, _lost),
+    RequestFault("error-reply", "error reply", "{} is answered with an error", ERROR_REPLY, _lost),
     RequestFault("hold-request", "request delayed", "{} is delayed", HOLD_REQUEST, _overtaken),
     RequestFault("hold-reply", "reply delayed", "the reply to {} is delayed", HOLD_REPLY, _overtaken),
     RequestFault("kill", "killed at a request", "the client is killed after {}", HOLD_REPLY, _killed),
@@ -181,26 +199,27 @@ THOROUGH_FAULTS = (
 )
 
 
-def _suspect(situation: Situation, request: Request, fault: RequestFault) -> Suspect:
+def suspect(situation: Situation, request: Request, fault: RequestFault) -> Suspect:
     late = fault.course not in (_lost, _killed)
     contended = request.contended or (late and situation.blocks and not request.woken)
     return Suspect(request.label, "a contended acquire" if contended else situation.do or "the background", late)
 
 
-def cases(subject: LockUnderTest, situation: Situation, request: Request) -> Iterator[Case]:
-    slug = re.sub(r"\W+", "-", request.name).strip("-")
-    for fault in (*FAULTS, *(THOROUGH_FAULTS if subject.thorough else ())):
-        if request.answered or not fault.on_reply:
-            run = _Run(subject, situation, request, fault)
-            fault.course(run)
-            if situation.blocks:
-                # A stall or an expiry falls within the long wait. A waiter that never wakes is the slowest case of all.
-                run.script.timeout_s = max(CALL_S, run.script.timeout_s - WAIT_S)
-            where, title = ("wake", "waking up") if request.woken else (situation.name, situation.title)
-            yield run.script.case(
-                f"{where}.{slug}.{fault.name}",
-                fault.row,
-                f"{title}: {fault.title.format(request.name)}",
-                request=_suspect(situation, request, fault),
-                promised=fault.course is not _killed or subject.promises.lease != "never",
-            )
+def faults(subject: LockUnderTest, request: Request) -> list[RequestFault]:
+    return [one for one in (*FAULTS, *(THOROUGH_FAULTS if subject.thorough else ())) if one.applies(request)]
+
+
+def case(subject: LockUnderTest, situation: Situation, request: Request, fault: RequestFault) -> Case:
+    run = _Run(subject, situation, request, fault)
+    fault.course(run)
+    if situation.blocks:
+        # A stall or an expiry falls within the long wait. A waiter that never wakes is the slowest case of all.
+        run.script.timeout_s = max(CALL_S, run.script.timeout_s - WAIT_S)
+    where, title = ("wake", "waking up") if request.woken else (situation.name, situation.title)
+    return run.script.case(
+        f"{where}.{request.slug}.{fault.name}",
+        fault.row,
+        f"{title}: {fault.title.format(request.name)}",
+        request=suspect(situation, request, fault),
+        promised=fault.promised(subject, situation),
+    )

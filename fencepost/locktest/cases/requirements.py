@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import permutations
 from pathlib import Path
 
-from checker import Results
-from checker.claims import possible_holds
+from checker import Results, operations
 from checker.history import History, Operation
 from checker.timeline import NANOSECONDS, Timeline
 from cluster.wire import log
@@ -59,8 +59,8 @@ def _of_last_call(step: str, who: str, missed: str, reached: Callable[[Operation
 
 def _outcome(call: Operation) -> str:
     if call.outcome == "ok":
-        return "it acquired the lock, because an earlier grant had ended"
-    return "it was refused" if possible_holds.refused(call) else f"its {call.f} ended with: {call.error}"
+        return "it acquired the lock"
+    return "it was refused" if operations.refused(call) else f"its {call.f} ended with: {call.error}"
 
 
 def granted(step: str, who: str) -> Requirement:
@@ -70,12 +70,12 @@ def granted(step: str, who: str) -> Requirement:
 
 def refused(step: str, who: str) -> Requirement:
     """Require that an acquire was refused, which shows that the lock was full and that the call did not raise."""
-    return _of_last_call(step, who, "was not refused", possible_holds.refused)
+    return _of_last_call(step, who, "was not refused", operations.refused)
 
 
 def answered(step: str, who: str) -> Requirement:
     """Require that an acquire was granted or refused, rather than ended by an exception or a timeout."""
-    return _of_last_call(step, who, "got no answer", lambda call: call.outcome == "ok" or possible_holds.refused(call))
+    return _of_last_call(step, who, "got no answer", lambda call: call.outcome == "ok" or operations.refused(call))
 
 
 def blocked(step: str, who: str) -> Requirement:
@@ -83,6 +83,57 @@ def blocked(step: str, who: str) -> Requirement:
 
     def reached(call: Operation) -> bool:
         waited = call.completion is not None and call.completion.time - call.invoke.time >= BLOCKED_NS
-        return possible_holds.refused(call) or (call.outcome == "ok" and waited)
+        return operations.refused(call) or (call.outcome == "ok" and waited)
 
     return _of_last_call(step, who, "did not have to wait", reached)
+
+
+def kept_waiting(step: str) -> Requirement:
+    """Require that an acquire without a limit waited until it got the lock."""
+    waited, served = blocked(step, "it"), granted(step, "it")
+
+    def unmet(evidence: Evidence) -> str | None:
+        reason = served(evidence) or waited(evidence)
+        return reason and f"the adapter does not take a wait_s of -1 to mean no limit; {reason}"
+
+    return unmet
+
+
+def timed(step: str) -> Requirement:
+    """Require that an acquire waited for most of its limit, and that `timely` was not kept from judging a call."""
+
+    def reached(call: Operation) -> bool:
+        assert call.completion is not None
+        return operations.refused(call) and call.completion.time - call.invoke.time > call.value["wait_ms"] * 5e5
+
+    waited = _of_last_call(step, "the waiter", "did not wait until its limit", reached)
+
+    def unmet(evidence: Evidence) -> str | None:
+        timely = evidence.results.claims.get("timely")
+        exempt = ", ".join(timely.exempted) if timely is not None else ""
+        return waited(evidence) or (f"the waiter's time was not judged: {exempt}" if exempt else None)
+
+    return unmet
+
+
+def if_granted(step: str, then: Requirement) -> Requirement:
+    """Require `then` only if the acquire `step` succeeded."""
+    return lambda evidence: None if granted(step, "")(evidence) else then(evidence)
+
+
+def contended(steps: Sequence[str]) -> Requirement:
+    """Require that one of these steps acquired the lock while another client or thread was asking for it."""
+
+    def unmet(evidence: Evidence) -> str | None:
+        calls = [one for step in steps for one in evidence.calls(step) if one.f == "acquire" and one.completion]
+        served = [one for one in calls if one.outcome == "ok" or operations.refused(one)]
+        for one, other in permutations(served, 2):
+            assert one.completion is not None
+            assert other.completion is not None
+            together = one.index < other.completion.index and other.index < one.completion.index
+            if one.outcome == "ok" and one.key == other.key and together:
+                return None
+        failed = next((one for one in calls if one not in served), None)
+        return "no client acquired the lock while another asked for it" + (f": {_outcome(failed)}" if failed else "")
+
+    return unmet

@@ -5,15 +5,21 @@ They affect only their own clients, so they can share a server.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
+from dataclasses import replace
 
-from fencepost.locktest.cases.baseline_cases import BLOCKER, CALL, NO_FAULT, OWN, QUEUE_S
+from checker.bounds import LATE_S, STUCK_S
+from checker.operations import UNLIMITED
+from cluster.libraries.adapter_metadata import CLOCKS
+from cluster.quantities import format_duration
+from fencepost.locktest.cases import contention_cases, requirements
+from fencepost.locktest.cases.baseline_cases import BLOCKER, CALL, KILLED, NO_FAULT, OWN, PAUSED, QUEUE_S
 from fencepost.locktest.cases.case_scenario import (
     EXPIRY_SLACK_S,
     KEY,
     OTHER_KEY,
     RIVAL,
-    STUCK_S,
     VICTIM,
     WITNESS,
     Case,
@@ -25,25 +31,26 @@ from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, CLIENT_KILL, CLIENT_P
 from nemesis.step_signals import HEALED
 from workloads import usage_patterns
 
-KILLED = "client killed"
-PAUSED = "client paused"
 DISCONNECTED = "client disconnected"
 CLOCK_JUMP = "client clock jumps"
 USAGE = "usage patterns"
-ROWS = (KILLED, PAUSED, DISCONNECTED, CLOCK_JUMP, USAGE)
+ROWS = (contention_cases.CONTENTION, KILLED, PAUSED, DISCONNECTED, CLOCK_JUMP, USAGE)
 
 JUMPS_NS = {"forward": 3600 * 10**9, "back": -3600 * 10**9}
+#: A clock that is off by just over a lease. Some servers reject one that is off by minutes.
+SMALL_JUMP_S = 13
 #: Just past common hidden timeouts: 10 s, and in a thorough test 60 s and 300 s.
 LONG_S, THOROUGH_LONG_S = 11, (65, 310)
-#: More than the checker allows a call to overrun its wait, or a waiter to overlook a free lock.
-LATE_S = 7.0
 
 
 def cases(subject: LockUnderTest) -> Iterator[Case]:
+    yield from contention_cases.cases(subject)
     if not subject.adapter.makes_locks:
         yield from _waits(subject)
         yield from _names(subject)
+        yield _callback(subject) if subject.adapter.form == "election" else _unlimited_waits(subject)
     yield from _leases(subject)
+    yield from _sharing(subject)
     yield from _holder_faults(subject)
     if subject.networked:
         yield from _outages(subject)
@@ -51,7 +58,7 @@ def cases(subject: LockUnderTest) -> Iterator[Case]:
     yield from _clocks(subject)
     yield from _usage(subject)
     if "reuse" in subject.adapter.usages():
-        yield from _reuse(subject)
+        yield _reuse(subject)
 
 
 def holding(subject: LockUnderTest, lease_s: float = 0) -> Script:
@@ -64,40 +71,46 @@ def holding(subject: LockUnderTest, lease_s: float = 0) -> Script:
 def _blocked(subject: LockUnderTest, lease_s: float = 0) -> Script:
     script = Script(subject, lease_s)
     script.acquire(BLOCKER, RIVAL)
+    script.require(requirements.granted(BLOCKER, "the first holder"))
     return script
 
 
 def _waits(subject: LockUnderTest) -> Iterator[Case]:
     for wait_s in (LONG_S, *(THOROUGH_LONG_S if subject.thorough else ())):
-        script = _blocked(subject, wait_s + LATE_S + 2)
+        script = _blocked(subject, 0 if subject.kept_alive else wait_s + LATE_S + 2)
         script.timeout_s = LATE_S
         script.acquire(CALL, VICTIM, wait_s=wait_s)
-        script.release(CALL)
-        script.release(BLOCKER)
+        script.require(requirements.timed(CALL))
         yield script.case(f"wait-{wait_s}s", NO_FAULT, f"a client waits {wait_s} s for a lock that stays held")
 
-    script = _blocked(subject, 3 * subject.lease_s + LATE_S)
-    script.acquire(CALL, VICTIM, wait_s=script.lease_s, lease_s=subject.lease_s)
+    # Both clients ask for the same lease, because some locks have only one per key. If it is fixed, the holder cannot
+    # outlast the waiter's, so the competing client watches whether the waiter's grant ends early.
+    fixed = subject.promises.lease == "ends"
+    script = _blocked(subject, 2 * subject.lease_s * fixed)
+    script.acquire(CALL, VICTIM, wait_s=script.lease_s + EXPIRY_SLACK_S + LATE_S)
     script.detach()
-    script.sleep(subject.lease_s + EXPIRY_SLACK_S)
+    script.sleep(0.7 * script.lease_s if fixed else script.lease_s + EXPIRY_SLACK_S)
     script.release(BLOCKER)
     script.join(CALL)
-    script.probe("witness", RIVAL)
-    script.release(CALL)
-    yield script.case("wait-past-lease", NO_FAULT, "a client waits for longer than its own lease")
+    script.require(requirements.blocked(CALL, "the waiter"))
+    if fixed:
+        script.take_over()
+        script.give_back(CALL)
+    yield script.case("wait-past-lease", NO_FAULT, "a client waits for most or all of its own lease, and then holds")
 
-    script = _blocked(subject, 20)
-    ahead = {WITNESS: 8.5, script.spare: 5.7, script.spare + 1: 3.0}
-    for client, wait_s in (*ahead.items(), (VICTIM, 3.5)):
-        script.acquire(f"waiter-{client}", client, wait_s=wait_s)
-        script.detach()
-        script.sleep(0.2)
-    for client in (VICTIM, *ahead):
+    # A limit that starts again whenever the queue moves is overrun by the longest wait ahead.
+    script = _blocked(subject, 0 if subject.kept_alive else 30)
+    waits = {WITNESS: 13.0, script.spare: 8.5, script.spare + 1: 4.0, VICTIM: 5.0}
+    contention_cases.connect(script, list(waits))
+    for place in script.in_parallel(len(waits)):
+        client = list(waits)[place]
+        script.sleep(0.3 * place)
+        script.acquire(f"waiter-{client}", client, wait_s=waits[client])
         script.release(f"waiter-{client}")
-    script.release(BLOCKER)
+    script.require(requirements.timed(f"waiter-{VICTIM}"))
     yield script.case("queue-gives-up", NO_FAULT, "the waiters ahead of a client give up one by one")
 
-    script = _blocked(subject, 20)
+    script = _blocked(subject, 0 if subject.kept_alive else 20)
     script.timeout_s = LATE_S
     script.acquire(CALL, VICTIM, wait_s=LATE_S + 1)
     script.detach()
@@ -107,8 +120,41 @@ def _waits(subject: LockUnderTest) -> Iterator[Case]:
     script.acquire("takeover", RIVAL)
     script.heal("pause")
     script.release(CALL)
-    script.release("takeover")
     yield script.case("waiter-overtaken", PAUSED, "a waiter is woken, but another client acquires the lock first")
+
+
+def _unlimited_waits(subject: LockUnderTest) -> Case:
+    """Return a case that shows whether the adapter can wait without a limit, followed by cases that rely on it."""
+
+    def waits(name: str, title: str, seconds: float, holder: int = RIVAL, **usage: int) -> Case:
+        script = Script(subject, 0 if subject.kept_alive else seconds + LATE_S)
+        script.acquire(BLOCKER, holder)
+        script.acquire(CALL, VICTIM, wait_s=UNLIMITED, **usage)
+        script.detach()
+        script.sleep(seconds)
+        script.release(BLOCKER)
+        script.join(CALL)
+        script.require(requirements.kept_waiting(CALL))
+        return script.case(name, USAGE if usage else NO_FAULT, title, event="unlimited wait")
+
+    then = [waits("wait-unlimited-long", f"a client waits {LONG_S} s without a limit", LONG_S)]
+    if "threads" in subject.adapter.safe_for and "thread" in subject.adapter.usages():
+        title = "a thread waits without a limit for another thread of its client"
+        then.append(waits("wait-unlimited-thread", title, 2 * QUEUE_S, VICTIM, thread=1))
+    # An adapter that does not know the value may well raise.
+    first = waits("wait-unlimited", "a client waits without a limit", 2 * QUEUE_S).safety_only()
+    return replace(first, then=tuple(then), optional=True)
+
+
+def _callback(subject: LockUnderTest) -> Case:
+    """Return a case in which the leader's callback raises. The library may step down or lead on, but not in between."""
+    script = Script(subject)
+    script.acquire(OWN, VICTIM, callback_raises=True)
+    script.require(requirements.granted(OWN, "the tested candidate"))
+    script.take_over()
+    script.sleep(script.lease_s + EXPIRY_SLACK_S)
+    script.release(OWN)
+    return script.case("callback-raises", USAGE, "the leader's callback raises an exception").safety_only()
 
 
 def _names(subject: LockUnderTest) -> Iterator[Case]:
@@ -116,14 +162,17 @@ def _names(subject: LockUnderTest) -> Iterator[Case]:
 
     Libraries turn names into keys, paths or numbers, and may lose a part of them on the way.
     """
-    for name, prefix, title in (
-        ("dot", "job.", "two lock names differ only after a dot"),
-        ("long", "job-" * 10, "two long lock names differ only at the end"),
+    for name, prefix, other, title in (
+        ("dot", "job.", OTHER_KEY, "two lock names differ only after a dot"),
+        ("long", "job-" * 10, OTHER_KEY, "two long lock names differ only at the end"),
+        ("prefix", "", f"{KEY}0", "one lock's name is the start of another's"),
     ):
-        script = holding(subject, 2 * LATE_S)
-        script.acquire("other", RIVAL, key=OTHER_KEY, retry_s=STUCK_S)
-        script.release("other")
+        script = Script(subject, 0 if subject.kept_alive else 2 * LATE_S)
+        script.acquire("other", RIVAL, key=other)
+        script.acquire(OWN, VICTIM, retry_s=STUCK_S)
         script.release(OWN)
+        script.probe("witness", WITNESS, key=other)
+        script.require(requirements.granted("other", "the first holder"), requirements.granted(OWN, "the second one"))
         yield script.case(f"names-{name}", NO_FAULT, title, event="names").prefixed(prefix)
 
 
@@ -132,7 +181,7 @@ def _leases(subject: LockUnderTest) -> Iterator[Case]:
         script = holding(subject)
         script.sleep(hold_s)
         script.take_over()
-        script.late_release(OWN)
+        script.give_back(OWN)
         name = f"hold-{hold_s}s" if hold_s else "overrun"
         yield script.case(
             name, NO_FAULT, f"the holder keeps the lock {f'for {hold_s} s' if hold_s else 'past its lease'}"
@@ -142,19 +191,61 @@ def _leases(subject: LockUnderTest) -> Iterator[Case]:
     for hold_s in THOROUGH_LONG_S if subject.thorough else ():
         script = holding(subject, hold_s + LATE_S)
         script.sleep(hold_s)
-        script.probe("witness", RIVAL)
-        script.release(OWN)
+        script.holder = OWN
         yield script.case(f"hold-{hold_s}s", NO_FAULT, f"the holder keeps the lock for {hold_s} s of a longer lease")
+    if subject.can("renew"):
+        script = holding(subject)
+        for number in range(3):
+            script.sleep(script.lease_s / 2)
+            script.use("renew", OWN, id=f"renew-{number}")
+        script.refill()
+        script.take_over()
+        script.give_back(OWN)
+        yield script.case("renewals", NO_FAULT, "the holder renews its lease three times, and then lets it expire")
     for name, lease_s in (("fractional-lease", int(subject.lease_s) - 0.05), ("subsecond-lease", 0.5)):
         script = Script(subject)
-        script.probe("warm-rival", RIVAL)  # the time that it takes to connect would hide an early expiry
+        contention_cases.connect(script, [RIVAL])
         script.acquire(OWN, VICTIM, lease_s=lease_s)
         script.question(OWN)
         script.acquire("waiter", RIVAL, wait_s=script.lease_s + LATE_S, lease_s=lease_s)
-        script.release("waiter")  # releasing the first grant too would exempt a waiter that slept until then
+        script.release("waiter")
+        script.abandon(OWN)  # releasing it would exempt a waiter that slept until then
+        script.require(requirements.granted(OWN, "the first holder"), requirements.granted("waiter", "the waiter"))
         yield script.case(
             name, NO_FAULT, f"a lease of {lease_s:g} s expires while another client waits", event="fraction"
         )
+
+
+def _sharing(subject: LockUnderTest) -> Iterator[Case]:
+    """Yield cases in which one of several holders leaves, and the others must keep the lock."""
+    promises = subject.promises
+    if promises.permits > 1 and promises.lease == "ends":
+        script = Script(subject, 2 * subject.lease_s)
+        script.sleep(0.6 * script.lease_s)
+        script.acquire(OWN, VICTIM)
+        script.holder = OWN
+        script.sleep(0.6 * script.lease_s)
+        script.refill()
+        yield script.case("older-permits-expire", NO_FAULT, "the other permits expire before the newest")
+    if not promises.shared:
+        return
+    for name, title in (("first", "the first reader releases"), ("second", "the second reader releases")):
+        script = Script(subject, 0 if subject.kept_alive else LATE_S)
+        script.acquire("first", VICTIM, shared=True)
+        script.acquire("second", RIVAL, shared=True, retry_s=STUCK_S)
+        script.require(requirements.granted("first", "a reader"), requirements.granted("second", "a second reader"))
+        script.release(name)
+        (script.holder,) = script.unreleased()
+        yield script.case(f"readers-{name}-leaves", NO_FAULT, f"{title}, and the other stays", event="readers")
+    if promises.lease != "never":
+        script = Script(subject, 2 * subject.lease_s)
+        script.acquire("first", VICTIM, shared=True)
+        script.sleep(0.6 * script.lease_s)
+        script.acquire("second", RIVAL, shared=True)
+        script.holder = "second"
+        script.fault("kill", CLIENT_KILL, for_s=0.5)
+        script.sleep(0.6 * script.lease_s)
+        yield script.case("reader-killed", KILLED, "the first reader is killed and expires, and the second stays")
 
 
 def _holder_faults(subject: LockUnderTest) -> Iterator[Case]:
@@ -163,8 +254,22 @@ def _holder_faults(subject: LockUnderTest) -> Iterator[Case]:
     script.detach()
     script.sleep(QUEUE_S)
     script.fault("kill", CLIENT_KILL, RIVAL, for_s=0.5)
-    script.release(CALL)
+    script.join(CALL)
     yield script.case("holder-killed", KILLED, "the holder is killed while another client waits")
+
+    if not subject.adapter.makes_locks:
+        script = _blocked(subject, 0 if subject.kept_alive else LONG_S)
+        contention_cases.connect(script, [script.spare])
+        for waiter, client in (("ahead", script.spare), (CALL, VICTIM)):
+            script.acquire(waiter, client, wait_s=2 * (script.expiry_s + LATE_S))
+            script.detach()
+            script.sleep(QUEUE_S)
+        script.fault("kill", CLIENT_KILL, script.spare, for_s=0.5)
+        if subject.kept_alive:
+            script.await_expiry()
+        script.holder = BLOCKER
+        title = "the waiter ahead of a client is killed"
+        yield script.case("waiter-killed", KILLED, title, promised=subject.promises.lease != "never")
 
     for name, row, title, mode in (
         ("holder-paused", PAUSED, "the holder is paused", None),
@@ -178,7 +283,9 @@ def _holder_faults(subject: LockUnderTest) -> Iterator[Case]:
         script.take_over()
         script.heal("fault")
         script.sleep(QUEUE_S if subject.kept_alive else 0)  # time for the library to notice its loss
-        script.late_release(OWN)
+        if subject.promises.lease == "renewed":
+            script.require(requirements.granted("takeover", "the competing client"))
+        script.give_back(OWN)
         yield script.case(name, row, f"{title} until its lock expires")
 
 
@@ -190,8 +297,7 @@ def _outages(subject: LockUnderTest) -> Iterator[Case]:
         script.fault("outage", CLIENT_DISCONNECT, for_s=LATE_S, options={"mode": mode})
         script.acquire(CALL, VICTIM)
         script.heal("outage")
-        script.release(CALL)
-        script.release(BLOCKER)
+        script.holder = BLOCKER
         title = f"a client tries a held lock while its connections {title}"
         yield script.case(f"acquire-in-outage-{mode}", DISCONNECTED, title, event="acquire in outage")
 
@@ -205,25 +311,13 @@ def _outages(subject: LockUnderTest) -> Iterator[Case]:
     title = "a release during an outage is retried afterwards"
     yield script.case("release-in-outage", DISCONNECTED, title, promised=not best_effort)
 
-    if subject.promises.lease == "ends":
-        # A fallback that skips the owner check does harm only once the lock has changed hands.
-        script = holding(subject)
-        script.take_over()
-        armed = script.last
-        script.fault("lost", DROP_REQUEST, step=CALL)
-        script.last = armed
-        script.use("release", OWN, id=CALL)
-        script.probe("witness", WITNESS)
-        script.release("takeover")
-        yield script.case("late-release-lost", DISCONNECTED, "a release is lost after the lock has changed hands")
-
     if subject.thorough and subject.promises.lease == "renewed":
         script = holding(subject, 45)
         script.fault("renewal", DROP_REQUEST)
         script.fault("outage", CLIENT_DISCONNECT, for_s=10, options={"mode": "reset"})
         script.join("outage" + HEALED)
         script.take_over()
-        script.late_release(OWN)
+        script.give_back(OWN)
         yield script.case("renewal-in-outage", DISCONNECTED, "a renewal is attempted during a 10 s outage")
 
 
@@ -253,21 +347,32 @@ def _stale_replies(subject: LockUnderTest) -> Iterator[Case]:
 
 
 def _clocks(subject: LockUnderTest) -> Iterator[Case]:
-    for direction, jump_ns in JUMPS_NS.items():
+    def jumps(name: str, jump_s: int, smaller: Case | None = None) -> Case:
         # A lock that compares clients' clocks fails if the holder's is behind or the rival's is ahead.
-        client, role = (RIVAL, "competing client") if jump_ns > 0 else (VICTIM, "holder")
-        script = Script(subject, LATE_S)
-        script.fault("clock", CLIENT_CLOCK, client, options={"jump": jump_ns})
-        script.acquire(OWN, VICTIM)
+        client, role, direction = (RIVAL, "competing client", "forward") if jump_s > 0 else (VICTIM, "holder", "back")
+        script = Script(subject, lease_s)
+        script.probe("earlier", RIVAL)  # a token that is taken from the clock must not fall below this one
+        script.fault("clock", CLIENT_CLOCK, client, options={"jump": jump_s * 10**9})
+        script.acquire(OWN, VICTIM, retry_s=1)
         script.probe("witness", RIVAL, retry_s=1)
         script.release(OWN)
         script.heal("clock")
-        yield script.case(
-            f"client-clock-{direction}",
+        script.require(requirements.granted(OWN, "the holder"))
+        if not subject.adapter.makes_locks:
+            script.require(requirements.refused("witness", "the competing client"))
+        return script.case(
+            f"client-clock-{direction}{name}",
             CLOCK_JUMP,
-            f"the {role}'s clock jumps {direction} by an hour",
-            promised=subject.networked,  # the clients of one machine have one clock
+            f"the {role}'s clock jumps {direction} by {format_duration(abs(jump_s) * 10**9)}",
+            # The clients of one machine have one clock.
+            promised=subject.networked and CLOCKS not in subject.adapter.unpromised,
+            fallback=smaller,
         )
+
+    lease_s = math.ceil(max(LATE_S, subject.lease_s))
+    for sign in (1, -1):
+        yield jumps("-small", sign * (lease_s + SMALL_JUMP_S))
+        yield jumps("", sign * 3600, jumps("", sign * 240))
 
 
 def _usage(subject: LockUnderTest) -> Iterator[Case]:
@@ -286,7 +391,7 @@ def _usage(subject: LockUnderTest) -> Iterator[Case]:
         script.detach()
         script.take_over()
         script.release("second")
-        script.late_release(OWN)
+        script.give_back(OWN)
         title = f"{'another thread waits' if thread else 'the holder reacquires'}, and the lock is held past its lease"
         yield script.case(f"{promise}-renewal", USAGE, title, promised=promise in adapter.safe_for)
     if subject.can("held"):
@@ -298,35 +403,20 @@ def _usage(subject: LockUnderTest) -> Iterator[Case]:
         script.sleep(QUEUE_S)
         script.use("lost", OWN)
         script.acquire("again", VICTIM, retry_s=script.expiry_s + LATE_S, reuse="reuse" in adapter.usages())
-        script.probe("witness", WITNESS)
-        script.release("again")
+        script.abandon(OWN)
         title = "a holder that has lost the lock acquires it again without a release"
         # To a reentrant lock this is a nested acquire.
         yield script.case("again-after-loss", USAGE, title, promised="nesting" in adapter.safe_for)
 
 
-def _reuse(subject: LockUnderTest) -> Iterator[Case]:
-    """Yield cases that acquire with the same lock object after an expiry or a connection error, as programs do."""
-
-    def again(script: Script, name: str, title: str) -> Case:
-        script.acquire("again", VICTIM, retry_s=script.expiry_s + STUCK_S, reuse=True)
-        script.probe("after-reuse", WITNESS)
-        script.release("again")
-        return script.case(f"reuse-after-{name}", USAGE, f"a lock object is used again after {title}", event="reuse")
-
+def _reuse(subject: LockUnderTest) -> Case:
+    """Return a case that acquires with the same lock object after its grant has expired, as programs do."""
     script = holding(subject)
     script.fault("pause", CLIENT_PAUSE)
     script.take_over()
     script.heal("pause")
     script.sleep(QUEUE_S)
     script.late_release(OWN)
-    yield again(script, "loss", "its grant expired")
-
-    if subject.networked:
-        script = Script(subject)
-        armed = script.last
-        script.fault("lost", DROP_REQUEST, step=CALL)
-        script.last = armed
-        script.acquire(CALL, VICTIM)
-        script.release(CALL)
-        yield again(script, "error", "a connection error")
+    script.acquire("again", VICTIM, retry_s=script.expiry_s + STUCK_S, reuse=True)
+    script.holder = "again"
+    return script.case("reuse-after-loss", USAGE, "a lock object is used again after its grant expired", event="reuse")

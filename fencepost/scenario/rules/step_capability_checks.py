@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from checker.operations import UNLIMITED
 from cluster.libraries.adapter_metadata import Adapter
 from workloads.spec import WorkloadSpec
 
@@ -16,6 +17,8 @@ _REQUIRES = {
     "fork": "a synchronous Python adapter for a lock",
     "cancel": "an asynchronous Python adapter",
     "reuse": "an adapter that returns a context manager or a lock object",
+    "callback_raises": "a Python adapter for an election",
+    "slow_files": "a Python adapter for a lock",
 }
 
 
@@ -32,11 +35,15 @@ def problems(spec: WorkloadSpec, adapter: Adapter | None) -> Iterator[tuple[str,
             ("do", "fork", step.do == "fork"),
             ("cancel", "cancel", step.cancel_ms is not None),
             ("reuse", "reuse", step.reuse),
+            ("callback_raises", "callback_raises", step.callback_raises),
+            ("slow_files", "slow_files", step.slow_files_ms),
         ):
             if used and usage not in supported:
                 yield f"{path}.{field}", f"{usage} with {client}", _REQUIRES[usage]
-            elif used and field in ("instance", "reuse") and step.do != "acquire":
+            elif used and field in ("instance", "reuse", "callback_raises") and step.do != "acquire":
                 yield f"{path}.{field}", f"this field on a {step.do} step", "it only on an acquire"
+        if adapter is None and dict(step.value).get("wait_ms") == UNLIMITED:
+            yield f"{path}.value.wait_ms", f"a wait without a limit with {client}", "a limit, or a library"
         if step.child and step.thread:
             yield path, "both thread and child", "one of them"
         if step.do in ("fork", "raise") and step.grant is None:

@@ -60,7 +60,7 @@ WRONG = {
     "upper bounds are ignored": (
         sweep,
         "_limits",
-        lambda token_evidence: [sweep.NO_LIMIT] * (2 * len(token_evidence) + 1),
+        lambda token_evidence: [sweep.UNLIMITED] * (2 * len(token_evidence) + 1),
     ),
 }
 

@@ -4,7 +4,8 @@ import struct
 import hpack
 import pytest
 
-from cluster.wire.decoder_interface import MESSAGE_BYTES_MAX
+from cluster.wire.decoder_interface import MESSAGE_BYTES_MAX, Message
+from cluster.wire.error_replies import substitute
 from cluster.wire.http import PREFACE
 from cluster.wire.protocol_detection import AutoDecoder
 
@@ -135,3 +136,26 @@ def test_an_unknown_protocol_keeps_only_known_verbs():
 
 def test_a_huge_message_is_not_buffered():
     assert labels(AutoDecoder(), ">", [b"*1\r\n$%d\r\n" % (MESSAGE_BYTES_MAX + 1), b"x"]) == ["data", "data"]
+
+
+@pytest.mark.parametrize(
+    ("protocol", "sent", "reply"),
+    [
+        ("grpc", h2(0, SECRET, 1), "error 14"),
+        ("mysql", mysql(0, b"\x03SELECT GET_LOCK('a', 0)"), "error 1317"),
+        ("mysql", mysql(0, b"\x03COMMIT"), None),
+        ("zookeeper", zookeeper(">ii", 9, 2), "error -7"),
+        ("zookeeper", zookeeper(">ii", -2, 11), None),
+        ("mongodb", mongodb(9, 0, 2013, b"\0" + bson(insert=b"locks")), "error 146"),
+        ("http", b"DELETE /a HTTP/1.1\r\nHost: h\r\n\r\n", "500"),
+    ],
+)
+def test_a_made_up_error_reply_answers_its_request(protocol, sent, reply):
+    decoder = AutoDecoder()
+    for sender, data, _ in CONVERSATIONS[protocol][: 2 if protocol == "grpc" else None]:
+        decoder.feed(data, from_client=sender == ">")
+    (request,) = decoder.feed(sent, from_client=True)
+    error = substitute(decoder.detected, request.label, sent, queued=False)
+    answers = error and decoder.feed(error.to_client, from_client=False)
+    assert answers == (reply and [Message(reply, channel=request.channel)])
+    assert error is None or sent not in error.to_server

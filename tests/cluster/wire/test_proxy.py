@@ -63,3 +63,24 @@ def test_the_log_is_capped_and_survives_a_torn_line(tmp_path, monkeypatch):
         recorded.add("request", ("client-0", "n1", 1), "GET")
     file.write_bytes(file.read_bytes() + b'{"ind')
     assert [one.kind for one in log.read(file)] == ["request", "request", "truncated"]
+
+
+async def test_a_rejected_command_is_replaced_in_its_pipeline(wire):
+    wire.proxy.traps.append(trap := Trap("DEL", 1, reply=False))
+    wire.client.write(GET + DEL + GET)
+    (await trap.caught).reject()
+    wire.client.write_eof()
+    sent = await wire.requests.read()
+    assert (sent.startswith(GET), sent.endswith(GET), b"DEL" in sent, b"error_reply" in sent) == (1, 1, 0, 1)
+
+
+async def test_no_part_of_a_rejected_http_request_reaches_the_server(wire):
+    wire.proxy.traps.append(trap := Trap("PUT", 1, reply=False))
+    wire.client.write(b"PUT /v1/kv/a HTTP/1.1\r\nHost: h\r\nContent-Length: 4\r\n\r\n")
+    (await trap.caught).reject()
+    wire.client.write(b"body")
+    assert (await wire.replies.readline()).split()[1] == b"500"
+    wire.proxy.close()
+    with pytest.raises(ConnectionResetError):
+        await wire.requests.read(1)
+    assert [(one.kind, one.label) for one in log.read(wire.file)][-1] == ("reply", "500")

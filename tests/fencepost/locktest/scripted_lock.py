@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import itertools
+from dataclasses import replace
 from fnmatch import fnmatchcase
 from unittest import mock
 
@@ -47,6 +48,7 @@ def attempt(case, text, path, **outcome):
     history = History.of(events)
     results = checker.check(history, CLAIMS, Options(promises=Promises()))
     results = checker.Results(results.claims, results.operations, {"faults": len(case.scenario.nemesis)}, 0)
+    case = replace(case, requires=())  # the history is not that of the case's steps
     return Attempt(case, Outcome(case.scenario, folder, results, **outcome), history, 0)
 
 

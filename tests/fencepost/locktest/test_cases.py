@@ -3,7 +3,7 @@
 import pytest
 
 from fencepost.libraries import starter_files
-from fencepost.locktest.cases import baseline_cases, request_cases, server_cases, standard_cases
+from fencepost.locktest.cases import baseline_cases, combined_cases, server_cases, standard_cases, traced_cases
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.clusters.cases import cluster_of
 from fencepost.locktest.lock_under_test import subject_of
@@ -31,10 +31,14 @@ OTHER_KINDS = (
 def test_every_case_can_be_reproduced_from_its_yaml(library, tmp_path):
     subject = subject_of(for_test(library, LockTestSpec(thorough=True)))
     cases = [*standard_cases.cases(subject), *server_cases.cases(subject)]
-    for situation in baseline_cases.situations_of(subject):
-        cases += [situation.traced(subject), *request_cases.cases(subject, situation, Request("SET", 2, True))]
-    for request in (Request("SET", 1, True, woken=True), Request("BLPOP", 1, True, answered_late=True)):
-        cases += request_cases.cases(subject, baseline_cases.WAIT, request)
+    traces = {one: [Request("SET", 2, True, can_fail=True)] for one in baseline_cases.situations_of(subject)}
+    traces[baseline_cases.WAIT] += [Request("SET", 1, True, woken=True), Request("BLPOP", 1, True, answered_late=True)]
+    cases += [later for case in cases for later in case.then]
+    for situation in traces:
+        cases += [situation.traced(subject), *traced_cases.cases(subject, situation, traces)]
+    whole = list(combined_cases.space(subject, traces))
+    chosen = whole if library in OTHER_KINDS else combined_cases.cover(whole)
+    cases += [combined_cases.build(subject, one) for one in chosen]
     assert len({case.name for case in cases}) == len(cases)
     leases = {
         (case.name, dict(step.value).get("lease_ms", 0)) for case in cases for step in case.scenario.workload.steps

@@ -98,9 +98,9 @@ class Fallback(Correct):
 )
 def test_a_mishandled_release_after_expiry_is_found_and_named(adapter, causes, tmp_path):
     (tmp_path / "mine.py").write_text(PLANTED + FALLBACK)
-    result = result_of(tmp_path, f"mine:{adapter}", "-k", "late-release-lost")
+    result = result_of(tmp_path, f"mine:{adapter}", "-k", "late-release-*.drop-request.nothing")
     assert [(failure["claim"], failure["request"]) for failure in result["failures"]] == causes
-    assert result["guarantees"]["client disconnected"][causes[0][0] if causes else "mutual-exclusion"] == (
+    assert result["guarantees"]["request lost"][causes[0][0] if causes else "mutual-exclusion"] == (
         "broken" if causes else "held"
     )
 

@@ -11,12 +11,11 @@ from bench import libraries as bench
 from fencepost.findings_page.facts import FIELD
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.scenario import load
+from fencepost.scenario import dump, load
 from fencepost.scenario.rules.validation import rule_violations
 from fencepost.search import library_fuzz
 from fencepost.search.fuzz import JobResult
 from fencepost.suites.planning import Job
-from nemesis.kinds import MESSAGE_FAULTS
 
 ADAPTERS = ("redis-extend-retry-control", "redis-acquire-retry", "kazoo-timeout", "pottery-one-server-down")
 
@@ -36,7 +35,7 @@ def test_each_seed_gives_a_scenario_that_can_run_and_a_few_meet_each_kind_of_fau
         kinds |= {fault.fault for fault in found.nemesis}
         leases.add(found.workload.lease_ms)
     kills = {"client-kill"} if name != "redis-acquire-retry" else set()  # such a lock stays when its client is killed
-    assert kinds == {"pause", "kill", "client-pause", "lose-reply", *MESSAGE_FAULTS} | kills
+    assert kinds == {"pause", "kill", "client-pause", "lose-reply", *library_fuzz.ANY_MESSAGE} | kills
     assert leases == {work.lease_ms for work in library_fuzz.PROFILES}
 
 
@@ -74,6 +73,14 @@ def test_every_adapter_can_be_searched_and_readers_come_where_it_has_some(tmp_pa
     drawn = {name: library_fuzz.variant(bench.entry(name, tmp_path).load(), 1) for name in bench.names()}
     assert not [complaint for one in drawn.values() for complaint in rule_violations(one)]
     assert (drawn["kazoo"].workload.kind, drawn["kazoo-read-write"].workload.kind) == ("worker", "read-write")
+
+
+def test_a_search_also_walks_through_the_combined_cases(tmp_path: Path) -> None:
+    search = library_fuzz.Search([load(FIELD / "kazoo-timeout.yaml")], range(14), keep_going=True, for_s=None)
+    tests = [plan for plan in (search.next(0).entry.load() for _ in range(14)) if plan.test is not None]
+    assert [(plan.seed, plan.test.only) for plan in tests] == [(6, ("combined",)), (13, ("combined",))]
+    (tmp_path / "repro.yaml").write_text(dump(tests[0]))
+    assert (load(tmp_path / "repro.yaml").seed, load(tmp_path / "repro.yaml").test) == (6, tests[0].test)
 
 
 def test_a_row_of_the_table_counts_no_failure_of_the_harness(tmp_path: Path) -> None:

@@ -9,6 +9,7 @@ from _s3_bucket import connect
 class S3Lock:
     server = "s3"
     packages = ["boto3==1.45.8"]
+    unpromised = ["clocks"]
 
     def __init__(self, server):
         self.s3 = connect(server)

@@ -1,0 +1,237 @@
+"""Test cases that combine a call, a fault at one of its requests, what happens meanwhile, and the program's reaction.
+
+`request_cases` gives each fault the one course of events that is most likely to expose a bug. Other bugs need another:
+a token that is drawn too early shows only if a rival has come and gone. The whole product has hundreds of cases, so a
+standard test runs a fixed covering set, a thorough one all of them, and each seed but 0 adds another slice.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from itertools import product
+from typing import NamedTuple
+
+from checker.bounds import STUCK_S
+from fencepost.locktest.cases import contention_cases, request_cases
+from fencepost.locktest.cases.baseline_cases import CALL, KILLED, NO_FAULT, PAUSED, QUEUE_S, Situation
+from fencepost.locktest.cases.baseline_requests import Request
+from fencepost.locktest.cases.case_scenario import EXPIRY_SLACK_S, OTHER_KEY, RIVAL, VICTIM, Case, Script
+from fencepost.locktest.cases.request_cases import FAULT, RequestFault
+from fencepost.locktest.cases.standard_cases import USAGE
+from fencepost.locktest.lock_under_test import LockUnderTest
+from nemesis.kinds import (
+    CLIENT_KILL,
+    CLIENT_PAUSE,
+    DROP_REPLY,
+    DROP_REQUEST,
+    ERROR_REPLY,
+    FAILURES,
+    HOLD_REPLY,
+    HOLD_REQUEST,
+)
+
+#: What happens while the fault lasts, or between a failed call and the program's reaction.
+MEANWHILE = {
+    "nothing": "",
+    "rival-holds": "another client acquires the lock",
+    "rival-passes": "another client acquires and releases the lock",
+    "rival-reads": "another client acquires a read lock",
+    "expiry": "the lease runs out",
+    "contention": "several clients contend",
+    "same-object": "another thread acquires with the same lock object",
+    "new-object": "another thread acquires",
+}
+THREADS = ("same-object", "new-object")
+RETRY, ABANDON = "retry", "abandon"
+#: The start of every combined case's name.
+PREFIX = "combined"
+#: The combinations that each seed adds.
+SLICE = 30
+
+_FAULTS = {fault.name: fault for fault in request_cases.FAULTS if fault.row != request_cases.STALLED}
+#: The faults that act on the client's process, and their rows if they follow a call rather than a request.
+_OF_PROCESS = {"pause": PAUSED, "kill": KILLED}
+#: Faults that the covering set need not tell apart, because `request_cases` does.
+ALIKE: Mapping[str | None, str] = {ERROR_REPLY: DROP_REQUEST, HOLD_REPLY: "pause"}
+
+
+class Combination(NamedTuple):
+    """One point of the product. `fault` names a `RequestFault`; only one that makes the call fail has a `reaction`."""
+
+    situation: Situation
+    request: Request | None
+    fault: str | None
+    meanwhile: str
+    reaction: str | None
+
+    @property
+    def name(self) -> str:
+        call = self.situation.name + ("" if self.request is None else f"{'-woken' * self.request.woken}-")
+        call += "" if self.request is None else self.request.slug
+        return ".".join(filter(None, (PREFIX, call, self.fault, self.meanwhile, self.reaction)))
+
+
+def cases(subject: LockUnderTest, protocol: Mapping[Situation, Sequence[Request]]) -> Iterator[Case]:
+    """Yield the combinations that this test runs. `protocol` has the traced requests of each situation."""
+    whole = list(space(subject, protocol))
+    chosen = whole if subject.thorough else cover(whole)
+    if subject.base.seed and not subject.thorough:
+        fixed = set(chosen)
+        chosen += walk([one for one in whole if one not in fixed], subject.base.seed, SLICE)
+    return (build(subject, one) for one in chosen)
+
+
+def space(subject: LockUnderTest, protocol: Mapping[Situation, Sequence[Request]]) -> Iterator[Combination]:
+    """Yield every combination that can happen to this lock, and that it promises to survive."""
+    for situation, requests in protocol.items():
+        faults: list[tuple[Request | None, str | None]] = [(None, name) for name in (None, *_OF_PROCESS)]
+        faults += [(one, name) for one in requests for name, fault in _FAULTS.items() if fault.applies(one)]
+        for (request, fault), meanwhile in product(faults, MEANWHILE):
+            fails = fault in FAILURES and situation.do is not None
+            for reaction in (RETRY, ABANDON) if fails else (None,):
+                one = Combination(situation, request, fault, meanwhile, reaction)
+                if _possible(subject, one) and (fault or meanwhile != "nothing"):
+                    yield one
+
+
+def _possible(subject: LockUnderTest, one: Combination) -> bool:
+    adapter, lease = subject.adapter, subject.promises.lease
+    expires = lease in ("ends", "renewed")
+    if one.fault is not None and not _FAULTS[one.fault].promised(subject, one.situation):
+        return False
+    if one.reaction == ABANDON and one.situation.do == "release" and not expires:
+        return False  # nothing else would end the grant
+    if adapter.makes_locks and one.meanwhile not in ("nothing", "expiry"):
+        return False  # the others' acquires would block
+    if one.meanwhile in THREADS:
+        usage = "reuse" if one.meanwhile == "same-object" else "thread"
+        return "threads" in adapter.safe_for and usage in adapter.usages() and one.fault not in _OF_PROCESS
+    possible = {"expiry": expires, "rival-reads": subject.promises.shared, "contention": adapter.form != "election"}
+    return possible.get(one.meanwhile, True)
+
+
+def _features(one: Combination) -> Iterator[Hashable]:
+    """Yield what the covering set must contain at least once, of the things that this combination has."""
+    situation, meanwhile = one.situation, one.meanwhile
+    refused = situation.contended and not situation.blocks  # such a call sends what a waiter sends
+    if meanwhile != "nothing" and not refused and (one.fault is not None or meanwhile in THREADS):
+        yield ALIKE.get(one.fault, one.fault), meanwhile
+        yield situation.do, situation.late, situation.blocks, situation.shared, meanwhile
+    # A race is between two particular requests, so each of them has to be overtaken.
+    passes = meanwhile in ("rival-passes", "rival-reads") and not situation.contended and not situation.late
+    if one.fault == HOLD_REQUEST and passes:
+        yield situation, one.request, meanwhile
+    # `request_cases` retries releases and abandons all other calls, and leaves out the calls on an expired grant.
+    other = one.reaction == (ABANDON if situation.do == "release" else RETRY)
+    if other and one.fault in (DROP_REQUEST, DROP_REPLY) and not situation.late and not situation.blocks:
+        if meanwhile == "nothing":
+            yield situation.do, situation.contended, one.fault, one.reaction
+        elif meanwhile == "rival-holds":
+            yield situation.do, one.reaction, meanwhile
+    if situation.late and one.fault in (DROP_REQUEST, ERROR_REPLY) and (meanwhile, one.reaction) == ("nothing", RETRY):
+        yield situation, one.request, one.fault
+    if one.fault is None and meanwhile in THREADS and situation.do in ("release", "renew") and situation.late:
+        yield situation, meanwhile
+
+
+def cover(whole: Sequence[Combination]) -> list[Combination]:
+    """Return few combinations that together have every feature. The choice is greedy, and depends only on `whole`."""
+    missing = {one: features for one in whole if (features := set(_features(one)))}
+    chosen = []
+    while missing:
+        chosen.append(best := max(missing, key=lambda one: len(missing[one])))
+        covered = missing[best]
+        missing = {one: left for one, features in missing.items() if (left := features - covered)}
+    return chosen
+
+
+def walk(whole: Sequence[Combination], seed: int, count: int) -> list[Combination]:
+    """Return `count` combinations, such that consecutive seeds go through all of them before any is repeated."""
+    mixed = random.Random(0).sample(whole, len(whole))
+    return [mixed[(seed * count + place) % len(mixed)] for place in range(min(count, len(mixed)))]
+
+
+def build(subject: LockUnderTest, one: Combination) -> Case:
+    situation, request = one.situation, one.request
+    fault = None if one.fault is None else _FAULTS[one.fault]
+    threads = one.meanwhile in THREADS
+    thread = {"thread": 1, "reuse": one.meanwhile == "same-object"} if threads else {}
+    # An expired grant has a successor before its holder's call.
+    script = situation.start(subject, retries=False, successor=thread)
+    ends = () if situation.do is None or situation.blocks else (CALL,)
+    lasting = _disturb(script, one, fault)
+    script.join(*(() if lasting else ends))
+    if not (threads and situation.late):
+        _meanwhile(script, one.meanwhile, thread)
+    script.heal(*lasting)
+    script.join(*ends)
+    if one.fault != "kill":
+        _react(script, one)
+    if situation.blocks:
+        script.sleep(QUEUE_S)
+
+    row = USAGE if threads else NO_FAULT
+    parts = []
+    if fault is not None:
+        row = fault.row if request else _OF_PROCESS[fault.name]
+        parts.append(fault.title.format(request.name if request else "the call"))
+    parts += filter(None, [MEANWHILE[one.meanwhile]])
+    parts += {RETRY: ["the call is retried"], ABANDON: ["the call is not retried"], None: []}[one.reaction]
+    suspect = request_cases.suspect(situation, request, fault) if request and fault else None
+    title = f"{situation.title}: {', '.join(parts)}"
+    return script.case(one.name, row, title, request=suspect, event=None if fault else "threads" if threads else row)
+
+
+def _disturb(script: Script, one: Combination, fault: RequestFault | None) -> tuple[str, ...]:
+    """Add the fault, and return the ids of the faults that last until they are healed."""
+    if fault is not None and one.request is not None:
+        request_cases.intercept(script, one.situation, one.request, fault)
+    elif one.situation.blocks:
+        script.sleep(QUEUE_S)
+    elif one.situation.do is not None:
+        script.join(CALL)
+    if one.fault not in _OF_PROCESS:
+        return () if fault is None or fault.kind in FAILURES else (FAULT,)
+    killed = one.fault == "kill"
+    script.fault("process", CLIENT_KILL if killed else CLIENT_PAUSE, for_s=0.5 * killed)
+    if one.request is not None:
+        script.heal(FAULT)
+    return () if killed else ("process",)
+
+
+def _meanwhile(script: Script, what: str, thread: Mapping[str, int]) -> None:
+    if what == "expiry":
+        script.sleep(script.expiry_s + QUEUE_S)
+        script.acquire("meanwhile", RIVAL, key=OTHER_KEY)  # a fault can end only at a step
+        script.release("meanwhile")
+        script.holder = None
+    elif what != "nothing":
+        script.release_all(script.unreleased(RIVAL))
+    if what == "contention":
+        contention_cases.take_turns(script, contention_cases.others(script), turns=3)
+    elif what in THREADS:
+        script.acquire("thread", VICTIM, retry_s=script.expiry_s + EXPIRY_SLACK_S, **thread)
+    elif what.startswith("rival"):
+        script.take_over("rival", shared=what == "rival-reads")
+        if what == "rival-passes":
+            script.release("rival")
+
+
+def _react(script: Script, one: Combination) -> None:
+    """Add what the program does once its call has ended."""
+    situation, subject = one.situation, script.subject
+    grant = situation.grant
+    if one.reaction == RETRY and situation.do == "acquire":
+        if situation.blocks:
+            script.release_all([other for other in script.unreleased() if other != CALL])
+        script.release(CALL)  # the library may have retried by itself
+        free = len(script.unreleased()) == 0
+        grant, reuse = "again", "reuse" in subject.adapter.usages()
+        script.acquire(grant, VICTIM, retry_s=free * (script.expiry_s + STUCK_S), shared=situation.shared, reuse=reuse)
+    elif one.reaction == RETRY and situation.do is not None:
+        script.use(situation.do, grant, id="again", retry_s=1)
+    if situation.do != "release" and not situation.blocks:
+        script.question(grant)
+        if len(script.unreleased()) > 1:  # the other client has to keep the lock
+            script.release(grant)

@@ -1,0 +1,90 @@
+"""Bugs that only a particular situation shows, and correct locks beside them, against real servers."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from cluster import systems
+from cluster.systems.server import missing
+from tests.needed import needs
+
+LOCKS = Path(__file__).with_name("subtle_locks")
+pytestmark = pytest.mark.slow
+
+
+def on(system, *values):
+    return pytest.param(*values, marks=needs(missing(systems.create(system))))
+
+
+def result_of(store, words):
+    command = [sys.executable, "-m", "fencepost", "test", "--json", "--store", store, *words.split()]
+    done = subprocess.run(command, cwd=LOCKS, capture_output=True, text=True, check=False)
+    assert done.stdout, done.stderr
+    return json.loads(done.stdout)
+
+
+@pytest.mark.parametrize(
+    ("words", "claims"),
+    [
+        on("files", "racy -k contend-free", {"mutual-exclusion"}),
+        on("files", "racy -k contend-expired", {"mutual-exclusion"}),
+        on("postgresql", "token_first -k hold-request.rival-passes", {"fencing", "mutual-exclusion"}),
+        on("consul", "open_on_500 -k error-reply", {"mutual-exclusion"}),
+        on("kubernetes", "k8s_lease:PatchWithoutVersion -k contend", {"mutual-exclusion"}),
+        on("redis", "slots:Two -k overrun", {"permits"}),
+        on("redis", "semaphore_stale -k overrun", {"permits"}),
+        on("postgresql", "pals_pool -k threads-holding", {"errors"}),
+        on("zookeeper", "aiozk_lock --library-version 0.21.0 -k queue-gives-up", {"timely"}),
+        on("files", "soft_read_write -k holder-paused", {"answers"}),
+        on("files", "async_file_lock -k wait-unlimited-thread", {"errors", "timely"}),
+    ],
+)
+def test_the_bug_is_found(words, claims, tmp_path):
+    result = result_of(tmp_path, words)
+    assert result["exit_code"] == 1, result
+    assert claims.intersection(failure["claim"] for failure in result["failures"]), result["failures"]
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        on("files", "soft_file_lease -k wait-past-lease"),
+        on("files", "soft_read_write --library-version 3.29.5 -k wait-past-lease"),
+        on("kubernetes", "k8s_lease:Correct -k contend"),
+        on("consul", "consul -k overrun"),
+    ],
+)
+def test_a_correct_lock_holds(words, tmp_path):
+    result = result_of(tmp_path, words)
+    states = {case["state"] for case in result["cases"] if words.split()[-1] in case["name"]}
+    assert (result["exit_code"], states) == (0, {"held"}), result
+
+
+@needs(missing(systems.create("s3")))
+def test_a_clock_jump_that_the_server_rejects_is_made_smaller(tmp_path):
+    states = {case["name"]: case["state"] for case in result_of(tmp_path, "s3 -k client-clock-forward")["cases"]}
+    assert states["client-clock-forward"] == states["client-clock-forward-small"] == "not promised"
+
+
+@pytest.mark.parametrize(
+    "library",
+    [
+        on("redis", "redis-py"),
+        on("postgresql", "pals"),
+        on("mariadb", "mariadb-get-lock"),
+        on("etcd", "etcd3"),
+        on("etcd", "etcd3gw"),
+        on("zookeeper", "kazoo"),
+        on("mongodb", "mongodb"),
+    ],
+)
+def test_a_real_client_understands_its_error_reply(library, tmp_path):
+    result = result_of(tmp_path, f"{library} -k acquire.*.error-reply")
+    cases = [case for case in result["cases"] if case["fault"] == "error reply"]
+    assert "held" in {case["state"] for case in cases}, cases
+    logs = (Path(result["folder"], case["folder"], "wire.jsonl").read_text().splitlines() for case in cases)
+    replies = {record["label"] for lines in logs for record in map(json.loads, lines) if record["kind"] == "reply"}
+    assert any(label.startswith(("error ", "500")) for label in replies), replies
