@@ -3,6 +3,8 @@
 These events have the process "nemesis". A fault's events share the id in `value.fault`, and `value.action` goes from
 "inject" through "injected" (or "skipped") and "heal" to "healed". Events of any other shape are ignored, so that an
 unknown one does not stop a check.
+
+Reports and progress displays read the nemesis events through this module too, so they show what the checker saw.
 """
 
 from __future__ import annotations
@@ -30,6 +32,30 @@ class Leader(msgspec.Struct, frozen=True):
     time_s: float
     node: str
     term: int | None
+
+
+class Phase(msgspec.Struct, frozen=True):
+    """A phase of the run that began at `time_ns`, such as "main" or "recovery"."""
+
+    time_ns: int
+    name: str
+
+
+class LoggedFault(msgspec.Struct):
+    """A fault as the nemesis reported it, even if it was skipped before it began. Reports list these.
+
+    `end_ns` is when it was healed or skipped. `evidence` is what showed its effect or, if it was `skipped`, the reason.
+    """
+
+    id: str
+    kind: str
+    start_ns: int
+    end_ns: int | None = None
+    targets: tuple[str, ...] = ()
+    injected: bool = False
+    skipped: bool = False
+    evidence: str = ""
+    healing_evidence: str = ""
 
 
 class Ready(msgspec.Struct, frozen=True):
@@ -65,64 +91,16 @@ class Timeline:
     final: int | None = None
     #: Like `busy`, for the servers: the intervals (ns) in which any of them was starved of CPU.
     starved: tuple[tuple[int, int], ...] = ()
+    phases: tuple[Phase, ...] = ()
+    #: Every fault that the nemesis mentioned, in order of its first event.
+    logged: tuple[LoggedFault, ...] = ()
+    #: The time (ns) and the value of each sample of the nodes' clocks.
+    clocks: tuple[tuple[int, Mapping[str, Any]], ...] = ()
 
     @classmethod
     def of(cls, events: Iterable[Event]) -> Timeline:
         """Build the timeline from all events of a history, or from the nemesis events alone."""
-        faults: dict[str, list[Event]] = {}
-        leaders: list[Leader] = []
-        ready: list[Ready] = []
-        counters: dict[str, int] | None = None
-        busy: list[tuple[int, int]] = []
-        starved: list[tuple[int, int]] = []
-        clients = nodes = final = None
-        details: dict[str, dict[str, Any]] = {}
-        for event in events:
-            if event.process != NEMESIS or event.value is None:
-                continue
-            value = event.value
-            if event.f == "leader" and isinstance(value.get("node"), str):
-                leaders.append(Leader(event.index, _seconds(event), value["node"], _whole(value.get("term"))))
-            elif event.f == "ready":
-                seconds = value.get("seconds")
-                error = value.get("error")
-                ready.append(
-                    Ready(
-                        event.index,
-                        float(seconds) if isinstance(seconds, int | float) else None,
-                        None if error is None else str(error),
-                    )
-                )
-            elif event.f == BUSY and (ms := _whole(value.get("ms")) or 0) > 0:
-                start = max(0, event.time - ms * 1_000_000)
-                stalls = starved if isinstance(value.get("node"), str) else busy
-                while stalls and stalls[-1][1] >= start:
-                    start = min(start, stalls.pop()[0])
-                stalls.append((start, event.time))
-            elif event.f == "phase":
-                clients = max(0, _whole(value.get("clients")) or 0) or clients
-                nodes = _whole(value.get("nodes")) or nodes
-                final = event.index if value.get("name") == "final" else final
-            elif event.f == "counters":
-                counters = {name: number for name, number in value.items() if _whole(number) is not None}
-            elif isinstance(value.get("fault"), str) and isinstance(value.get("action"), str):
-                faults.setdefault(value["fault"], []).append(event)
-                if isinstance(value.get("detail"), dict):
-                    details.setdefault(value["fault"], {}).update(value["detail"])
-        begun = [(fault, _skipped(phases)) for phases in faults.values() if (fault := _fault(phases)) is not None]
-        return cls(
-            tuple(fault for fault, skipped in begun if not skipped),
-            tuple(leaders),
-            tuple(ready),
-            counters,
-            tuple(busy),
-            clients,
-            tuple(fault for fault, skipped in begun if skipped),
-            details,
-            nodes,
-            final,
-            tuple(starved),
-        )
+        return TimelineBuilder(events).build()
 
     def client(self, process: int) -> int:
         """Return the stable number of the client behind a process.
@@ -160,9 +138,89 @@ class Timeline:
         ]
 
 
-def _skipped(events: list[Event]) -> bool:
-    actions = {event.value["action"] for event in events if event.value is not None}
-    return "skipped" in actions and "injected" not in actions
+class TimelineBuilder:
+    """Builds a timeline event by event. `leaders`, `phases` and `logged` are up to date after each one."""
+
+    def __init__(self, events: Iterable[Event] = ()) -> None:
+        self.leaders: list[Leader] = []
+        self.phases: list[Phase] = []
+        self.logged: dict[str, LoggedFault] = {}
+        self._faults: dict[str, list[Event]] = {}
+        self._details: dict[str, dict[str, Any]] = {}
+        self._ready: list[Ready] = []
+        self._counters: dict[str, int] | None = None
+        self._busy: list[tuple[int, int]] = []
+        self._starved: list[tuple[int, int]] = []
+        self._clocks: list[tuple[int, Mapping[str, Any]]] = []
+        self._clients: int | None = None
+        self._nodes: int | None = None
+        self._final: int | None = None
+        for event in events:
+            if event.process == NEMESIS:
+                self.add(event)
+
+    def add(self, event: Event) -> None:
+        """Take the next event of the history. A client's event is ignored."""
+        value = event.value
+        if event.process != NEMESIS or value is None:
+            return
+        if event.f == "leader" and isinstance(value.get("node"), str):
+            self.leaders.append(Leader(event.index, _seconds(event), value["node"], _whole(value.get("term"))))
+        elif event.f == "ready":
+            seconds, error = value.get("seconds"), value.get("error")
+            seconds = float(seconds) if isinstance(seconds, int | float) else None
+            self._ready.append(Ready(event.index, seconds, None if error is None else str(error)))
+        elif event.f == BUSY and (ms := _whole(value.get("ms")) or 0) > 0:
+            start = max(0, event.time - ms * 1_000_000)
+            stalls = self._starved if isinstance(value.get("node"), str) else self._busy
+            while stalls and stalls[-1][1] >= start:
+                start = min(start, stalls.pop()[0])
+            stalls.append((start, event.time))
+        elif event.f == "phase":
+            self.phases.append(Phase(event.time, str(value.get("name"))))
+            self._clients = max(0, _whole(value.get("clients")) or 0) or self._clients
+            self._nodes = _whole(value.get("nodes")) or self._nodes
+            self._final = event.index if value.get("name") == "final" else self._final
+        elif event.f == "counters":
+            self._counters = {name: number for name, number in value.items() if _whole(number) is not None}
+        elif event.f == "clocks":
+            self._clocks.append((event.time, value))
+        elif isinstance(value.get("fault"), str) and isinstance(value.get("action"), str):
+            self._add_fault(event, value)
+
+    def _add_fault(self, event: Event, value: Mapping[str, Any]) -> None:
+        name, action = value["fault"], value["action"]
+        self._faults.setdefault(name, []).append(event)
+        if isinstance(value.get("detail"), dict):
+            self._details.setdefault(name, {}).update(value["detail"])
+        fault = self.logged.setdefault(name, LoggedFault(name, event.f, event.time))
+        fault.targets = _names(value.get("targets")) or fault.targets
+        if action == "injected":
+            fault.injected, fault.skipped, fault.evidence = True, False, str(value.get("evidence") or "")
+        elif action == "skipped" and not fault.injected:
+            fault.skipped, fault.evidence, fault.end_ns = True, str(value.get("reason") or ""), event.time
+        elif action == "healed":
+            fault.end_ns, fault.healing_evidence = event.time, str(value.get("evidence") or "")
+
+    def build(self) -> Timeline:
+        """Return the timeline of the events so far."""
+        begun = [fault for events in self._faults.values() if (fault := _fault(events)) is not None]
+        return Timeline(
+            faults=tuple(fault for fault in begun if not self.logged[fault.id].skipped),
+            leaders=tuple(self.leaders),
+            ready=tuple(self._ready),
+            counters=self._counters,
+            busy=tuple(self._busy),
+            clients=self._clients,
+            attempts=tuple(fault for fault in begun if self.logged[fault.id].skipped),
+            details={name: dict(detail) for name, detail in self._details.items()},
+            nodes=self._nodes,
+            final=self._final,
+            starved=tuple(self._starved),
+            phases=tuple(self.phases),
+            logged=tuple(map(msgspec.structs.replace, self.logged.values())),
+            clocks=tuple(self._clocks),
+        )
 
 
 def _fault(events: list[Event]) -> Fault | None:

@@ -15,10 +15,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-import msgspec
-
 from checker import COVERAGE, Finding, Results, Verdict, read
-from cluster.wire import log
 from fencepost import command_hints
 from fencepost.command_hints import CALLED, NAME
 from fencepost.exits import Exit, UserError
@@ -28,7 +25,8 @@ from fencepost.locktest.results.terminal import details
 from fencepost.report import explanation, explanation_text
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.caveats import caveats
-from fencepost.scenario.reader import clock_error_of
+from fencepost.runs.results.stored_run import StoredRun
+from fencepost.stored_results import results_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,13 +77,10 @@ class Result:
             return
         if self.failure is not None:
             yield f"the harness failed: {self.failure}"
-        found = explanation.first_violation(self.results.to_dict())
-        if found is not None:
-            clock_error = clock_error_of(RunFolder(self.folder))
-            wire = log.read(RunFolder(self.folder).wire)
-            yield from explanation_text.lines(
-                explanation.explain_finding(*found, read(self.history).events, clock_error, wire), width
-            )
+        for found in explanation.worst_first(self.results.to_dict())[:1]:
+            stored = StoredRun(RunFolder(self.folder))
+            told = explanation.explain_finding(*found, read(self.history).events, stored.drawing_options, stored.wire)
+            yield from explanation_text.lines(told, width)
         if self.results.coverage_short:
             yield from (f"coverage is too low: {one.message}" for one in self.results.claims[COVERAGE].findings)
         for name, claim in self.results.claims.items():
@@ -130,7 +125,7 @@ def run_command(arguments: Sequence[str], variables: Mapping[str, str] | None = 
     except (ValueError, KeyError):  # there was no run
         raise UserError(stderr.strip() or f"{NAME} exited with code {code} and printed no result") from None
     with own_packages():  # msgspec resolves annotations by module name
-        results = msgspec.convert(document, Results)
+        results = results_of(document)
     return Result(
         Verdict(document["verdict"]),
         results,

@@ -12,7 +12,6 @@ import typer
 
 import checker
 from checker.history import Event
-from cluster.wire import log
 from fencepost.atomic_files import document
 from fencepost.commands.app import JsonOption, make_console, print_json
 from fencepost.exits import Exit, Finished, UserError
@@ -22,7 +21,7 @@ from fencepost.locktest.results import result
 from fencepost.report import explanation as story
 from fencepost.report import explanation_text, timeline_drawing
 from fencepost.run_folder import RunFolder
-from fencepost.scenario.reader import clock_error_of
+from fencepost.runs.results.stored_run import StoredRun
 from fencepost.terminal_escaping import indented
 
 app = typer.Typer()
@@ -48,7 +47,7 @@ def explain(
     results, events = _results(run)
     if claim is not None and claim not in (checked := results.get("claims") or {}):
         raise UserError(f"--claim: found {claim!r}; expected a claim that was checked: {', '.join(checked) or 'none'}")
-    violations = story.violations(results, claim)
+    violations = story.worst_first(results, claim)
     if not violations:
         what = "no claim was violated" if claim is None else f"{claim} was not violated"
         make_console(as_json).print(f"{run}: {what}", markup=False)
@@ -56,9 +55,8 @@ def explain(
     if number > len(violations):
         raise UserError(f"--finding: found {number}; expected at most {len(violations)}, the number of violations")
     found = violations[number - 1]
-    explanation = story.explain_finding(
-        *found, events, clock_error_of(RunFolder.context_of(run)), log.read(RunFolder.context_of(run).wire)
-    )
+    stored = StoredRun(RunFolder.context_of(run))
+    explanation = story.explain_finding(*found, events, stored.drawing_options, stored.wire)
     if as_json:
         print_json(asdict(explanation))
         raise Finished(Exit.VIOLATED)

@@ -19,6 +19,7 @@ from rich.table import Table
 from rich.text import Text
 
 from checker.history import NEMESIS, Event
+from checker.timeline import LoggedFault, TimelineBuilder
 
 #: The sliding window for operation rates.
 RATE_WINDOW_S = 2.0
@@ -37,9 +38,7 @@ class Progress:
     def __init__(self, title: str, limit_s: float, clock: Callable[[], float] | None = time.monotonic) -> None:
         self.phase = "starting"
         self.counts = dict.fromkeys(OUTCOMES, 0)
-        self.leader: str | None = None
-        self.term: int | None = None
-        self.faults: dict[str, str] = {}
+        self._timeline = TimelineBuilder()
         self._title = title
         self._limit_s = limit_s
         self._last_event_s = 0.0
@@ -62,18 +61,11 @@ class Progress:
             self._recent[event.type].append(self._clock())
 
     def _nemesis(self, event: Event) -> None:
-        value = event.value or {}
-        if event.f == "leader":
-            self.leader, self.term = value.get("node"), value.get("term")
-        elif event.f == "phase":
-            if value.get("name") != "end":
-                self.enter(str(value.get("name")))
-        elif (fault := value.get("fault")) is not None:
-            if value.get("action") in ("skipped", "healed"):
-                self.faults.pop(str(fault), None)
-            else:
-                targets = ", ".join(map(str, value.get("targets") or ()))
-                self.faults[str(fault)] = f"{event.f} of {targets}" if targets else event.f
+        phases = len(self._timeline.phases)
+        self._timeline.add(event)
+        for phase in self._timeline.phases[phases:]:
+            if phase.name != "end":
+                self.enter(phase.name)
 
     def rate(self, outcome: str) -> float:
         """Return the completions per second with this outcome over the last `RATE_WINDOW_S`."""
@@ -106,10 +98,16 @@ class Progress:
         return f"{self.elapsed_s:.1f}{limit}"
 
     def _leader_text(self) -> str:
-        return "not known" if self.leader is None else f"{self.leader}, term {self.term}"
+        leaders = self._timeline.leaders
+        return f"{leaders[-1].node}, term {leaders[-1].term}" if leaders else "not known"
 
     def _fault_text(self) -> str:
-        return "; ".join(list(self.faults.values())) or "none"
+        named = (f"{one.kind} of {', '.join(one.targets)}" if one.targets else one.kind for one in self._active())
+        return "; ".join(named) or "none"
+
+    def _active(self) -> list[LoggedFault]:
+        # Copied first, because the display has its own thread.
+        return [fault for fault in list(self._timeline.logged.values()) if fault.end_ns is None]
 
     def __rich__(self) -> RenderableType:
         done = 0.0 if self._main_began is None else min(self.elapsed_s, self._limit_s)
@@ -128,7 +126,7 @@ class Progress:
         body = Table.grid(padding=(0, 2))
         body.add_row(Text("operations", style="dim"), rates)
         body.add_row(Text("leader", style="dim"), Text(self._leader_text()))
-        faults = Text(self._fault_text(), style="red" if self.faults else "dim", overflow="fold")
+        faults = Text(self._fault_text(), style="red" if self._active() else "dim", overflow="fold")
         body.add_row(Text("faults", style="dim"), faults)
         whole = Table.grid()
         whole.add_row(head)

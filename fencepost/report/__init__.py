@@ -16,18 +16,22 @@ from typing import Any
 import jinja2
 from markupsafe import Markup
 
+from checker import severity
 from checker.claims.coverage import MINIMUM_KEYS
 from checker.history import Event
 from checker.options import Options
+from checker.verdict import CitedOperation, Finding, Results, Verdict
 from cluster.wire.log import Record
+from fencepost.claim_summaries import exemptions, summary
 from fencepost.report import clocks, plot_data, timeline_drawing
 from fencepost.report import explanation as story
-from fencepost.report.call_pairing import Call, Ending, pair
+from fencepost.report.call_pairing import Call, Ending
 from fencepost.report.glossary import CLAIMS, VERDICTS
-from fencepost.report.hold_intervals import grants_of
+from fencepost.report.history_view import HistoryView
 from fencepost.report.key_lanes import Lanes, lanes
 from fencepost.report.leaders import leaders
 from fencepost.report.template_cache import TemplateCache
+from fencepost.stored_results import results_of
 from fencepost.terminal_escaping import escape_controls
 
 #: The most findings shown per claim, and operations per finding.
@@ -46,6 +50,7 @@ class RunInfo:
     command: str | None = None
     #: The text of the run's `repro.yaml`, for readers who have only the page.
     repro: str | None = None
+    #: Why the report is incomplete. These come before the finding, and the check's warnings after it.
     notices: Sequence[str] = ()
     expectation: str | None = None
     minimums: Mapping[str, int] = field(default_factory=dict)
@@ -74,32 +79,32 @@ def templates() -> jinja2.Environment:
 
 def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) -> str:
     """Return the HTML report. `results` has the shape of `results.json`; `events` may be damaged or empty."""
-    calls = pair(events)
-    end = max((event.time for event in events), default=0)
-    drawn = lanes(grants_of(events, about.options or Options(about.clock_error)), _named(results))
+    view = HistoryView.of(events, about.options or Options(about.clock_error))
+    calls, checked = view.calls, results_of(results)
+    drawn = lanes(view.grants, _named(checked))
     points = plot_data.points(calls)
-    found_faults = plot_data.faults(events)
-    clock_offsets = clocks.offsets(events)
-    violation = story.first_violation(results)
-    explanation = (
-        None if violation is None else story.explain_finding(*violation, events, about.clock_error, about.wire)
-    )
+    found_faults = plot_data.faults(view.timeline)
+    clock_offsets = clocks.offsets(view.timeline)
+    violation = next(iter(story.worst_first(results)), None)
+    explanation = None if violation is None else story.explain(*violation, view, about.wire)
     page = (
         templates()
         .get_template("report.html")
         .render(
             about=about,
             story=explanation,
+            severity=severity.headline_of(checked),
+            warnings=checked.warnings,
             picture=None if explanation is None else Markup(timeline_drawing.svg(explanation)),
             verdict=VERDICTS.get(str(results.get("verdict")), VERDICTS["unknown"]),
             verdicts=VERDICTS,
-            claims=_claims(results, {call.invoke.index: call for call in calls}),
-            coverage=_coverage(results, about.minimums),
-            operations=results.get("operations") or {},
+            claims=_claims(checked, {call.invoke.index: call for call in calls}),
+            coverage=_coverage(checked, about.minimums),
+            operations=checked.operations,
             calls=len(calls),
             open_calls=sum(call.ending is Ending.OPEN for call in calls),
             events=len(events),
-            seconds=end / 1e9,
+            seconds=view.end / 1e9,
             checked_in=results.get("seconds"),
             latencies=plot_data.latencies(calls),
             faults=found_faults,
@@ -107,7 +112,7 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) 
             points=points,
             clocks=clock_offsets,
             data=_embedded(
-                _plots(events, calls, end, drawn, points, found_faults, explanation)
+                _plots(view, drawn, points, found_faults, explanation)
                 | {"clocks": [offsets.to_dict() for offsets in clock_offsets]}
             ),
         )
@@ -116,14 +121,13 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) 
 
 
 def _plots(
-    events: Sequence[Event],
-    calls: Sequence[Call],
-    end: int,
+    view: HistoryView,
     drawn: Lanes,
     points: plot_data.Points,
     found_faults: Sequence[plot_data.Fault],
     explanation: story.Explanation | None,
 ) -> dict[str, Any]:
+    calls, end = view.calls, view.end
     processes, nodes, endings = plot_data.InternTable(), plot_data.InternTable(), plot_data.InternTable()
     return {
         "end": end / 1e6,
@@ -154,11 +158,9 @@ def _plots(
         ],
         "leaders": [
             {"time": bar.time / 1e6, "end": bar.end / 1e6, "node": bar.node, "term": bar.term, "row": bar.row}
-            for bar in leaders(events, end)
+            for bar in leaders(view.timeline, end)
         ],
-        "phases": [
-            {"time": time / 1e6, "name": str(value.get("name"))} for time, value in plot_data.marks(events, "phase")
-        ],
+        "phases": [{"time": phase.time_ns / 1e6, "name": phase.name} for phase in view.timeline.phases],
     }
 
 
@@ -184,79 +186,63 @@ def _embedded(data: Any) -> Markup:
     return Markup(text)
 
 
-def _claims(results: Mapping[str, Any], by_index: Mapping[int, Call]) -> list[dict[str, Any]]:
-    rows = []
-    for name, claim in (results.get("claims") or {}).items():
-        findings = claim.get("findings") or []
-        rows.append(
-            {
-                "name": name,
-                "says": CLAIMS.get(name, ""),
-                "verdict": VERDICTS.get(str(claim.get("verdict")), VERDICTS["unknown"]),
-                "numbers": {key: _number(value) for key, value in _counts(claim).items()},
-                "more": max(0, len(findings) - FINDINGS_MAX),
-                "findings": [_finding(finding, by_index) for finding in findings[:FINDINGS_MAX]],
-            }
-        )
-    return rows
+def _claims(results: Results, by_index: Mapping[int, Call]) -> list[dict[str, Any]]:
+    """Return the rows of the claims table: the violated claims, worst first, and then the others."""
+    violated = sorted(results.violated, key=severity.worst_first)
+    claims = {name: results.claims[name] for name in (*violated, *results.claims)}
+    return [
+        {
+            "name": name,
+            "says": CLAIMS.get(name, ""),
+            "severity": severity.severity_of(name) if name in violated else None,
+            "verdict": VERDICTS[claim.verdict],
+            "judged": "; ".join(filter(None, (summary(name, claim), exemptions(claim)))),
+            "more": max(0, len(claim.findings) - FINDINGS_MAX),
+            "findings": [_finding(finding, by_index) for finding in claim.findings[:FINDINGS_MAX]],
+        }
+        for name, claim in claims.items()
+    ]
 
 
-def _counts(claim: Mapping[str, Any]) -> dict[str, float]:
-    judged = {} if claim.get("judged") is None else {"judged": claim["judged"]}
-    exempted = {f"exempted ({reason})": count for reason, count in (claim.get("exempted") or {}).items()}
-    return {**(claim.get("numbers") or {}), **judged, **exempted}
-
-
-def _finding(finding: Mapping[str, Any], by_index: Mapping[int, Call]) -> dict[str, Any]:
-    first, _, rest = str(finding.get("message", "")).partition("\n")
-    operations = finding.get("operations") or []
+def _finding(finding: Finding, by_index: Mapping[int, Call]) -> dict[str, Any]:
+    first, _, rest = finding.message.partition("\n")
     return {
         "message": first,
         "rest": rest,
-        "verdict": str(finding.get("verdict", "unknown")),
-        "operations": [_operation(operation, by_index) for operation in operations[:OPERATIONS_MAX]],
-        "more": max(0, len(operations) - OPERATIONS_MAX),
-        "faults": [
-            f"{fault.get('kind')} of {plot_data.format_value(fault.get('targets') or [])}"
-            for fault in finding["faults"]
-        ]
-        if finding.get("faults")
-        else [],
+        "verdict": str(finding.verdict),
+        "operations": [_operation(operation, by_index) for operation in finding.operations[:OPERATIONS_MAX]],
+        "more": max(0, len(finding.operations) - OPERATIONS_MAX),
+        "faults": [f"{fault.kind} of {', '.join(fault.targets)}" for fault in finding.faults],
     }
 
 
-def _operation(operation: Mapping[str, Any], by_index: Mapping[int, Call]) -> dict[str, Any]:
+def _operation(operation: CitedOperation, by_index: Mapping[int, Call]) -> dict[str, Any]:
     """Return the table row for an operation that a finding cites, with its arguments and result if they are known."""
-    end = operation.get("end")
-    call = by_index.get(operation.get("index", -1))
+    call = by_index.get(operation.index)
     invoke, completion = (None, None) if call is None else (call.invoke, call.completion)
     return {
-        **operation,
-        "client": operation.get("process") if call is None else call.client,
+        **operation.to_dict(),
+        "client": operation.process if call is None else call.client,
         "asked": plot_data.format_value(invoke.value or {}) if invoke else "",
         "answer": plot_data.format_value(completion.value or {}) if completion else "",
-        "type": "open" if end is None else operation.get("type"),
+        "type": "open" if operation.end is None else operation.type,
     }
 
 
-def _number(value: float) -> str:
-    return f"{value:,}" if isinstance(value, int) else f"{value:,.3g}"
-
-
-def _named(results: Mapping[str, Any]) -> set[tuple[str, int]]:
+def _named(results: Results) -> set[tuple[str, int]]:
     """Return the (key, token) pairs that violations cite."""
     return {
-        (operation["key"], operation["token"])
-        for claim in (results.get("claims") or {}).values()
-        for finding in claim.get("findings") or []
-        if finding.get("verdict") == "invalid"
-        for operation in finding.get("operations") or []
-        if operation.get("key") is not None and operation.get("token") is not None
+        (operation.key, operation.token)
+        for claim in results.claims.values()
+        for finding in claim.findings
+        if finding.verdict is Verdict.INVALID
+        for operation in finding.operations
+        if operation.key is not None and operation.token is not None
     }
 
 
-def _coverage(results: Mapping[str, Any], minimums: Mapping[str, int]) -> list[dict[str, Any]]:
-    found = results.get("coverage") or {}
+def _coverage(results: Results, minimums: Mapping[str, int]) -> list[dict[str, Any]]:
+    found = results.coverage
     names = [*minimums, *(name for name in found if name not in minimums)]
     return [
         {

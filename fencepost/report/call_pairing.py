@@ -1,12 +1,13 @@
-"""Pairs a history's invocations with their completions."""
+"""The checker's operations, in the form that reports draw and describe."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 
-from checker.history import NEMESIS, Event
+from checker.history import Event
+from checker.operations import Operation, readable_operations
 from checker.timeline import Timeline
 
 
@@ -24,18 +25,12 @@ _ENDINGS = {"ok": Ending.OK, "fail": Ending.FAIL, "info": Ending.INFO}
 
 @dataclass(slots=True)
 class Call:
-    """An invocation and its completion, if any.
-
-    `client` is the caller's stable number, which stays the same when its process number changes.
-    """
+    """An operation, with the stable number of its client, which stays the same when the process number changes."""
 
     invoke: Event
-    client: int | str
-    completion: Event | None = None
-
-    @property
-    def ending(self) -> Ending:
-        return Ending.OPEN if self.completion is None else _ENDINGS[self.completion.type]
+    client: int
+    completion: Event | None
+    ending: Ending
 
     def asked(self, name: str) -> int | None:
         """Return an integer field of the invocation, or None."""
@@ -47,24 +42,20 @@ class Call:
 
 
 def pair(events: Sequence[Event]) -> list[Call]:
-    """Return all calls in invocation order.
+    """Return all calls in invocation order. The malformed events of a damaged history are skipped."""
+    return calls_of(readable_operations(events), Timeline.of(events))
 
-    Damaged histories are tolerated: a completion without an invocation is dropped, and if a process invokes twice its
-    first call stays open.
-    """
-    timeline = Timeline.of(events)
-    calls: list[Call] = []
-    running: dict[int | str, Call] = {}
-    for event in events:
-        if event.process == NEMESIS:
-            continue
-        if event.type == "invoke":
-            client = timeline.client(event.process) if isinstance(event.process, int) else event.process
-            call = running[event.process] = Call(event, client)
-            calls.append(call)
-        elif (call_ := running.pop(event.process, None)) is not None:
-            call_.completion = event
-    return calls
+
+def calls_of(operations: Iterable[Operation], timeline: Timeline) -> list[Call]:
+    return [
+        Call(
+            one.invoke,
+            timeline.client(one.process),
+            one.completion,
+            Ending.OPEN if one.completion is None else _ENDINGS[one.outcome],
+        )
+        for one in operations
+    ]
 
 
 def _number(event: Event, name: str) -> int | None:

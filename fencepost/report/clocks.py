@@ -7,12 +7,10 @@ is the node's response time.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeGuard
 
-from checker.history import Event
-from fencepost.report.plot_data import marks
+from checker.timeline import Timeline
 
 #: Maps each event field to the clock's name on the page.
 CLOCKS = {"lease_ms": "lease", "wall_ms": "wall"}
@@ -54,10 +52,10 @@ class Offsets:
         }
 
 
-def offsets(events: Iterable[Event]) -> list[Offsets]:
+def offsets(timeline: Timeline) -> list[Offsets]:
     """Return the offsets sorted by node and clock, skipping malformed samples."""
     found: dict[tuple[str, str], list[_Sample]] = {}
-    for time_ns, value in marks(events, "clocks"):
+    for time_ns, value in timeline.clocks:
         errors = value.get("error_ms")
         for field, clock in CLOCKS.items():
             samples = value.get(field)

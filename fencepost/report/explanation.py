@@ -7,21 +7,23 @@ It needs only one finding and the history, so it works for recorded histories as
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
+from checker import severity
 from checker.claims import catalog
 from checker.history import Event
 from checker.options import Options
 from checker.promises import EVERYTHING, Promises
 from cluster.wire.log import Record
 from fencepost.report import plot_data, suspect_slow_calls
-from fencepost.report.call_pairing import Call, Ending, pair
+from fencepost.report.call_pairing import Call, Ending
 from fencepost.report.glossary import MEANING_WITHOUT_LEASE, MEANINGS
-from fencepost.report.hold_intervals import Grant, grants_of
+from fencepost.report.history_view import HistoryView
+from fencepost.report.hold_intervals import Grant
 from fencepost.report.leaders import LeadershipPeriod, leaders
-from fencepost.report.phrases import asked_and_answered, describe_fault, format_seconds, headline
+from fencepost.report.phrases import asked_and_answered, describe_fault, headline, lease_left
 from fencepost.report.request_diagram import Diagram, diagram
 
 #: Limits that keep an explanation short.
@@ -131,6 +133,11 @@ def violations(results: Mapping[str, Any], claim: str | None = None) -> list[tup
     return sorted(found, key=lambda violation: rank(violation[0]))
 
 
+def worst_first(results: Mapping[str, Any], claim: str | None = None) -> list[tuple[str, Mapping[str, Any]]]:
+    """Return the `violations` in the order in which a reader should see them: safety before availability."""
+    return sorted(violations(results, claim), key=lambda violation: severity.worst_first(violation[0]))
+
+
 def first_violation(results: Mapping[str, Any], claim: str | None = None) -> tuple[str, Mapping[str, Any]] | None:
     """Return the claim and finding of the violation to explain first, or None if there is none."""
     return next(iter(violations(results, claim)), None)
@@ -140,24 +147,33 @@ def explain_finding(
     claim: str,
     finding: Mapping[str, Any],
     events: Sequence[Event],
-    clock_error: float = 0.0,
+    options: Options | float = 0.0,
     wire: Sequence[Record] = (),
 ) -> Explanation:
-    """Explain a finding, given in the form that it has in `results.json`."""
-    calls = pair(events)
+    """Explain a finding, given in the form that it has in `results.json`.
+
+    `options` are those of the check that found it, or just its clock error.
+    """
+    options = options if isinstance(options, Options) else Options(options)
+    if options.promises is None and (finding.get("data") or {}).get("endless"):
+        options = replace(options, promises=Promises(lease="never", survives=EVERYTHING))
+    return explain(claim, finding, HistoryView.of(events, options), wire)
+
+
+def explain(claim: str, finding: Mapping[str, Any], view: HistoryView, wire: Sequence[Record]) -> Explanation:
+    """Explain a finding of a history that has already been read."""
+    calls, last = view.calls, view.end
     cited = {operation["index"] for operation in finding.get("operations") or ()}
     cited |= _origins(finding, calls)
-    last = max((event.time for event in events), default=0)
     data = finding.get("data") or {}
-    endless = bool(data.get("endless"))
-    promises = Promises(lease="never", survives=EVERYTHING) if endless else None
-    grants = grants_of(events, Options(clock_error, promises=promises))
+    # The cited grants are copied, because the explanation adjusts their ends.
+    grants = [replace(one) if one.index in cited else one for one in view.grants]
     scene = _ExplanationBuilder(
         finding.get("key"),
         [call for call in calls if call.invoke.index in cited],
         {one.index: one for one in grants if one.index in cited},
         last,
-        clock_error,
+        view.options.clock_error,
         claim == "alone",
     )
     if scene.self_recorded:  # what matters is how long the programs kept working
@@ -182,10 +198,10 @@ def explain_finding(
     start, end = _frame(scene, both)
     faults = [
         fault
-        for fault in plot_data.faults(events)
+        for fault in plot_data.faults(view.timeline)
         if fault.state != "skipped" and fault.start <= end and (fault.healed is None or fault.healed >= start)
     ]
-    reigns = [reign for reign in leaders(events, last) if reign.time <= end and reign.end >= start]
+    reigns = [reign for reign in leaders(view.timeline, last) if reign.time <= end and reign.end >= start]
     for position, fault in enumerate(faults[:FAULTS_MAX]):
         what = describe_fault(fault.kind, fault.targets, fault.shape).rstrip(".")
         until = "" if fault.healed is None or fault.healed > end else f", until {fault.healed / 1e9:.3f} s"
@@ -211,15 +227,15 @@ def explain_finding(
     margin = max((end - start) // 12, 1_000_000)
     return Explanation(
         claim,
-        headline(claim, finding, None if both is None else both[1] - both[0]),
+        headline(claim, finding, view.timeline, None if both is None else both[1] - both[0]),
         tuple(step for step, _ in steps),
         tuple(rows),
         max(0, start - margin),
         min(max(last, end), end + margin),
         both,
-        MEANING_WITHOUT_LEASE if endless and claim == "mutual-exclusion" else MEANINGS.get(claim, ()),
+        MEANING_WITHOUT_LEASE if data.get("endless") and claim == "mutual-exclusion" else MEANINGS.get(claim, ()),
         sorted(cited),
-        diagram(finding, events, wire),
+        diagram(finding, view.events, wire),
         has_cause=cause is not None,
     )
 
@@ -227,7 +243,7 @@ def explain_finding(
 def _end_as_found(scene: _ExplanationBuilder, data: Mapping[str, Any]) -> None:
     """Order the finding's two overlapping grants first, and end the earlier one at the time that the checker gave.
 
-    That time reflects the lock's promises and exemptions, which the history alone does not show.
+    The finding decides, because the check may have had more evidence, or other rules, than the drawing has.
     """
     overlapping = data["operations"][-2:]
     scene.grants = dict(sorted(scene.grants.items(), key=lambda item: item[0] not in overlapping))
@@ -290,13 +306,7 @@ def _operations(scene: _ExplanationBuilder, finding: Mapping[str, Any], both: tu
         number = f" It is token {grant.token}." if grant.fenced else ""
         still = ""
         if both is not None and earlier is not None and grant.start == both[0]:
-            # A recording does not say whether the lock was given too early or kept too long.
-            early = (
-                ""
-                if scene.self_recorded
-                else f", so this is {format_seconds(earlier.in_force_until - grant.start)} too early"
-            )
-            still = f" Client {earlier.client} still holds it{early}."
+            still = f" Client {earlier.client} still holds it{lease_left(finding)}."
         scene.add_step(
             grant.start,
             f"{client} gets {grant.key}{' as well' if again else ''}",

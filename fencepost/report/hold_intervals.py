@@ -7,13 +7,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from checker.check import exemptions_of
-from checker.history import Event
 from checker.lock import overlaps
 from checker.lock.grant_intervals import LeaseTerms, by_time, calls_by_grant, reentries
 from checker.lock.sharing_policies import Permits, ReadersAndWriters
 from checker.lock.token_order_exclusion import Hold, Overlap, Undecided
 from checker.lock.tokenless_exclusion import in_any_order
-from checker.operations import Operation, readable_operations
+from checker.operations import Operation
 from checker.options import Options
 from checker.promises import Promises
 from checker.timeline import Timeline
@@ -46,11 +45,9 @@ class Grant:
     fenced: bool = True
 
 
-def grants_of(events: Sequence[Event], options: Options) -> list[Grant]:
-    """Return the grants as the checker sees them under these options, by start time. The history may be damaged."""
-    operations, timeline = readable_operations(events), Timeline.of(events)
+def grants_of(operations: Sequence[Operation], timeline: Timeline, options: Options, end: int) -> list[Grant]:
+    """Return the grants as the checker sees them under these options, by start time. The history ends at `end` ns."""
     exemptions = exemptions_of(operations, timeline, options)
-    end = max((event.time for event in events), default=0)
     by_key: dict[str, list[Operation]] = {}
     for one in operations:
         by_key.setdefault(one.key, []).append(one)

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass
 
-from checker.history import Event
-from fencepost.report import plot_data
+from checker.timeline import NANOSECONDS, Timeline
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,12 +21,12 @@ class LeadershipPeriod:
     row: int
 
 
-def leaders(events: Iterable[Event], last: int) -> list[LeadershipPeriod]:
+def leaders(timeline: Timeline, last: int) -> list[LeadershipPeriod]:
     """Return all observed periods of leadership.
 
     Two leaders in one term are a bug, so neither ends the other's period.
     """
-    seen = [(time, str(value.get("node")), value.get("term")) for time, value in plot_data.marks(events, "leader")]
+    seen = [(round(one.time_s * NANOSECONDS), one.node, one.term) for one in timeline.leaders]
     ends: list[int] = []
     reigns = []
     for position, (time, node, term) in enumerate(seen):

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from checker.claims import catalog
 from checker.faults.traits import traits
-from checker.operations import GAVE_UP
+from checker.operations import GAVE_UP, LOST
+from checker.timeline import Timeline
 from fencepost.report.call_pairing import Call, Ending
 
 
@@ -32,10 +34,15 @@ def asked_and_answered(call: Call) -> str:
         "acquire": f"asks for {key}",
         "release": f"releases {key}{of_token}",
         "inspect": f"asks who holds {key}",
+        LOST: f"asks whether it still holds {key}",
         "renew": f"renews {key}{of_token}",
         "write": f"writes under {key}{of_token}",
         "read": f"reads the value under {key}",
     }.get(f, f"calls {f} on {key}{of_token}")
+    if f == LOST and call.ending is Ending.OK:
+        return f"is told that it has lost {key}"
+    if f == LOST and error == "held":
+        return f"is told that it still holds {key}"
     if call.ending is Ending.OPEN:
         return f"{asked} and never gets a reply"
     if call.completion is not None and error in GAVE_UP:
@@ -58,27 +65,52 @@ def format_seconds(ns: int) -> str:
     return f"{ns / 1e3:.0f} µs" if ns < 1_000_000 else f"{ns / 1e9:.3f} s"
 
 
-def headline(claim: str, finding: Mapping[str, Any], both_ns: int | None) -> str:
-    """Describe the violation in one sentence that does not rely on the names of claims."""
-    key = finding.get("key")
+def lease_left(finding: Mapping[str, Any]) -> str:
+    """Return ", with 2.9 s of its lease left" for an overlap's first holder, or "" if it had no lease that expires."""
+    left_s = (finding.get("data") or {}).get("lease_left_s")
+    if not left_s or left_s < 0:
+        return ""
+    return f", with {f'{left_s:.1f} s' if left_s >= 1 else format_seconds(round(left_s * 1e9))} of its lease left"
+
+
+def _overlap(finding: Mapping[str, Any], timeline: Timeline) -> str | None:
+    """Say who acquired the lock while who held it; None if the finding does not name two grants."""
+    cited = {operation.get("index"): operation for operation in finding.get("operations") or ()}
+    pair = [cited[index] for index in (finding.get("data") or {}).get("operations", ())[-2:] if index in cited]
+    if len(pair) < 2:
+        return None
+    first, second = (timeline.client(operation["process"]) for operation in pair)
+    key, left = finding.get("key"), lease_left(finding)
+    if pair[1].get("f") != "acquire":  # the second grant shows only in a later answer
+        return f"Token {pair[1].get('token')} held {key} while client {first} held it{left}"
+    if first == second:
+        return f"Client {second} acquired {key} again while it still held it{left}"
+    return f"Client {second} acquired {key} while client {first} held it{left}"
+
+
+def headline(claim: str, finding: Mapping[str, Any], timeline: Timeline, both_ns: int | None) -> str:
+    """Describe the violation in one sentence that does not rely on the names of claims.
+
+    `both_ns` is how long two of the cited grants overlapped, if they did.
+    """
+    key, data = finding.get("key"), finding.get("data") or {}
     lock = f"lock {key}" if key is not None else "a lock"
-    kind = (finding.get("data") or {}).get("kind")
-    tokens = (finding.get("data") or {}).get("tokens") or []
-    processes = {operation.get("process") for operation in finding.get("operations") or ()}
-    if both_ns is not None:
-        who = f"Two clients held {lock}" if len(processes) > 1 else f"One client held {lock} twice"
-        return f"{who} at once, for {format_seconds(both_ns)}"
-    early_s = (finding.get("data") or {}).get("early_s")
-    if claim == "permits" and (beside := (finding.get("data") or {}).get("beside")):
+    kind, tokens = data.get("kind"), data.get("tokens") or []
+    clients = [timeline.client(operation.get("process") or 0) for operation in finding.get("operations") or ()]
+    if claim == "permits" and (beside := data.get("beside")):
         return f"{len(beside) + 2} clients held {lock} at once, but its limit is {len(beside) + 1}"
-    if claim == "mutual-exclusion" and early_s is not None:
-        return f"{lock[0].upper()}{lock[1:]} had a new holder {format_seconds(round(early_s * 1e9))} too early"
+    if claim in catalog.EXCLUSION and claim != "alone" and (overlap := _overlap(finding, timeline)) is not None:
+        return overlap
     if claim == "fencing" and kind == "duplicate" and tokens:
         return f"Token {tokens[0]} was issued twice"
-    if claim == "fencing" and len(tokens) == 2:
-        return f"A later holder of {lock} got a smaller token: {tokens[1]} after {tokens[0]}"
+    if claim == "fencing" and len(tokens) == 2 and clients:
+        acquired = f"Client {clients[-1]} acquired {finding['operations'][-1].get('key')}"
+        return f"{acquired} with the stale token {tokens[1]}, after token {tokens[0]} had been issued"
+    if both_ns is not None:
+        who = f"Two clients held {lock}" if len(set(clients)) > 1 else f"One client held {lock} twice"
+        return f"{who} at once, for {format_seconds(both_ns)}"
     if claim == "resource" and len(tokens) == 2:
-        return f"The resource accepted a write with the old token {tokens[1]} after one with {tokens[0]}"
+        return f"The resource accepted a write with the stale token {tokens[1]} after one with {tokens[0]}"
     if claim == "leases":
         held_on = f"{lock[0].upper()}{lock[1:]} stayed held long after its lease"
         return held_on if kind == "late" else f"A client lost {lock} while its lease was running"

@@ -7,7 +7,7 @@ from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from checker.history import NEMESIS, Event
+from checker.timeline import Timeline
 from fencepost.report.call_pairing import Call, Ending
 from fencepost.report.key_lanes import Lane
 
@@ -17,8 +17,6 @@ US = 1_000
 POINTS_MAX = 50_000
 #: The approximate number of bars in the rate plot.
 BINS = 160
-#: Nemesis events that are not faults.
-_NOT_FAULTS = frozenset({"leader", "phase", "ready", "counters", "clocks", "place"})
 
 
 class InternTable:
@@ -101,49 +99,34 @@ def _round_width(width_ms: float) -> float:
     return width_ms
 
 
-@dataclass(slots=True)
+@dataclass(frozen=True, slots=True)
 class Fault:
-    """One fault of the history. Times are in ns; `healed` is None if it lasted until the end."""
+    """One fault as a report shows it. Times are in ns; `healed` is None if it lasted until the end."""
 
     id: str
     kind: str
     start: int
-    healed: int | None = None
-    targets: str = ""
-    shape: str = ""
-    detail: str = ""
-    evidence: str = ""
-    state: str = "not confirmed"
+    healed: int | None
+    targets: str
+    shape: str
+    detail: str
+    evidence: str
+    state: str
 
 
-def faults(events: Iterable[Event]) -> list[Fault]:
+def faults(timeline: Timeline) -> list[Fault]:
     """Return the faults in order of their start."""
-    found: dict[str, Fault] = {}
-    for event in events:
-        if event.process != NEMESIS or event.f in _NOT_FAULTS or not isinstance(event.value, dict):
-            continue
-        value = event.value
-        identity, action = f"{event.f} {value.get('fault')}", value.get("action")
-        fault = found.get(identity)
-        if fault is None:
-            fault = found[identity] = Fault(str(value.get("fault", "")), event.f, event.time)
-        if value.get("targets"):
-            fault.targets = format_value(value["targets"])
-        if isinstance(detail := value.get("detail"), dict):
-            fault.shape = str(detail.get("shape") or "")
-            fault.detail = format_value({name: item for name, item in detail.items() if name != "shape"})
-        if action == "injected":
-            fault.state = "took effect"
-            fault.evidence = str(value.get("evidence") or "")
-        elif action == "skipped":
-            fault.state = "skipped"
-            fault.evidence = str(value.get("reason") or "")
-            fault.healed = event.time
-        elif action == "healed":
-            fault.healed = event.time
-            if value.get("evidence"):
-                fault.evidence += ("; then: " if fault.evidence else "") + str(value["evidence"])
-    return list(found.values())
+    found = []
+    for one in timeline.logged:
+        detail = dict(timeline.details.get(one.id, {}))
+        shape = str(detail.pop("shape", None) or "")
+        evidence = "; then: ".join(filter(None, (one.evidence, one.healing_evidence)))
+        state = "took effect" if one.injected else "skipped" if one.skipped else "not confirmed"
+        targets = ", ".join(one.targets)
+        found.append(
+            Fault(one.id, one.kind, one.start_ns, one.end_ns, targets, shape, format_value(detail), evidence, state)
+        )
+    return found
 
 
 def format_value(value: Any) -> str:
@@ -154,11 +137,6 @@ def format_value(value: Any) -> str:
             return " ".join(f"{source}→{target}" for source, target in value)
         return ", ".join(format_value(item) for item in value)
     return str(value)
-
-
-def marks(events: Iterable[Event], name: str) -> list[tuple[int, dict[str, Any]]]:
-    """Return (time in ns, value) for each nemesis event of one kind."""
-    return [(event.time, event.value or {}) for event in events if event.process == NEMESIS and event.f == name]
 
 
 def latencies(calls: Iterable[Call]) -> list[dict[str, Any]]:

@@ -45,8 +45,8 @@ def run_info(outcome: Outcome) -> report.RunInfo:
     """Collect the run's metadata and notices for the report."""
     scenario = outcome.scenario
     stored = StoredRun(outcome.folder)
-    options = stored.planned_rules.options if stored.has_rules else None
-    promises = None if options is None else options.promises
+    options = stored.drawing_options
+    promises = options.promises
     leased = promises is None or promises.lease != "never"
     subject = outcome.folder.subject()
     facts = {
@@ -72,7 +72,6 @@ def run_info(outcome: Outcome) -> report.RunInfo:
         notices.append(f"The workload was stopped at the first violation: {outcome.enough}.")
     if outcome.results is not None:
         notices += [f"Coverage is too low: {cause}" for cause in outcome.results.below_floor]
-        notices += outcome.results.warnings
     return report.RunInfo(
         title=scenario.name,
         facts=facts,

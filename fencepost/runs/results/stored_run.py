@@ -27,6 +27,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.results import judging, node_evidence, record
 from fencepost.runs.results.record import Record, Rules
 from fencepost.scenario import Scenario, ScenarioError, adapters, read
+from fencepost.stored_results import results_of
 
 #: How much of a history's end to search for the last phase marker. Only pending calls complete after it.
 TAIL_BYTES = 1_000_000
@@ -68,7 +69,7 @@ class StoredRun:
     def results(self) -> checker.Results | None:
         """The stored verdicts, or None if nothing was checked or the file is damaged."""
         with contextlib.suppress(msgspec.ValidationError, RecursionError):
-            return msgspec.convert(self._document, checker.Results) if self._document.get("claims") else None
+            return results_of(self._document) if self._document.get("claims") else None
         return None
 
     @property
@@ -139,6 +140,14 @@ class StoredRun:
             raise UserError(
                 f"the run's scenario cannot be read; check {self.folder.history} directly instead:\n{problem}"
             ) from problem
+
+    @property
+    def drawing_options(self) -> checker.Options:
+        """The options for explaining a stored finding. Unlike a verdict, a drawing can do with the defaults."""
+        with contextlib.suppress(UserError):
+            if self.has_rules:
+                return self.planned_rules.options
+        return checker.Options()
 
     @property
     def claims(self) -> tuple[str, ...]:

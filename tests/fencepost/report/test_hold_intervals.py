@@ -8,12 +8,16 @@ from msgspec import structs
 import checker
 from checker import Options, Promises
 from fencepost.report import explanation as story
-from fencepost.report.hold_intervals import grants_of
+from fencepost.report.history_view import HistoryView
 from tests.checker import script
 from tests.checker.compare import waiting_history_of
 
 MS = 1_000_000
 TWO = "0 acquire a\n0 ok\n@ {}\n1 acquire a\n1 ok"
+
+
+def grants_of(events, options):
+    return HistoryView.of(events, options).grants
 
 
 def test_bars_are_red_exactly_if_the_checker_finds_an_overlap():

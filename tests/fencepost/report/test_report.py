@@ -9,10 +9,11 @@ import pytest
 import checker
 from checker import History, Options, run_warnings
 from checker.history import Event
+from checker.timeline import Timeline
 from fencepost.report import RunInfo, render
 from fencepost.report.call_pairing import pair
 from fencepost.report.clocks import SAMPLES_MAX, offsets
-from fencepost.report.hold_intervals import grants_of
+from fencepost.report.history_view import HistoryView
 from fencepost.report.key_lanes import GRANTS_MAX, LANES_MAX, lanes
 from fencepost.report.plot_data import POINTS_MAX, faults, points, rates
 from tests.fencepost.pages import HOSTILE, Page
@@ -84,7 +85,7 @@ def test_a_token_that_was_granted_twice_is_drawn_twice_in_red() -> None:
     for process, at in ((0, 10.0), (1, 500.0)):
         script.call(at, 5, process, "acquire", {"lease_ms": 100}, "ok", {"token": 1}, key="a")
         script.call(at + 20, 5, process, "release", {"token": 1}, "ok", key="a")
-    lane = lanes(grants_of(script.events(), Options())).lanes[0]
+    lane = lanes(HistoryView.of(script.events(), Options()).grants).lanes[0]
     assert [(grant.client, grant.red, grant.end) for grant in lane.grants] == [(0, True, 30 * MS), (1, True, 520 * MS)]
 
 
@@ -93,7 +94,7 @@ def test_a_bar_ends_with_the_lease_and_shows_what_was_believed_beyond() -> None:
     script.call(10, 5, 0, "acquire", {"lease_ms": 100}, "ok", {"token": 1}, key="a")
     script.call(300, 5, 0, "release", {"token": 1}, "fail", key="a", error="not-held")
     script.call(400, 5, 1, "acquire", {"lease_ms": 100}, "ok", {"token": 2}, key="a")
-    first, second = lanes(grants_of(script.events(), Options())).lanes[0].grants
+    first, second = lanes(HistoryView.of(script.events(), Options()).grants).lanes[0].grants
     assert (first.start, first.end, first.believed) == (15 * MS, 110 * MS, 300 * MS)
     assert first.released == "fail: not-held"
     assert (second.in_force_until, second.released) == (500 * MS, "")
@@ -105,7 +106,7 @@ def test_a_release_that_surely_failed_leaves_a_grant_in_force() -> None:
         script.call(10, 5, 0, "acquire", {"lease_ms": 1000}, "ok", {"token": 1}, key="a")
         script.call(50, 5, 0, "release", {"token": 1}, type, key="a", error=error)
         script.call(100, 5, 1, "acquire", {"lease_ms": 1000}, "ok", {"token": 2}, key="a")
-        return [grant.red for grant in lanes(grants_of(script.events(), Options())).lanes[0].grants]
+        return [grant.red for grant in lanes(HistoryView.of(script.events(), Options()).grants).lanes[0].grants]
 
     assert reds("fail", "no-leader") == [True, True]
     assert reds("info", "timeout") == [False, False]
@@ -125,9 +126,10 @@ def test_a_damaged_history_makes_a_page() -> None:
         Event(2, 3, 4, "invoke", "release", None, {"token": True}),
         Event(3, 4, "nemesis", "info", "partition", value={"fault": ["odd"], "targets": 3}),
         Event(4, 5, "nemesis", "info", "leader"),
+        Event(5, 6, 5, "invoke", "acquire", "a"),
     ]
     page = Page(render(events, {"verdict": "unknown", "claims": {}}, RunInfo()))
-    assert page.data["calls"] == 2
+    assert page.data["calls"] == 1
 
 
 def test_a_huge_history_is_thinned_out_and_says_so() -> None:
@@ -172,7 +174,7 @@ def test_a_fault_that_was_skipped_or_never_healed_is_told_apart() -> None:
     script.nemesis(2, "pause", fault="f2", action="inject", targets=["n1"])
     script.nemesis(3, "pause", fault="f2", action="injected", targets=["n1"], evidence="state T")
     assert run_warnings.skipped(script.events()) == ("the fault f1 (kill) did not take place: no leader is known",)
-    skipped, lasting = faults(script.events())
+    skipped, lasting = faults(Timeline.of(script.events()))
     assert (skipped.state, skipped.evidence) == ("skipped", "no leader is known")
     assert (lasting.state, lasting.evidence, lasting.healed) == ("took effect", "state T", None)
 
@@ -234,14 +236,14 @@ def test_without_samples_there_is_no_plot_of_clocks() -> None:
     "value", [None, {}, {"lease_ms": 3}, {"lease_ms": {"n1": "late"}}, {"wall_ms": {"n1": True, "n2": 1e300}}]
 )
 def test_what_is_no_sample_of_a_clock_is_left_out(value: Any) -> None:
-    assert offsets([Event(0, 1, "nemesis", "info", "clocks", value=value)]) == []
+    assert offsets(Timeline.of([Event(0, 1, "nemesis", "info", "clocks", value=value)])) == []
 
 
 def test_thinned_samples_of_clocks_keep_every_excursion() -> None:
     script = Script()
     for second in range(SAMPLES_MAX * 3):
         script.nemesis(second * 1_000, "clocks", lease_ms={"n1": {777: 900.0, 5_000: -40.0}.get(second, 0.0)})
-    (found,) = offsets(script.events())
+    (found,) = offsets(Timeline.of(script.events()))
     assert (found.drawn <= SAMPLES_MAX, found.total) == (True, SAMPLES_MAX * 3)
     assert found.times_ms == sorted(found.times_ms)
     assert found.offsets_ms[found.times_ms.index(777_000.0)] == max(found.offsets_ms) == 900.0
@@ -253,7 +255,7 @@ def test_grants_whose_leases_nobody_told_are_not_red_for_being_kept() -> None:
     script = Script()
     for at, token in ((10, 1), (100, 2), (200, 3)):
         script.call(at, 5, token, "acquire", {}, "ok", {"token": token}, key="a")
-    assert [grant.red for grant in lanes(grants_of(script.events(), Options())).lanes[0].grants] == [
+    assert [grant.red for grant in lanes(HistoryView.of(script.events(), Options()).grants).lanes[0].grants] == [
         False,
         False,
         False,
