@@ -96,7 +96,8 @@ def check(request: Request, events_wanted: bool = True) -> tuple[checker.Results
 
         history = checker.read(request.path)
         results = request.run.judge(history, Rules(tuple(request.claims), request.options))
-        return replace(results, warnings=(*results.warnings, *request.warnings)), history.events
+        changed = () if request.options != request.run.options else tuple(request.run.disagreements(results))
+        return replace(results, warnings=(*results.warnings, *request.warnings, *changed)), history.events
     results, events = _check(request, events_wanted)
     small = sum(results.operations.values()) <= minimal_counterexample.OPERATIONS_MAX_FOR_PARTS
     if "linearizable" in results.violated and request.reading.model is None and small:

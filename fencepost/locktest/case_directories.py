@@ -40,7 +40,7 @@ def prepare_case(scenario: Scenario, rules: record.Rules, title: str, folder: Ru
 
 def write_reports(outcome: Outcome) -> None:
     events, results = checker.read(outcome.folder.history).events, outcome.to_dict()
-    bug_report.write(outcome.folder, results, events, outcome.scenario.clock_error)
+    bug_report.write(outcome.folder, results, events)
     analysis.write_report(outcome.folder.report, events, results, analysis.run_info(outcome))
 
 

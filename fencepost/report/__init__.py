@@ -16,13 +16,12 @@ from typing import Any
 import jinja2
 from markupsafe import Markup
 
-from checker import severity
+from checker import judged_summary, severity
 from checker.claims.coverage import MINIMUM_KEYS
 from checker.history import Event
 from checker.options import Options
 from checker.verdict import CitedOperation, Finding, Results, Verdict
 from cluster.wire.log import Record
-from fencepost.claim_summaries import exemptions, summary
 from fencepost.report import clocks, plot_data, timeline_drawing
 from fencepost.report import explanation as story
 from fencepost.report.call_pairing import Call, Ending
@@ -196,7 +195,8 @@ def _claims(results: Results, by_index: Mapping[int, Call]) -> list[dict[str, An
             "says": CLAIMS.get(name, ""),
             "severity": severity.severity_of(name) if name in violated else None,
             "verdict": VERDICTS[claim.verdict],
-            "judged": "; ".join(filter(None, (summary(name, claim), exemptions(claim)))),
+            "judged": judged_summary.describe(name, claim),
+            "exempted": claim.exempted,
             "more": max(0, len(claim.findings) - FINDINGS_MAX),
             "findings": [_finding(finding, by_index) for finding in claim.findings[:FINDINGS_MAX]],
         }

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from checker.claims import catalog
 from checker.faults.traits import traits
 from checker.operations import GAVE_UP, LOST
 from checker.timeline import Timeline
@@ -68,24 +67,21 @@ def format_seconds(ns: int) -> str:
 def lease_left(finding: Mapping[str, Any]) -> str:
     """Return ", with 2.9 s of its lease left" for an overlap's first holder, or "" if it had no lease that expires."""
     left_s = (finding.get("data") or {}).get("lease_left_s")
-    if not left_s or left_s < 0:
+    if not left_s:
         return ""
     return f", with {f'{left_s:.1f} s' if left_s >= 1 else format_seconds(round(left_s * 1e9))} of its lease left"
 
 
 def _overlap(finding: Mapping[str, Any], timeline: Timeline) -> str | None:
-    """Say who acquired the lock while who held it; None if the finding does not name two grants."""
-    cited = {operation.get("index"): operation for operation in finding.get("operations") or ()}
-    pair = [cited[index] for index in (finding.get("data") or {}).get("operations", ())[-2:] if index in cited]
-    if len(pair) < 2:
+    """Say who acquired the lock while who held it; None if the finding's data does not name both."""
+    data = finding.get("data") or {}
+    clients = {one.get("index"): timeline.client(one["process"]) for one in finding.get("operations") or ()}
+    holder, rival = clients.get(data.get("holder", -1)), clients.get(data.get("rival", -1))
+    if holder is None or rival is None:
         return None
-    first, second = (timeline.client(operation["process"]) for operation in pair)
-    key, left = finding.get("key"), lease_left(finding)
-    if pair[1].get("f") != "acquire":  # the second grant shows only in a later answer
-        return f"Token {pair[1].get('token')} held {key} while client {first} held it{left}"
-    if first == second:
-        return f"Client {second} acquired {key} again while it still held it{left}"
-    return f"Client {second} acquired {key} while client {first} held it{left}"
+    if holder == rival:
+        return f"Client {rival} acquired {finding.get('key')} again while it still held it{lease_left(finding)}"
+    return f"Client {rival} acquired {finding.get('key')} while client {holder} held it{lease_left(finding)}"
 
 
 def headline(claim: str, finding: Mapping[str, Any], timeline: Timeline, both_ns: int | None) -> str:
@@ -99,14 +95,14 @@ def headline(claim: str, finding: Mapping[str, Any], timeline: Timeline, both_ns
     clients = [timeline.client(operation.get("process") or 0) for operation in finding.get("operations") or ()]
     if claim == "permits" and (beside := data.get("beside")):
         return f"{len(beside) + 2} clients held {lock} at once, but its limit is {len(beside) + 1}"
-    if claim in catalog.EXCLUSION and claim != "alone" and (overlap := _overlap(finding, timeline)) is not None:
+    if (overlap := _overlap(finding, timeline)) is not None:
         return overlap
     if claim == "fencing" and kind == "duplicate" and tokens:
         return f"Token {tokens[0]} was issued twice"
     if claim == "fencing" and len(tokens) == 2 and clients:
         acquired = f"Client {clients[-1]} acquired {finding['operations'][-1].get('key')}"
         return f"{acquired} with the stale token {tokens[1]}, after token {tokens[0]} had been issued"
-    if both_ns is not None:
+    if both_ns is not None and not data.get("stale_token"):
         who = f"Two clients held {lock}" if len(set(clients)) > 1 else f"One client held {lock} twice"
         return f"{who} at once, for {format_seconds(both_ns)}"
     if claim == "resource" and len(tokens) == 2:

@@ -182,7 +182,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
         progress.enter("drawing")
         try:
             with _best_effort("issue.md could not be written"):
-                bug_report.write(folder, outcome.to_dict(), history.events, scenario.clock_error)
+                bug_report.write(folder, outcome.to_dict(), history.events)
             warning = analysis.write_report(
                 folder.report, history.events, outcome.to_dict(), analysis.run_info(outcome)
             )

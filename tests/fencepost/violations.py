@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from tests.fencepost.synthetic import Script
 
+TWO_HOLDERS = "Client 8 acquired k1 while client 3 held it, with 0.836 s of its lease left"
+
 
 def two_holders(key: str = "k1") -> Script:
     """n1 is cut off with its lease running, and n2 gives the lock to somebody else 0.836 s too early."""

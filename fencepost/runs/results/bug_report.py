@@ -7,27 +7,23 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from checker.history import Event
-from cluster.wire import log
 from fencepost.atomic_files import write_text
 from fencepost.report import explanation
 from fencepost.report.explanation import Step
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results.stored_run import StoredRun
 from fencepost.terminal_escaping import escape_controls
 
 #: Longer scenarios are only attached.
 SCENARIO_LINES_MAX = 40
 
 
-def write(folder: RunFolder, results: Mapping[str, Any], events: Sequence[Event], clock_error: float) -> None:
-    """Write the run's `issue.md` if the results have a violation. Raises OSError."""
-    if (violation := explanation.first_violation(results)) is not None:
-        write_text(
-            folder.issue,
-            "\n".join(
-                _lines(folder, explanation.explain_finding(*violation, events, clock_error, log.read(folder.wire)))
-            )
-            + "\n",
-        )
+def write(folder: RunFolder, results: Mapping[str, Any], events: Sequence[Event]) -> None:
+    """Write the run's `issue.md` about the worst violation in the results, if there is one. Raises OSError."""
+    for violation in explanation.worst_first(results)[:1]:
+        stored = StoredRun(folder)
+        told = explanation.explain_finding(*violation, events, stored.drawing_options, stored.wire)
+        write_text(folder.issue, "\n".join(_lines(folder, told)) + "\n")
 
 
 def steps(explanation: Sequence[Step]) -> str:

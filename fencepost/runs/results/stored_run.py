@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from functools import cached_property
@@ -17,6 +18,7 @@ import msgspec
 
 import checker
 from checker.history import NEMESIS
+from checker.verdict import Verdict
 from cluster import systems
 from cluster.places.ownership_markers import Harness
 from cluster.registry import UnknownNameError
@@ -135,11 +137,14 @@ class StoredRun:
         try:
             promised = (self.folder.section("library") or self.folder.section("system")).get("promises")
             promises = checker.Promises.of(promised) if isinstance(promised, dict) else adapters.promises(self.scenario)
-            return judging.rules_of(self.scenario, self.tokens_span_keys is True, promises)
+            rules = judging.rules_of(self.scenario, self.tokens_span_keys is True, promises)
         except (ScenarioError, checker.PromiseError) as problem:
             raise UserError(
                 f"the run's scenario cannot be read; check {self.folder.history} directly instead:\n{problem}"
             ) from problem
+        # The default claims have grown since.
+        checked = rules.claims if self.results is None else self.results.claims
+        return Rules(tuple(claim for claim in rules.claims if claim in checked), rules.options)
 
     @property
     def drawing_options(self) -> checker.Options:
@@ -182,6 +187,16 @@ class StoredRun:
         proxied = self.record is not None or self.folder.path.resolve().parent.name == self.folder.cases.name
         history = history or checker.read(self.folder.history)
         return judging.judge(history, rules or self.rules, self.wire if proxied else ())
+
+    def disagreements(self, results: checker.Results) -> Iterator[str]:
+        """Yield a warning for each claim on which a new check by the run's rules contradicts the stored verdict."""
+        for claim, then in self.results.claims.items() if self.results else ():
+            now = results.claims.get(claim, then)
+            if (now.verdict is Verdict.INVALID) != (then.verdict is Verdict.INVALID):
+                yield (
+                    f"{claim} was {then.verdict.label} when Fencepost {self.folder.recorded().get('fencepost')} checked"
+                    " this run: either the checker or the run's files have changed since"
+                )
 
     @cached_property
     def _document(self) -> dict[str, Any]:

@@ -49,6 +49,6 @@ def test_a_lock_that_is_not_renewed_any_more(tmp_path: Path) -> None:
     environment = {**os.environ, "PYTHONPATH": str(tmp_path / "installed"), "PYTEST_ADDOPTS": ""}
     done = subprocess.run([*command, *chosen], cwd=suite, env=environment, capture_output=True, text=True)
     assert done.returncode == 1, done.stdout + done.stderr
-    assert "Two clients held lock k1 at once" in done.stdout, done.stdout
+    assert "acquired k1 while client" in done.stdout, done.stdout
     assert "FAILED tests/test_chaos.py" in done.stdout
     assert " passed" in done.stdout, "the library's own tests go on as before"

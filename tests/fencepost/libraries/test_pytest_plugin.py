@@ -157,7 +157,7 @@ def test_a_lock_of_ones_own(project: pytest.Pytester) -> None:
         "tests/test_locks.py::test_lock[Generous]": "FAILED",
         "tests/test_locks.py::test_lock[made]": "FAILED",
     }, said
-    assert "Two clients held lock" in said
+    assert " while client " in said
 
 
 def test_an_unused_plugin_loads_next_to_nothing() -> None:

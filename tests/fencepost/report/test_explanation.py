@@ -9,12 +9,15 @@ import re
 import pytest
 
 import checker
+from checker import severity
 from checker.promises import Promises
 from fencepost.report import RunInfo, explanation, operation_diagram, render, timeline_drawing
+from fencepost.report.call_pairing import pair
+from fencepost.report.phrases import format_seconds
 from tests.fencepost.pages import HOSTILE, Page
 from tests.fencepost.synthetic import Script
 from tests.fencepost.typed import fencepost, written
-from tests.fencepost.violations import two_holders
+from tests.fencepost.violations import TWO_HOLDERS, two_holders
 
 
 def told(script: Script, *claims: str) -> explanation.Explanation:
@@ -28,7 +31,7 @@ def told(script: Script, *claims: str) -> explanation.Explanation:
 def test_two_holders_are_told_as_what_a_client_suffers():
     tale = told(two_holders())
     assert tale.claim == "mutual-exclusion"
-    assert tale.headline == "Two clients held lock k1 at once, for 0.836 s"
+    assert tale.headline == TWO_HOLDERS
     assert [step.what for step in tale.steps] == [
         "Client 3 gets k1",
         "n1 is cut off (isolated-leader)",
@@ -38,7 +41,7 @@ def test_two_holders_are_told_as_what_a_client_suffers():
     ]
     assert (
         tale.steps[3].more
-        == " from n2, for 1 s. It is token 42. Client 3 still holds it, so this is 0.836 s too early."
+        == " from n2, for 1 s. It is token 42. Client 3 still holds it, with 0.836 s of its lease left."
     )
     assert [row.name for row in tale.rows] == ["fault", "leader", "client 3", "client 8"]
     assert tale.both == (9_126_000_000, 9_962_000_000)
@@ -59,10 +62,11 @@ def test_a_lock_without_expiry_has_no_lease_and_short_times_are_not_nothing(rele
     found = explanation.first_violation(checker.check(events, ("mutual-exclusion",), options).to_dict())
     tale = explanation.explain_finding(*found, events)
     assert "lease" not in found[1]["message"]
-    assert tale.headline == f"Two clients held lock k1 at once, for {lasts}"
+    assert tale.headline == "Client 1 acquired k1 while client 0 held it"
+    assert format_seconds(tale.both[1] - tale.both[0]) == lasts
     assert [step.what + step.more for step in tale.steps] == [
         "Client 0 gets k1 from n1.",
-        f"Client 1 gets k1 as well from n1. Client 0 still holds it, so this is {lasts} too early.",
+        "Client 1 gets k1 as well from n1. Client 0 still holds it.",
         *["Client 0 releases k1."] * released,
     ]
 
@@ -144,7 +148,7 @@ def test_story_and_finding_agree_however_the_first_grant_ends(f, ending, error, 
     script.call(9_300, 5, 3, f, {"token": 41}, ending, key="k1", error=error)
     _, finding = explanation.first_violation(checker.check(script.events(), ("mutual-exclusion",)).to_dict())
     tale = told(script)
-    assert tale.headline.endswith(f"for {finding['data']['early_s']:.3f} s")
+    assert (tale.both[1] - tale.both[0]) / 1e9 == pytest.approx(finding["data"]["early_s"])
     assert tale.steps[-1].what == last
 
 
@@ -167,7 +171,7 @@ def test_the_first_screen_has_the_headline_both_holders_and_the_fault():
     results = checker.check(events, ("mutual-exclusion",)).to_dict()
     page = render(events, results, RunInfo(title="night", command="fencepost repro x", repro="name: night\n"))
     first = page[: page.index('<section class="tiles"')]
-    assert re.search("<h1>Two clients held lock k1 at once, for 0.836 s</h1>", first)
+    assert f"<h1>{TWO_HOLDERS}</h1>" in first
     for words in (
         "client 3",
         "client 8",
@@ -227,7 +231,7 @@ def test_explain_tells_of_a_history_and_of_none(tmp_path):
     violated, calm = written(tmp_path / "violated.jsonl", events), written(tmp_path / "calm.jsonl", events[:4])
     result = fencepost("explain", violated)
     assert result.returncode == 1
-    assert result.stdout.startswith("Two clients held lock k1 at once, for 0.836 s")
+    assert result.stdout.startswith(TWO_HOLDERS)
     assert "4. 9.126 s  Client 8 gets k1 as well" in result.stdout
     assert json.loads(fencepost("explain", violated, "--json").stdout)["claim"] == "mutual-exclusion"
     assert fencepost("explain", calm).returncode == 0
@@ -246,7 +250,7 @@ def test_explain_selects_a_violation_and_never_denies_one(tmp_path):
         script.at(turn * 2000, turn, "invoke", "acquire", {"lease_ms": 1000}, key="k1", node="n1")
         script.at(turn * 2000 + 5, turn, "ok", "acquire", {"token": 100 - turn}, key="k1", node="n1")
     falling = written(tmp_path / "falling.jsonl", script.events())
-    assert "smaller token: 98" in fencepost("explain", falling, "--finding", "2").stdout
+    assert "stale token 98" in fencepost("explain", falling, "--finding", "2").stdout
 
 
 def test_grants_that_never_met_are_not_drawn_as_if_they_had(tmp_path):
@@ -276,3 +280,42 @@ def test_a_client_keeps_its_number_after_an_unknown_outcome():
     assert not re.search("(?i)(client|process) 3", page.text)
     assert sorted(map(str, page.data["processes"])) == ["0", "1"]
     assert "client_1" in operation_diagram.mermaid(script.events(), results.claims["mutual-exclusion"].findings[0])
+
+
+@pytest.mark.parametrize("f", ["busy", "moment", "place", "something-new"])
+def test_only_the_nemesis_faults_are_shown_as_faults(f):
+    script = two_holders()
+    script.nemesis(1_000, f, ms=300, step=1)
+    events = script.events()
+    assert told(script).steps == told(two_holders()).steps
+    assert [fault["kind"] for fault in Page(render(events, {}, RunInfo())).data["faults"]] == ["partition"]
+
+
+def test_a_stale_token_is_the_headline_even_if_the_holders_overlap():
+    script = Script()
+    for process, token in enumerate((7, 5)):
+        script.call(100 * process, 5, process, "acquire", {"lease_ms": 1000}, "ok", {"token": token}, key="k")
+    assert "stale token 5" in told(script, "fencing").headline
+
+
+def test_a_report_leads_with_the_safety_violation_and_has_the_warnings_after_it():
+    events = two_holders().events()
+    checked = checker.check(events, ("mutual-exclusion",))
+    overlap = checked.claims["mutual-exclusion"]
+    claims = {"available": overlap, "answers": overlap, "resource": overlap}
+    assert explanation.rank("available") < explanation.rank("resource")
+    results = dataclasses.replace(checked, claims=claims, warnings=("release raised LockError (3 times)",))
+    page = render(events, results.to_dict(), RunInfo(notices=["SIGINT ended this run"]))
+    body = page[page.index("<body>") :]
+    parts = (severity.headline_of(results), "<h1>", "</span> resource</span>", "SIGINT", 'class="steps"', "LockError")
+    positions = [body.index(part) for part in parts]
+    assert positions == sorted(positions)
+    assert body.index('<th scope="row">resource') < body.index('<th scope="row">available')
+
+
+def test_a_notice_of_loss_does_not_end_the_call_that_it_interrupts():
+    script = Script()
+    script.at(1, 0, "invoke", "acquire", {"lease_ms": 1000}, key="a")
+    script.at(2, 0, "info", "lost", key="b")
+    script.at(3, 0, "ok", "acquire", {"token": 1}, key="a")
+    assert [(call.invoke.f, call.ending.name) for call in pair(script.events())] == [("acquire", "OK"), ("lost", "OK")]

@@ -8,7 +8,7 @@ import checker
 from checker.history import paused_collector
 from fencepost.report import RunInfo, render
 from tests.fencepost.report.long_run import long_report
-from tests.fencepost.violations import two_holders
+from tests.fencepost.violations import TWO_HOLDERS, two_holders
 from tests.patience import until
 
 CLAIMS = ("linearizable", "mutual-exclusion", "fencing")
@@ -53,7 +53,7 @@ def test_a_long_report_is_small_and_tells_the_violation_first(browser, tmp_path,
 
 def tells_the_violation(page, width):
     assert page.evaluate("document.documentElement.scrollWidth") <= width
-    assert page.locator("h1").inner_text() == "Two clients held lock k1 at once, for 0.836 s"
+    assert page.locator("h1").inner_text() == TWO_HOLDERS
     for words in ("n1 is cut off", "holds k1, token 41", "holds k1 too, token 42"):
         box = page.locator(".story text", has_text=words).first.bounding_box()
         assert box["y"] + box["height"] < 900, words
