@@ -20,5 +20,6 @@ No test module imports another: what they share has a module beside them, whose 
 `fencepost/typed` (the command line), `fencepost/started` (a run as a process), `cluster/node/scripted` (a simulated
 cluster), `cluster/standin` (a node that does nothing), `cluster/writer` (one that only writes),
 `nemesis/arena` (faults on stand-ins), `checker/compare` and `checker/proofs` (the checker against an exhaustive search;
-run by hand for millions of histories), `fencepost/histories` (digests of simulated runs).
+run by hand for millions of histories), `fencepost/histories` (digests of simulated runs),
+`fencepost/stored_verdicts` (`check`, `explain` and the reports against a whole store).
 """

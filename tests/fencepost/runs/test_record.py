@@ -9,10 +9,12 @@ import pytest
 from cluster.places.ownership_markers import Harness
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import RunState, StoredRun
+from fencepost.scenario import adapters
 from fencepost.terminal_escaping import indented
 from tests.checker import script
-from tests.fencepost import everyones_lock
+from tests.fencepost import everyones_lock, stored_verdicts
 from tests.fencepost.typed import fencepost, written
+from tests.needed import needs_program
 
 
 @pytest.fixture(scope="module")
@@ -48,6 +50,29 @@ def test_the_adapter_does_not_change_a_stored_verdict(project, adapter, recorded
     assert checked.returncode == 1, checked.stderr
     assert json.loads(checked.stdout)["claims"] == stored["claims"]
     assert fencepost("explain", "--json", cwd=project).stdout == told
+
+
+def test_a_changed_verdict_is_noticed(project):
+    (run,) = stored_verdicts.runs(project / "store")
+    assert list(stored_verdicts.disagreements(run)) == []
+    run.folder.record.write_text(run.folder.record.read_text().replace("renewed", "ends"))
+    assert list(stored_verdicts.disagreements(run))
+    (warning,) = json.loads(fencepost("check", run.folder.path, "--json").stdout)["warnings"]
+    assert "mutual-exclusion was invalid" in warning
+
+
+@pytest.mark.slow
+@needs_program("redis-server")
+def test_check_explain_and_the_report_agree_with_field_runs_whose_adapters_are_gone(tmp_path, monkeypatch):
+    names = [f"{name}{control}" for name in ("redis-lost-reply", "redbeat-fraction") for control in ("", "-control")]
+    done = everyones_lock.fencepost("suite", *names, "--jobs", "4", cwd=tmp_path)
+    assert done.returncode == 0, done.stdout + done.stderr
+    monkeypatch.setattr(adapters, "SHIPPED", tmp_path / "gone")
+    runs = stored_verdicts.runs(tmp_path / "store")
+    for run in runs:
+        shutil.rmtree(run.folder.code)
+    assert sorted(bool(run.violated) for run in runs) == [False, False, True, True]
+    assert [problem for run in runs for problem in stored_verdicts.disagreements(run)] == []
 
 
 def test_the_promises_decide_this_run(project):
