@@ -17,7 +17,7 @@ from fencepost.findings.violations import Violation
 from fencepost.report import explanation, timeline_drawing
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
-from fencepost.scenario.reader import clock_error_of
+from fencepost.runs.results.stored_run import StoredRun
 
 
 class Example:
@@ -26,7 +26,7 @@ class Example:
     def __init__(self, violation: Violation, run: RunFolder, events: Sequence[Event]) -> None:
         self._violation, self._run, self._events = violation, run, events
         self._told = explanation.explain_finding(
-            violation.signature.claim, violation.evidence, events, clock_error_of(run)
+            violation.signature.claim, violation.evidence, events, StoredRun(run).drawing_options
         )
         nodes = len({event.node for event in events if event.node is not None})
         faults = len({(event.value or {}).get("fault") for event in events if event.process == NEMESIS} - {None})
@@ -70,7 +70,7 @@ def _keep(
         if run.code.is_dir():
             shutil.copytree(run.code, draft.code)
         if draft.repro.exists():  # the run's own text may be about its other violation
-            bug_report.write(draft, results, events, clock_error_of(run))
+            bug_report.write(draft, results, events)
         write_text(draft.path / "picture.svg", timeline_drawing.svg(told, alone=True))
         if events:
             history_excerpt.write(run, events, told, draft)

@@ -207,14 +207,6 @@ def read(path: Path) -> Scenario:
     return _with_node_count(scenario)
 
 
-def clock_error_of(run: RunFolder) -> float:
-    """Return the clock error that a run's scenario assumes, or 0 if the scenario is unreadable."""
-    try:
-        return read(run.scenario if run.scenario.exists() else run.repro).clock_error
-    except ScenarioError:
-        return 0.0
-
-
 def _read(path: Path) -> tuple[Scenario, Document]:
     root = open_yaml(path, "a scenario")
     if root.has_field("scenarios"):
