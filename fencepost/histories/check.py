@@ -11,7 +11,7 @@ import msgspec
 
 import checker
 from checker import minimal_counterexample
-from checker.check import COLUMN_CLAIMS
+from checker.check import COLUMN_CLAIMS, COLUMNS_BYTES_MIN
 from checker.explain import svg_drawing
 from checker.history import Event
 from fencepost.exits import UserError
@@ -96,18 +96,22 @@ def check(request: Request, events_wanted: bool = True) -> tuple[checker.Results
 
         history = checker.read(request.path)
         results = request.run.judge(history, Rules(tuple(request.claims), request.options))
-        changed = () if request.options != request.run.options else tuple(request.run.disagreements(results))
-        return replace(results, warnings=(*results.warnings, *request.warnings, *changed)), history.events
-    results, events = _check(request, events_wanted)
-    small = sum(results.operations.values()) <= minimal_counterexample.OPERATIONS_MAX_FOR_PARTS
-    if "linearizable" in results.violated and request.reading.model is None and small:
-        results = minimal_counterexample.with_parts(results, _history(request, events), request.options)
-    return replace(results, warnings=(*results.warnings, *request.warnings)), events
+        events: Sequence[Event] = history.events
+    else:
+        results, events = _check(request, events_wanted)
+        small = sum(results.operations.values()) <= minimal_counterexample.OPERATIONS_MAX_FOR_PARTS
+        if "linearizable" in results.violated and request.reading.model is None and small:
+            results = minimal_counterexample.with_parts(results, _history(request, events), request.options)
+    warnings = (*results.warnings, *request.warnings)
+    if request.run is not None and request.options == request.run.options and request.reading.model is None:
+        warnings += tuple(request.run.disagreements(results))
+    return replace(results, warnings=warnings), events
 
 
 def _needs_other_engine(request: Request, events_wanted: bool) -> bool:
     """Return whether to search against a model, or to let the engine for long histories decide the claims."""
-    columns = not events_wanted and set(request.claims) <= set(COLUMN_CLAIMS)
+    long = request.engine is checker.Engine.COLUMNS or request.path.stat().st_size >= COLUMNS_BYTES_MIN
+    columns = long and not events_wanted and set(request.claims) <= set(COLUMN_CLAIMS)
     return columns or external_formats.is_foreign(request.path, request.reading)
 
 

@@ -11,15 +11,21 @@ from tests.fencepost.synthetic import chaos
 from tests.fencepost.violations import two_holders
 
 
+def _renumbered(event):
+    """Processes and fault IDs must differ from those of the violation."""
+    if event.process != NEMESIS:
+        return replace(event, process=event.process + 10)
+    value = event.value or {}
+    return replace(event, value={**value, "fault": f"other-{value['fault']}"}) if "fault" in value else event
+
+
 def long_report(operations):
     """Of some minutes on many keys, with the two holders of k1 among them."""
     keys = tuple(f"other{number}" for number in range(60))
     # More than are wanted, since the run ends with its time.
     load = chaos(operations=operations * 3 // 2, seconds=600, keys=keys)
     last = [event.index for event in load if event.type == "invoke"][operations]
-    others = (
-        event if event.process == NEMESIS else replace(event, process=event.process + 10) for event in load[:last]
-    )
+    others = map(_renumbered, load[:last])
     mixed = sorted([*two_holders().events(), *others], key=lambda event: event.time)
     events = [replace(event, index=index) for index, event in enumerate(mixed)]
     return render(events, checker.check(events, ["mutual-exclusion"]).to_dict(), RunInfo(title="night"))

@@ -285,7 +285,7 @@ def test_a_client_keeps_its_number_after_an_unknown_outcome():
 @pytest.mark.parametrize("f", ["busy", "moment", "place", "something-new"])
 def test_only_the_nemesis_faults_are_shown_as_faults(f):
     script = two_holders()
-    script.nemesis(1_000, f, ms=300, step=1)
+    script.at(1_000, "nemesis", "info", f, {"ms": 300, "step": 1})
     events = script.events()
     assert told(script).steps == told(two_holders()).steps
     assert [fault["kind"] for fault in Page(render(events, {}, RunInfo())).data["faults"]] == ["partition"]
@@ -302,15 +302,15 @@ def test_a_report_leads_with_the_safety_violation_and_has_the_warnings_after_it(
     events = two_holders().events()
     checked = checker.check(events, ("mutual-exclusion",))
     overlap = checked.claims["mutual-exclusion"]
-    claims = {"available": overlap, "answers": overlap, "resource": overlap}
-    assert explanation.rank("available") < explanation.rank("resource")
+    claims = {"available": overlap, "fencing": overlap}
+    assert explanation.rank("available") < explanation.rank("fencing")
     results = dataclasses.replace(checked, claims=claims, warnings=("release raised LockError (3 times)",))
     page = render(events, results.to_dict(), RunInfo(notices=["SIGINT ended this run"]))
     body = page[page.index("<body>") :]
-    parts = (severity.headline_of(results), "<h1>", "</span> resource</span>", "SIGINT", 'class="steps"', "LockError")
+    parts = (severity.headline_of(results), "<h1>", "</span> fencing</span>", "SIGINT", 'class="steps"', "LockError")
     positions = [body.index(part) for part in parts]
     assert positions == sorted(positions)
-    assert body.index('<th scope="row">resource') < body.index('<th scope="row">available')
+    assert body.index('<th scope="row">fencing') < body.index('<th scope="row">available')
 
 
 def test_a_notice_of_loss_does_not_end_the_call_that_it_interrupts():

@@ -57,8 +57,8 @@ def test_a_changed_verdict_is_noticed(project):
     assert list(stored_verdicts.disagreements(run)) == []
     run.folder.record.write_text(run.folder.record.read_text().replace("renewed", "ends"))
     assert list(stored_verdicts.disagreements(run))
-    (warning,) = json.loads(fencepost("check", run.folder.path, "--json").stdout)["warnings"]
-    assert "mutual-exclusion was invalid" in warning
+    warnings = json.loads(fencepost("check", run.folder.path, "--json").stdout)["warnings"]
+    assert any("mutual-exclusion was invalid" in warning for warning in warnings)
 
 
 @pytest.mark.slow
