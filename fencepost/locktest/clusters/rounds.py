@@ -21,9 +21,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
+from checker.bounds import CALL_S
 from cluster import systems
 from cluster.systems.base import client_nodes
-from fencepost.locktest.cases.case_scenario import CALL_S
 from fencepost.locktest.clusters.faults import SPLIT, Aim, ClusterFault
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.scenario import Scenario
