@@ -34,6 +34,7 @@ class Blame:
         self._records = {one.index: one for one in wire}
         self._fates = {one.of: one for one in wire if one.kind not in ("request", "reply", "truncated")}
         self._replies = {one.of: one for one in reversed(wire) if one.kind == "reply"}
+        self.stale_token = bool(finding.data.get("stale_token"))
         cited = {one.index for one in finding.operations}
         #: The calls that the finding cites, in the order in which they ended.
         self.cited = sorted((one for one in history.operations if one.index in cited), key=end_of)
@@ -72,7 +73,7 @@ class Blame:
     @cached_property
     def foreign_release(self) -> Record | None:
         """A third client's release request that reached the server between two overlapping grants."""
-        if len(self.grants) < 2:
+        if len(self.grants) < 2 or self.stale_token:
             return None
         holders, first, last = set(map(self.client, self.grants)), end_of(self.grants[0]), end_of(self.grants[-1])
         between = [

@@ -98,6 +98,7 @@ def _of_cause(cause: Cause, attempts: Sequence[Attempt], findings: Findings, fol
         _trigger(cause, requests),
         source=source_lines.locate(blame, attempt.outcome.folder, root),
         mistake=mistakes.recognize(blame),
+        stale_token=blame.stale_token,
     )
     if blame.request is not None:
         labels.add(blame.request.label)

@@ -75,7 +75,7 @@ def _interleaved(blame: Blame) -> str | None:
 
 
 def _token_outside_lock(blame: Blame) -> str | None:
-    return _interleaved(blame) if blame.finding.claim == fencing.CLAIM else None
+    return _interleaved(blame) if blame.stale_token or blame.finding.claim == fencing.CLAIM else None
 
 
 def _unchecked_release(blame: Blame) -> str | None:

@@ -11,6 +11,7 @@ import msgspec
 from msgspec.structs import force_setattr
 
 from checker import severity
+from checker.claims import fencing
 from checker.claims.catalog import EXCLUSION
 from cluster.plurals import counted
 from fencepost.exits import Exit, UserError
@@ -99,7 +100,8 @@ class Failure(msgspec.Struct, frozen=True):
 
     `title`, `message`, `folder`, `source` and `mistake` come from the run that confirmed the violation. A failure of
     basic use `violates` a claim in effect, and may contradict a `promise`. `also` has other symptoms of the same bug.
-    `id` is the signature that accepts the failure, and `tolerated` says why it does not fail the test.
+    `id` is the signature that accepts the failure, and `tolerated` says why it does not fail the test. With
+    `stale_token`, the holders did not overlap, but a later one got a smaller token.
     """
 
     claim: str
@@ -116,6 +118,7 @@ class Failure(msgspec.Struct, frozen=True):
     also: tuple[Failure, ...] = ()
     id: str | None = None
     tolerated: str | None = None
+    stale_token: bool = False
     severity: str = ""
 
     def __post_init__(self) -> None:
@@ -138,7 +141,9 @@ class Failure(msgspec.Struct, frozen=True):
     def headline(self) -> str:
         if self.promise is not None:
             return f"the promise `{self.promise}` is not kept"
-        return f"{self.claim} is broken" + (f" at {self.request}" if self.request else "")
+        return ("a token is stale" if self.stale_token else f"{self.claim} is broken") + (
+            f" at {self.request}" if self.request else ""
+        )
 
 
 class LockTestResult(msgspec.Struct, frozen=True):
@@ -167,7 +172,7 @@ class LockTestResult(msgspec.Struct, frozen=True):
         force_setattr(self, "summary", "; ".join(self._summary()))
 
     def _summary(self) -> Iterator[str]:
-        violated = [failure.violated for failure in self.failures]
+        violated = [fencing.CLAIM if one.stale_token else one.violated for one in self.failures]
         states = [item for case in self.cases for item in case.guarantees.items()]
         if promise := next((one.headline for one in self.failures if one.promise), None):
             yield severity.headline(violated) if any(one.safety for one in self.failures) else "no verdict on safety"

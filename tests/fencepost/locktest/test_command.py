@@ -35,6 +35,9 @@ def test_a_race_is_named_reported_explained_and_reproduced(tmp_path):
     result = result_of(tmp_path, "mine:GetThenDelete", "-k", LATE_DELETE, "--lease=6s", "--junit=junit.xml")
     (failure,) = result["failures"]
     assert (result["exit_code"], failure["claim"], failure["request"]) == (1, "mutual-exclusion", "DEL in release")
+    (frame,) = failure["source"]["frames"]
+    assert (frame["file"], failure["mistake"]["name"]) == ("mine.py", "check then act")
+    assert "redis.get(lock[0]) == lock[1] and" in PLANTED.splitlines()[frame["line"] - 1]
     assert result["protocol"]["releasing"] == ["GET", "DEL"]
     states = [result["guarantees"][row]["mutual-exclusion"] for row in ("no fault", "request delayed", "reply lost")]
     assert states == ["held", "broken", "not exercised"]
@@ -229,4 +232,7 @@ def test_lock(fencepost_test, lock):
 def test_every_planted_lock_gets_its_verdict(name, tmp_path):
     result = result_of(tmp_path, f"planted:{name}")
     assert result["exit_code"] == int(name in BROKEN), result
-    assert name in CORRECT or BROKEN[name] in result["failures"][0]["request"]
+    if name in BROKEN:
+        (failure,) = result["failures"]
+        assert BROKEN[name] in failure["request"]
+        assert failure["source"]["frames"][0]["file"] == "planted.py"

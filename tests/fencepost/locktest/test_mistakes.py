@@ -98,10 +98,11 @@ def test_two_holders(name):
     assert seen(blame("mutual-exclusion", text, survives=("restart", "failover", "minority"))) == expected
 
 
-def test_a_token_that_was_drawn_before_the_grant():
+@pytest.mark.parametrize(("claim", "token"), [("fencing", 2), ("mutual-exclusion", 1)])
+def test_a_token_that_was_drawn_before_the_grant(claim, token):
     rival = "1 acquire k; > 1 INCR; > 1 SET; 1 ok 2; 1 release k 2; 1 ok"
-    text = f"0 acquire k; > 0 INCR; held 0 SET; {rival}; delivered 0 SET; 0 ok 2"
-    assert seen(blame("fencing", text, tokens="per-key")) == ("SET", "acquire", "a token drawn outside the lock")
+    text = f"0 acquire k; > 0 INCR; held 0 SET; {rival}; delivered 0 SET; 0 ok {token}"
+    assert seen(blame(claim, text, tokens="per-key")) == ("SET", "acquire", "a token drawn outside the lock")
 
 
 def test_a_release_that_is_sent_again():
