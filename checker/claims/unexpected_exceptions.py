@@ -15,6 +15,7 @@ CPU starvation may be a timeout, and makes the claim `unknown`.
 
 from __future__ import annotations
 
+import textwrap
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
@@ -107,7 +108,7 @@ def _proper_calls(operations: Sequence[Operation], exemptions: Exemptions) -> It
 
 
 def _finding(call: Operation, narrator: FindingBuilder) -> Finding:
-    error = " ".join((call.error or "raised an exception").split())
+    error = textwrap.shorten(call.error or "raised an exception", run_warnings.ERROR_LENGTH_MAX, placeholder=" ...")
     headline = f"key {call.key!r}: {call.f} failed although no fault had occurred: {error}"
     remedy = "`refused` if it means that the lock is taken, or else in " if call.f == "acquire" else ""
     role = f"either this is a bug, or the adapter should list the exception in {remedy}`expected`"

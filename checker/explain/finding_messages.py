@@ -56,7 +56,9 @@ class FindingBuilder:
             start, end = _span([operation for operation, _ in operations])
             faults = self._timeline.active(start, end)
             lines += self._circumstances(start, end, faults)
-        return Finding(claim, verdict, "\n".join(lines), key, cited, faults, dict(data or {}))
+        # An error may span several lines, but a message has one fact per line.
+        message = "\n".join(" ".join(line.splitlines()) for line in lines)
+        return Finding(claim, verdict, message, key, cited, faults, dict(data or {}))
 
     def inside(
         self,

@@ -34,7 +34,8 @@ _FORMS = {"calls": NEEDED_CALLS, "context": ("lock",), "election": ("campaign",)
 #: Ways of using a lock that it may promise to withstand.
 SAFE_FOR = ("threads", "fork", "nesting", "cancellation")
 #: Claims that some libraries have no call for: their release says nothing, their acquire takes no limit.
-OPTIONAL_CLAIMS = ("answers", "timely", SECOND_RELEASE)
+_WITHOUT_CALL = ("answers", "timely", SECOND_RELEASE)
+OPTIONAL_CLAIMS = (*_WITHOUT_CALL, "errors")
 
 
 class NoSuchAdapterError(UnknownNameError):
@@ -181,7 +182,7 @@ def _read(name: str, file: Path, root: Path, module: str, class_name: str) -> Ad
         ({"lease": "renewed"} if form == "election" else {}) | _promises(said.get("promises", {}), file),
         can,
         makes_locks,
-        (*OPTIONAL_CLAIMS, *{CLOCKS}.intersection(unpromised)) if form == "election" else unpromised,
+        tuple(dict.fromkeys([*(_WITHOUT_CALL if form == "election" else ()), *unpromised])),
         may_have_more=not whole,
         python=_python(said.get("python"), file),
         form=form,

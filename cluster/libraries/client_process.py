@@ -19,6 +19,7 @@ from typing import Any
 
 import psutil
 
+from checker.error_reasons import ENDED, NO_ANSWER, Reason
 from cluster.errors import PlaceError
 from cluster.libraries import process_tree
 from cluster.libraries.message_formats import ClientProtocol, ProtocolError
@@ -28,7 +29,7 @@ from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.node_process import NodeProcess
 from cluster.places.processes.reaper import kill_marked
 from cluster.redaction import StreamRedactor
-from cluster.systems.base import ENDED, Launch
+from cluster.systems.base import Launch
 
 #: Enough to import a large library on a busy machine.
 START_BUDGET_S = 60.0
@@ -49,6 +50,10 @@ Spawn = Callable[..., Awaitable[Process]]
 
 class ClientGoneError(Exception):
     """The process has exited, or must be killed because a call took too long."""
+
+    def __init__(self, message: str, reason: Reason = Reason.OTHER) -> None:
+        super().__init__(message)
+        self.reason = reason
 
 
 @dataclass(slots=True)
@@ -186,7 +191,7 @@ class ClientProcess:
                     return answer
         except TimeoutError:
             hint = "; it is reading its input: was the answer flushed?" if call.reading_s >= UNFLUSHED_S else ""
-            self._fail(ClientGoneError(f"no answer within {limit_s:g} s{hint}"))
+            self._fail(ClientGoneError(f"{NO_ANSWER}{limit_s:g} s{hint}", Reason.NO_ANSWER))
         finally:
             del self._calls[serial]
         self.doomed = True
@@ -232,7 +237,7 @@ class ClientProcess:
             if self._protocol.uses_stdio and not self._paused:
                 self._check_flushed(process.pid)
         self._read()
-        self._fail(ClientGoneError(ENDED))
+        self._fail(ClientGoneError(ENDED, Reason.ENDED))
         with contextlib.suppress(ProcessLookupError, PermissionError):
             os.killpg(process.pid, signal.SIGKILL)
         if not self._killed:

@@ -26,6 +26,7 @@ from typing import Any
 
 import psutil
 
+from checker.error_reasons import EXPECTED, GAVE_UP, HELD, NOT_HELD, RAISED, REASON, Reason
 from checker.operations import UNLIMITED
 from cluster import pip_requirements, venvs
 from cluster.concurrency import all_of
@@ -46,10 +47,6 @@ from cluster.systems.credentials import Access
 DRIVER = Path(__file__).with_name("client_main.py")
 #: The time that an adapter may take to connect on a busy machine.
 OPEN_BUDGET_S = 60.0
-
-HELD, NOT_HELD, GAVE_UP = "held", "not-held", "gave up"
-#: The prefix of the error of a call that raised an exception.
-RAISED = "raised "
 
 logger = logging.getLogger(__name__)
 
@@ -392,7 +389,7 @@ class LibraryClient:
         try:
             answer = await self._process.ask(limit_s, call, **more, **usage)
         except ClientGoneError as gone:
-            return Outcome("info", error=str(gone))
+            return Outcome("info", {REASON: gone.reason.value}, str(gone))
         except asyncio.CancelledError:
             # The library is still in that call. The next one would wait behind it, and be blamed for the time.
             self._process.doomed = True
@@ -403,9 +400,10 @@ class LibraryClient:
             return Outcome("info", error=answer["unknown"])
         if "raised" not in answer:
             return answer
-        if answer["certain"]:
-            return Outcome("fail", error=_describe(answer) if call.startswith("acquire") else NOT_HELD)
-        return Outcome("info", error=_describe(answer))
+        if answer["certain"] and not call.startswith("acquire"):
+            return Outcome("fail", error=NOT_HELD)
+        value = {REASON: Reason.RAISED.value, **({EXPECTED: True} if answer.get("expected") else {})}
+        return Outcome("fail" if answer["certain"] else "info", value, _describe(answer))
 
 
 def _describe(answer: Mapping[str, Any]) -> str:

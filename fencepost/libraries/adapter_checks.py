@@ -15,11 +15,12 @@ from enum import StrEnum
 
 from checker import Promises
 from checker.claims import acquire_timeouts, availability, mutual_exclusion
+from checker.error_reasons import GAVE_UP, HELD, RAISED
 from checker.faults.exemptions import RENEWED_WITH_LEFT
 from checker.operations import STEPPED_DOWN
 from checker.promises import OF_SEVERAL, Lease, missing
 from cluster.errors import PlaceError
-from cluster.libraries.clients import GAVE_UP, HELD, RAISED, LibraryClient, LibraryClients
+from cluster.libraries.clients import LibraryClient, LibraryClients
 from cluster.systems.base import UNABLE, NodeUnreachable, Outcome
 
 #: The lease for checks that wait for an expiry. Servers such as etcd allow no shorter one.

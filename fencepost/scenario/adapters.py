@@ -21,6 +21,7 @@ from checker.claims import (
     read_write,
     release_answers,
     semaphore_permits,
+    unexpected_exceptions,
 )
 from checker.claims.catalog import missing
 from cluster import systems, venvs
@@ -250,6 +251,7 @@ def _with_stored_wheels(found: Adapter) -> Adapter:
 CLAIMS = (
     *(mutual_exclusion.CLAIM, semaphore_permits.CLAIM, read_write.CLAIM, fencing.CLAIM, guarded_resource.CLAIM),
     *(availability.CLAIM, lost_lock.CLAIM, release_answers.CLAIM, acquire_timeouts.CLAIM),
+    unexpected_exceptions.CLAIM,
 )
 
 

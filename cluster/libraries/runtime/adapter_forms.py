@@ -77,7 +77,8 @@ class AcquireReleaseForm:
     def exceptions(self, attribute: str) -> tuple[type[BaseException], ...]:
         """Return the exception classes that the adapter lists in `attribute`.
 
-        The attribute is "certain" (the call had no effect) or "refused" (another client holds the lock).
+        The attribute is "certain" (the call had no effect), "refused" (another client holds the lock) or "expected" (it
+        may be raised without a fault).
         """
         listed: Any = getattr(self.adapter, attribute, ())
         return tuple(listed) if isinstance(listed, (tuple, list, set)) else (listed,)
@@ -160,7 +161,7 @@ def _already_left(*_: object) -> None:
 def from_function(function: Callable[..., Any], server: Any) -> LockObjectForm:
     """Wrap `function(server, key, lease_s)`, which may take a fourth parameter named `wait_s`."""
     module = inspect.unwrap(function).__globals__
-    adapter = SimpleNamespace(**{name: module[name] for name in ("certain", "refused") if name in module})
+    adapter = SimpleNamespace(**{name: module[name] for name in ("certain", "refused", "expected") if name in module})
     takes_wait = list(inspect.signature(function).parameters)[3:4] == ["wait_s"]
     adapter.lock = partial(function, server) if takes_wait else lambda key, lease_s, _: function(server, key, lease_s)
     return LockObjectForm(adapter, prefers_with=takes_wait)

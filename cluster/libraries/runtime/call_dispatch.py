@@ -83,7 +83,10 @@ class Client:
                 return {"unknown": "gave up" if call["call"].startswith("acquire") else "cancelled"}
             traceback.print_exc()
             certain = self._instances[0].exceptions("certain") if self._instances else ()
-            return raised(error, certain=isinstance(error, certain))
+            expected = self._instances[0].exceptions("expected") if self._instances else ()
+            # An adapter that is older than this attribute may use its name for something else.
+            declared = any(isinstance(one, type) and isinstance(error, one) for one in expected)
+            return {**raised(error, certain=isinstance(error, certain)), "expected": declared}
 
     async def open(self, call: Message) -> Message:
         nodes = [SimpleNamespace(**node) for node in call["server"]["nodes"]]

@@ -57,3 +57,9 @@ def test_repeats_of_one_exception_are_one_finding():
     )
     result = checker.check(script.events(text), ["errors"]).claims["errors"]
     assert (result.numbers["violations"], [one.data["kind"] for one in result.findings]) == (4, ["exception"])
+
+
+def test_an_exception_of_several_lines_adds_none_to_the_message():
+    invoke, raised = script.events(f"0 acquire a\n0 {RAISES}")
+    result = checker.check([invoke, replace(raised, error="raised E: a\n::error::b")], ["errors"]).claims["errors"]
+    assert len(result.findings[0].message.splitlines()) == 2

@@ -72,7 +72,7 @@ def test_an_adapter_is_read_and_not_run(tmp_path: Path) -> None:
     ids=["held", "renew", "neither", "inherited", "unpromised"],
 )
 def test_a_library_is_judged_only_by_what_it_can_say(tmp_path: Path, adapter: str, checks: list[str]) -> None:
-    assert load(written(tmp_path, "mine:Mine", adapter)).checks == ("mutual-exclusion", "available", *checks)
+    assert load(written(tmp_path, "mine:Mine", adapter)).checks == ("mutual-exclusion", "available", *checks, "errors")
 
 
 def test_who_holds_a_lock_for_longer_than_its_lease_needs_one_that_is_renewed(tmp_path: Path) -> None:

@@ -116,3 +116,15 @@ class ReleasesThenRaises(Flock):
         super().release(key)
         if self.client == "client-1" and self.depth > 1:
             raise BrokenPipeError("never reconnects")
+
+
+class RaisesOnce(Flock):
+    def release(self, key):
+        super().release(key)
+        if self.client == "client-1" and self.depth == 1 and not (self.folder / "raised").exists():
+            (self.folder / "raised").touch()
+            raise KeyError(key)
+
+
+class ExpectsToRaise(RaisesOnce):
+    expected = LookupError

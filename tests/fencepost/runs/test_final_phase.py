@@ -91,7 +91,7 @@ def test_a_lock_that_stops_working_is_invalid(lock, kind):
 @pytest.mark.slow
 def test_a_release_that_raises_once_is_tried_again():
     results, history = run(in_order(acquire(1, "a"), release(1, "a")), library="file_locks:ReloadsItsScript")
-    assert results["verdict"] == "valid"
+    assert results["claims"]["available"]["verdict"] == "valid"
     assert [one.outcome for one in history.operations if one.f == "release"] == ["ok", *["info", "ok"] * 2, "ok"]
 
 
@@ -139,3 +139,10 @@ def test_try_honours_unpromised():
     tried = fencepost("try", "file_locks:Blocking")
     assert tried.returncode == 0, tried.stdout
     assert "is not possible with this API" in tried.stdout
+
+
+@pytest.mark.parametrize(("lock", "verdict"), [("RaisesOnce", "invalid"), ("ExpectsToRaise", "valid")])
+def test_an_exception_without_a_fault_is_a_violation_unless_it_is_declared(lock, verdict):
+    results, history = run(in_order(acquire(1, "a"), release(1, "a")), library=f"file_locks:{lock}")
+    assert results["verdict"] == results["claims"]["errors"]["verdict"] == verdict
+    assert [one.completion.value["reason"] for one in history.operations if one.outcome == "info"] == ["raised"]
