@@ -14,7 +14,7 @@ from fencepost import version
 from fencepost.audit.checksums import SUMS
 from fencepost.audit.result import Result
 from fencepost.suites.comparison import Change, Row
-from fencepost.suites.entry_runner import Summary
+from fencepost.suites.summary import Summary
 
 #: https://github.com/in-toto/attestation/blob/main/spec/predicates/test-result.md
 PREDICATE = "https://in-toto.io/attestation/test-result/v0.1"
@@ -35,6 +35,8 @@ class Audit:
     seed: int
     ran: Sequence[str]
     untested: Sequence[str]
+    #: Whether a violation of availability is only a warning.
+    only_safety: bool = False
 
     @property
     def worse(self) -> list[str]:
@@ -48,7 +50,8 @@ class Audit:
     @property
     def facts(self) -> Mapping[str, str | None]:
         return {
-            "result": self.result.value,
+            "found": self.summary.headline,
+            "result": self.result.value + ", failing on safety only" * self.only_safety,
             "sha256": self.subject.sha256,
             "what ran": "; ".join(self.ran) or "nothing",
             "compared with": self.baseline or "nothing",
@@ -73,6 +76,7 @@ class Audit:
                 **self.result.predicate(),
                 "configuration": [{"name": SUMS, "digest": {"sha256": sums_digest}}],
                 "headline": self.headline,
+                "failOn": "safety" if self.only_safety else "any",
                 "ran": list(self.ran),
                 "gotWorse": self.worse,
                 "distrust": self.result.distrust,

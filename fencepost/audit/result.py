@@ -10,7 +10,7 @@ from cluster.plurals import counted
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.suites import sanity_checks
+from fencepost.suites import sanity_checks, tolerance
 
 #: in-toto's result values. WARNED means "passed with warnings", so an inconclusive audit is FAILED.
 PASSED, WARNED, FAILED = "PASSED", "WARNED", "FAILED"
@@ -51,7 +51,7 @@ class AuditedRun:
     @property
     def result(self) -> str:
         if self.entry.status is not Status.PASSED:
-            return FAILED
+            return FAILED if self.entry.known is None else WARNED
         return PASSED if self.planted or (self.tied and not self.open_bug) else WARNED
 
     def to_dict(self) -> dict[str, Any]:
@@ -71,7 +71,8 @@ class Result:
 
     @property
     def distrust(self) -> list[str]:
-        reasons = [*sanity_checks.problems([run.entry for run in self.runs])]
+        entries = [run.entry for run in self.runs]
+        reasons = [*sanity_checks.problems(entries), *tolerance.doubts(entries)]
         return reasons or ([] if self._real else ["only scenarios with deliberate bugs were run"])
 
     @property
@@ -87,10 +88,13 @@ class Result:
         return bool(self._real) and all(run.tied for run in self._real)
 
     def headline(self, subject: str, regression: str | None = None) -> str:
-        if any(run.entry.status is Status.VIOLATION for run in self.runs):
+        violating = [run.entry for run in self.runs if run.entry.status is Status.VIOLATION]
+        if any(entry.known is None for entry in violating):
             outcome = regression or "failed"
         elif self.value == FAILED:
             outcome = "did not pass: the evidence is incomplete"
+        elif violating:
+            outcome = f"passed on safety, with availability problems in {counted(len(violating), 'run')}"
         elif self.open_bugs:
             outcome = f"showed {counted(len(self.open_bugs), 'known open bug')}"
         else:

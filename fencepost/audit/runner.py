@@ -24,10 +24,11 @@ from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, ScenarioError, release_artefacts
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.store import index
-from fencepost.suites import comparison, runner
+from fencepost.suites import comparison, runner, tolerance
 from fencepost.suites import entry_runner as suite
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Plan
+from fencepost.suites.summary import Summary
 
 
 def run(
@@ -40,6 +41,7 @@ def run(
     jobs: int,
     seed: int,
     key: Path | None,
+    only_safety: bool = False,
 ) -> Audit:
     """Run the suite and write the audit. Raises UserError, ScenarioError.
 
@@ -61,6 +63,7 @@ def run(
     except OSError as problem:
         raise UserError(f"{out}: cannot be created: {problem.strerror or problem}") from None
     entries = runner.run(Plan(planned, seed=seed), Journal(None, seed), store, console, jobs, split_tests=False)
+    entries = [tolerance.safety_only(entry) if only_safety else entry for entry in entries]
     (store / "latest").unlink(missing_ok=True)
     subject = _as_built(subject, entries)
     result = Result([AuditedRun.of(entry, str(subject.sha256), planted=entry.file in planted) for entry in entries])
@@ -68,13 +71,14 @@ def run(
     after = index.runs(store, keep=False)
     audit = Audit(
         subject,
-        suite.Summary(suite.title(paths), tuple(entries), tuple(result.distrust)),
+        Summary(suite.title(paths), tuple(entries), tuple(result.distrust)),
         result,
         comparison.compare(before, after) if before else [],
         None if baseline is None else f"{baseline} ({'; '.join(comparison.labels(before))})",
         seed,
         sorted({f"{one.label} at {one.place}" for one in after if one.label}),
         gaps.untested([scenario for one, scenario in scenarios if not one.planted], real),
+        only_safety,
     )
     for one in after:
         _certify(RunFolder(store / one.folder))

@@ -29,6 +29,7 @@ from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError
 from fencepost.store import index
+from fencepost.suites import tolerance
 from fencepost.suites.entry_runner import entry_of
 
 
@@ -52,6 +53,7 @@ class _Predicate(msgspec.Struct, rename="camel"):
     distrust: list[str]
     #: None in the first format, which did not tie its subject to the runs.
     runs: list[_ListedRun] | None = None
+    fail_on: str = "any"
 
 
 class _Statement(msgspec.Struct):
@@ -121,6 +123,7 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
                 found.problems.append(
                     f"{listed.name}: the statement says {listed.status}, but its run gives {entry.status}"
                 )
+            entry = tolerance.safety_only(entry) if stated.fail_on == "safety" else entry
             audited.append(AuditedRun.of(entry, subject.digest.get("sha256", ""), planted=listed.planted))
         # Only a run without a verdict is ever retried, and so left out of the list.
         found.problems += [

@@ -11,6 +11,8 @@ from typer.core import TyperGroup
 
 from fencepost.audit import checksums, runner, verification
 from fencepost.commands.app import EPILOG, make_console
+from fencepost.commands.fail_on import ANY, SAFETY
+from fencepost.commands.fail_on import parse as parse_fail_on
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.scenario import release_artefacts
 from fencepost.suites import tables
@@ -44,6 +46,10 @@ def audit_run(
     jobs: Annotated[int, typer.Option("--jobs", "-j", min=1, help="Number of parallel runs.")] = 1,
     seed: Annotated[int, typer.Option(min=0, help="Seed for the suite's random choices.")] = 0,
     key: Annotated[Path | None, typer.Option("--sign", metavar="KEY", help="Sign with this SSH key.")] = None,
+    fail_on: Annotated[
+        list[str] | None,
+        typer.Option("--fail-on", metavar="any|safety", help="Fail on any violation (the default), or only on safety."),
+    ] = None,
 ) -> None:
     """Run a suite against a release artefact and record the result.
 
@@ -51,7 +57,10 @@ def audit_run(
     uses it, the audit reports that it is not tied to the runs. Exit codes are those of `suite`.
     """
     console = make_console(False)
-    audit = runner.run(scenarios, subject, out, console, baseline=baseline, jobs=jobs, seed=seed, key=key)
+    only_safety = SAFETY in parse_fail_on(fail_on, (ANY, SAFETY))
+    audit = runner.run(
+        scenarios, subject, out, console, baseline=baseline, jobs=jobs, seed=seed, key=key, only_safety=only_safety
+    )
     console.print(tables.summary_table(audit.summary), soft_wrap=True)
     lines = [
         *(("open bug", name) for name in audit.result.open_bugs),

@@ -13,6 +13,7 @@ from cluster.systems.base import node_counts
 from cluster.systems.server import missing
 from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results import record
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError
 from fencepost.scenario import Scenario, adapters, container_fields
@@ -26,6 +27,7 @@ async def open_session(
 
     Raises PlaceError, InstallError.
     """
+    record.write(folder, scenario)  # it tells `gc` that the directory is in use
     adapters.environment(scenario, say)
     container_fields.prepare(scenario, say)
     if scenario.deployment is None:

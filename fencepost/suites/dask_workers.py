@@ -6,17 +6,15 @@ its worker. The run directory is sent back with the result and added to the loca
 
 from __future__ import annotations
 
-import contextlib
 import os
 import pickle
 import subprocess
-import sys
 import tempfile
-import threading
 from collections.abc import Callable, Mapping
 from concurrent.futures import Executor, Future
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
 from markupsafe import escape
@@ -24,8 +22,10 @@ from rich.console import Console
 
 from fencepost import run_or_test
 from fencepost.atomic_files import write_json
+from fencepost.command_hints import CALLED
 from fencepost.job_dispatch import Dispatcher
 from fencepost.run_folder import RunFolder
+from fencepost.runs import child_process
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, ScenarioError
@@ -104,14 +104,15 @@ def _run_on_worker(one: SuiteEntry, scenario: Scenario) -> RunResult:
     with tempfile.TemporaryDirectory(prefix="fencepost-", ignore_cleanup_errors=True) as name:
         folder = Path(name)
         with subprocess.Popen(
-            [sys.executable, "-m", "fencepost.suites.dask_workers", name],
+            child_process.COMMAND,
             stdin=subprocess.PIPE,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
+            env={**os.environ, CALLED: "1"},  # the run heals and stops when its standard input is closed
             start_new_session=True,
         ) as process:
             assert process.stdin is not None
-            process.stdin.write(pickle.dumps((one, scenario)))
+            process.stdin.write(child_process.request(scenario, partial(_run_in_child, one, folder)))
             process.stdin.flush()
             process.wait()
         if not (folder / _ENTRY).exists():
@@ -125,19 +126,7 @@ def _files(folder: RunFolder) -> Mapping[str, bytes]:
     return {path.relative_to(folder.path).as_posix(): path.read_bytes() for path in found}
 
 
-def _main(folder: Path) -> None:
-    """Run the scenario sent on stdin and write its entry. Output goes only to the run's log."""
-    one, scenario = pickle.load(sys.stdin.buffer)
-    threading.Thread(target=_end_with_worker, daemon=True).start()
+def _run_in_child(one: SuiteEntry, folder: Path, scenario: Scenario) -> None:
+    """Run the scenario and write its entry. Output goes only to the run's log."""
     entry, _ = run_entry(one, lambda _: run_or_test.run(scenario, folder / "store", Console(quiet=True)))
     (folder / _ENTRY).write_bytes(pickle.dumps(entry))
-
-
-def _end_with_worker() -> None:
-    with contextlib.suppress(OSError):
-        sys.stdin.buffer.read()
-    os._exit(1)
-
-
-if __name__ == "__main__":
-    _main(Path(sys.argv[1]))

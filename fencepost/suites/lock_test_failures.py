@@ -34,18 +34,23 @@ def split(entry: Entry, store: Path) -> list[Entry]:
         except (OSError, layout.StoreError):  # a full store must not cost the suite this violation
             entries.append(replace(described, results={"claims": _claims(failure)}))
     # Accepting the failures must not hide that other cases have no verdict.
-    if reasons := _gaps(test):
+    if reasons := gaps(test):
         entries.append(replace(rest, status=Status.UNKNOWN, message=reasons[0]))
     return [replace(entries[0], seconds=entry.seconds), *entries[1:]]
 
 
-def gaps(entry: Entry) -> list[str]:
-    """Return why the `fencepost test` of an entry is incomplete. The list is empty for any other run."""
-    test = None if entry.folder is None else result.read(entry.folder)
-    return [] if test is None else _gaps(test)
+def test_of(entry: Entry) -> LockTestResult | None:
+    """Return the result of the entry's `fencepost test`, or None if it is another kind of run."""
+    return None if entry.folder is None else result.read(entry.folder)
 
 
-def _gaps(test: LockTestResult) -> list[str]:
+def broken_claims(test: LockTestResult) -> list[str]:
+    in_cases = (claim for case in test.cases for claim, state in case.guarantees.items() if state is State.BROKEN)
+    return [*dict.fromkeys([*(failure.violated for failure in test.parts), *in_cases])]
+
+
+def gaps(test: LockTestResult) -> list[str]:
+    """Return the reasons why a test is incomplete."""
     undecided = (case for case in test.cases if case.state in (State.UNKNOWN, State.ERROR))
     return [*test.problems, *(f"{case.title}: {case.reason}" for case in undecided)]
 
@@ -73,7 +78,7 @@ def _with_run(entry: Entry, failure: Failure, test: LockTestResult, folder: RunF
             shutil.copytree(folder.code, run.code)
         results = document(folder.results) | {"claims": _claims(failure)}
     violation = test.identify(failure, folder)
-    record = FailureRecord(violation.signature, violation.former, "/".join(folder.path.parts[-2:]), not _gaps(test))
+    record = FailureRecord(violation.signature, violation.former, "/".join(folder.path.parts[-2:]), not gaps(test))
     results["run"] |= {"scenario": entry.name, "folder": str(run.path), record.KEY: msgspec.to_builtins(record)}
     write_json(run.results, results)
     return replace(entry, results=results)

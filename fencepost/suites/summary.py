@@ -15,6 +15,7 @@ from fencepost.findings.lock_tests import FailureRecord
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
+from fencepost.suites import lock_test_failures
 
 INTERRUPTED = "the suite was interrupted"
 #: The statuses of runs that did not test what they should, and how to say so.
@@ -102,6 +103,8 @@ def violated(entry: Entry) -> list[str]:
     """Return the claims that a run violated. The run of a test's failure stands for that failure's claim only."""
     if (failure := FailureRecord.of(entry)) is not None:
         return [failure.signature.claim]
+    if (test := lock_test_failures.test_of(entry)) is not None:
+        return lock_test_failures.broken_claims(test)
     return [name for name, claim in _claims(entry) if claim.get("verdict") == Verdict.INVALID]
 
 

@@ -28,13 +28,20 @@ def safety_only(entry: Entry) -> Entry:
 def doubts(entries: Sequence[Entry]) -> Iterator[str]:
     """Yield the reasons why a run whose violations are tolerated would not have passed without them either."""
     for entry in entries:
-        if entry.known is None or FailureRecord.of(entry) is not None:  # the gaps of a split test have their own entry
-            continue
-        reasons = [*filter(None, [entry.run.get("failure")]), *lock_test_failures.gaps(entry)]
-        if entry.run.get("interrupted"):
-            reasons.append("the run was interrupted")
-        if undecided := [*claims_with([entry], Verdict.UNKNOWN)]:
-            reasons.append(f"no verdict on {', '.join(undecided)}")
-        if entry.known == AVAILABILITY_ONLY:
-            reasons += below_floor(entry.results).values()
-        yield from (f"{entry.name}: {reason}" for reason in reasons[:1])
+        # The gaps of a test that was split into its failures have their own entry.
+        if entry.known is not None and FailureRecord.of(entry) is None and (reason := next(_gaps(entry), None)):
+            yield f"{entry.name}: {reason}"
+
+
+def _gaps(entry: Entry) -> Iterator[str]:
+    if (test := lock_test_failures.test_of(entry)) is not None:
+        yield from lock_test_failures.gaps(test)
+        return
+    if failure := entry.run.get("failure"):
+        yield failure
+    if entry.run.get("interrupted"):
+        yield "the run was interrupted"
+    if undecided := [*claims_with([entry], Verdict.UNKNOWN)]:
+        yield f"no verdict on {', '.join(undecided)}"
+    if entry.known == AVAILABILITY_ONLY:  # a known bug may be why a run does little; that was accepted with it
+        yield from below_floor(entry.results).values()

@@ -18,15 +18,14 @@ from pathlib import Path
 from subprocess import DEVNULL
 from typing import Any
 
-from cluster import registry
 from cluster.errors import PlaceError
 from fencepost.locktest.clusters.cases import FOLLOWER, LEADER, Roles
 from fencepost.run_folder import RunFolder
-from fencepost.runs import event_loop, phases, userns_fork
+from fencepost.runs import child_process, event_loop, phases, userns_fork
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError
-from fencepost.scenario import Scenario, adapters, fault_plan
+from fencepost.scenario import Scenario, fault_plan
 from fencepost.store import layout
 from nemesis import targets
 
@@ -72,9 +71,10 @@ class Worker:
 async def started(base: Scenario, log: Path) -> AsyncIterator[Worker]:
     """Start a worker for clusters with the fields of `base`. At the end, wait until it has stopped its cluster."""
     ours, theirs = socket.socketpair()
+    request = child_process.request(base, partial(_main, theirs.fileno(), log))
     with theirs, log.open("ab") as errors:
         process = await asyncio.create_subprocess_exec(
-            *(sys.executable, "-P", "-m", __name__, str(theirs.fileno()), str(log)),
+            *child_process.COMMAND,
             stdin=asyncio.subprocess.PIPE,
             stdout=DEVNULL,
             stderr=errors,
@@ -84,7 +84,7 @@ async def started(base: Scenario, log: Path) -> AsyncIterator[Worker]:
     assert process.stdin is not None
     try:
         with contextlib.closing(ours):  # the worker stops when this is closed, also if this process is killed
-            process.stdin.write(pickle.dumps(base))
+            process.stdin.write(request)
             process.stdin.close()
             reader, writer = await asyncio.open_connection(sock=ours)
             try:
@@ -158,19 +158,12 @@ async def _serve(base: Scenario, descriptor: int) -> None:
             print(problem, file=sys.stderr)
 
 
-def _main() -> None:
-    descriptor, base = int(sys.argv[1]), pickle.load(sys.stdin.buffer)
+def _main(descriptor: int, log: Path, base: Scenario) -> None:
     os.set_inheritable(descriptor, False)
-    registry.extend_import_path(*([base.path.parent] if base.path else []), Path.cwd())
-    adapters.add_system_folder(base.library, base.path)
-    with layout.logging_to(Path(sys.argv[2])):
+    with layout.logging_to(log):
         work = partial(_run, base, descriptor)
         userns_fork.run(work) if userns_fork.is_needed(base) else work()
 
 
 def _run(base: Scenario, descriptor: int) -> None:
     event_loop.run(_serve(base, descriptor))
-
-
-if __name__ == "__main__":
-    _main()
