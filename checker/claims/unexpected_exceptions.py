@@ -5,7 +5,7 @@ end a session, and a call may find that out at any later time; `available` judge
 
 An exception is also a fair answer to a misuse, so these calls are not judged:
 
-- an acquire while the same client holds or is acquiring the key;
+- an acquire while the same client holds or is acquiring the key, unless another thread waits with its own lock object;
 - a call on a grant that may have ended: its lease may have run out, it was released before, or its loss was reported;
 - a call on a grant by another thread or process than the one that acquired it.
 
@@ -96,15 +96,18 @@ def _proper_calls(operations: Sequence[Operation], exemptions: Exemptions) -> It
             if call.f == "release" or call.reason is Reason.NOT_HELD or (call.f == LOST and call.outcome == "ok"):
                 break
     releases = calls_by_grant(operations, ("release",))
-    engaged_until: dict[int, int] = {}
+    engaged_until: dict[object, int] = {}
     for call in operations:
         if call.f == "acquire":
             client = exemptions.impacts.client(call)
-            if engaged_until.get(client, -1) < call.index:
+            thread = client, thread_of(call)
+            waits = call.value.get("wait_ms") and not call.value.get("reuse")
+            if engaged_until.get(thread if waits else client, -1) < call.index:
                 yield call.index, call.invoke.time
             last = next(iter(releases.get(call.index, [call])), None)
             end = FOREVER if last is None or last.completion is None else last.completion.index
-            engaged_until[client] = max(end, engaged_until.get(client, -1))
+            for owner in (client, thread):
+                engaged_until[owner] = max(end, engaged_until.get(owner, -1))
 
 
 def _finding(call: Operation, narrator: FindingBuilder) -> Finding:

@@ -134,7 +134,8 @@ def _unlimited_waits(subject: LockUnderTest) -> Case:
         script.sleep(seconds)
         script.release(BLOCKER)
         script.join(CALL)
-        script.require(requirements.kept_waiting(CALL))
+        first = name == "wait-unlimited"
+        script.require(requirements.kept_waiting(CALL) if first else requirements.blocked(CALL, "the waiter"))
         return script.case(name, USAGE if usage else NO_FAULT, title, event="unlimited wait")
 
     then = [waits("wait-unlimited-long", f"a client waits {LONG_S} s without a limit", LONG_S)]

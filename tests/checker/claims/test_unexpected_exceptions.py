@@ -29,6 +29,9 @@ CASES = {
     "loss was reported": (f"0 lost a\n0 ok\n0 release a\n0 {RAISES}", MISUSE),
     "another thread's release": (f"0 release a thread=1\n0 {RAISES}", MISUSE),
     "nested acquire": (f"0 acquire a\n0 {RAISES}", MISUSE),
+    "another thread's try": (f"0 acquire a thread=1 wait_ms=0\n0 {RAISES}", MISUSE),
+    "another thread's wait": (f"0 acquire a thread=1 wait_ms=-1\n0 {RAISES}", "invalid"),
+    "nested wait": (f"0 acquire a wait_ms=500\n0 {RAISES}", MISUSE),
     "starved": (f'@ 2\nnemesis busy {{"ms": 1500}}\n0 release a\n0 {RAISES}', "cpu-starvation"),
     "briefly starved": (f'@ 2\nnemesis busy {{"ms": 300}}\n0 release a\n0 {RAISES}', "invalid"),
 }
