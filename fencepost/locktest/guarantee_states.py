@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from checker import COVERAGE, Finding, Verdict
 from checker.claims.catalog import EXCLUSION
 from checker.faults.exemptions import STATE_LOSSES
@@ -81,4 +83,5 @@ def notable_overlap(attempt: Attempt) -> bool:
 
 def headline(finding: Finding) -> str:
     """Return a finding's first line without the key, whose name means nothing to the user."""
-    return finding.message.partition("\n")[0].removeprefix(f"key {finding.key!r}: ")
+    line = finding.message.partition("\n")[0].removeprefix(f"key {finding.key!r}: ")
+    return re.sub(rf"(?<!\S){re.escape(finding.key)}(?![\w-])", "the lock", line) if finding.key else line

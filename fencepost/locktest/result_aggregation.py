@@ -84,7 +84,17 @@ def _case(attempt: Attempt, subject: LockUnderTest, findings: Findings, folder: 
     if overlap and case.promised:
         reason += f" ({declaration(RESTART, subject.promises)})"
     return CaseResult(
-        case.name, case.row, case.title, state, reason, guarantees, round(attempt.seconds, 1), where, notes, overlap
+        case.name,
+        case.row,
+        case.title,
+        state,
+        reason,
+        guarantees,
+        round(attempt.seconds, 1),
+        where,
+        notes,
+        overlap,
+        case.optional,
     )
 
 

@@ -50,6 +50,7 @@ class CaseResult(msgspec.Struct, frozen=True):
 
     `folder` is the case's run directory, relative to the test's directory. It is None for the checks of `fencepost
     try`, which have no run. `overlap` marks too many holders outside the lock's promises, unless most locks show them.
+    An `optional` case tries something that an adapter need not offer.
     """
 
     name: str
@@ -62,6 +63,7 @@ class CaseResult(msgspec.Struct, frozen=True):
     folder: str | None = None
     caveats: tuple[str, ...] = ()
     overlap: bool = False
+    optional: bool = False
 
 
 class Frame(msgspec.Struct, frozen=True):
@@ -174,9 +176,9 @@ class LockTestResult(msgspec.Struct, frozen=True):
     def _summary(self) -> Iterator[str]:
         violated = [fencing.CLAIM if one.stale_token else one.violated for one in self.failures]
         states = [item for case in self.cases for item in case.guarantees.items()]
-        if promise := next((one.headline for one in self.failures if one.promise), None):
+        if self.contradicted:
             yield severity.headline(violated) if any(one.safety for one in self.failures) else "no verdict on safety"
-            yield promise
+            yield self.failures[0].headline
             return
         if any(map(severity.is_safety, violated)) or any(one in EXCLUSION and s is State.HELD for one, s in states):
             judged = sum(case.state not in (State.NOT_EXERCISED, State.ERROR) for case in self.cases)
@@ -191,6 +193,11 @@ class LockTestResult(msgspec.Struct, frozen=True):
             yield f"not exercised: {', '.join(self.unexercised)}"
         if self.problems and not any(one.safety for one in self.failures):
             yield "incomplete"
+
+    @property
+    def contradicted(self) -> bool:
+        """Whether the basic checks contradicted a promise, which is then the first failure."""
+        return any(failure.promise for failure in self.failures)
 
     @property
     def parts(self) -> list[Failure]:

@@ -58,10 +58,14 @@ def show(result: LockTestResult, console: Console) -> None:
     table = Table(box=box.SIMPLE_HEAD, pad_edge=False, collapse_padding=True)
     for heading in ("fault", *result.claims):
         table.add_column(heading, overflow="fold")
+    tried = {case.fault for case in result.cases}
     for fault, states in result.guarantees.items():
-        table.add_row(fault, *(Text(state, style=_STYLES.get(state, "")) for state in states.values()))
-    if result.protocol:
+        if fault in tried:
+            table.add_row(fault, *(Text(state, style=_STYLES.get(state, "")) for state in states.values()))
+    if result.protocol and not result.contradicted:
         console.print(table)
+        if untried := [fault for fault in result.guarantees if fault not in tried]:
+            console.print(Text(f"No case ran for: {', '.join(untried)}\n", style="dim"), soft_wrap=True)
     for line in _details(result):
         text = Text(indented(line), style="" if line.startswith(" ") else "bold")
         console.print(verdict if text.plain == verdict.plain else text, soft_wrap=True)
@@ -85,7 +89,10 @@ def _details(result: LockTestResult) -> Iterator[str]:
         yield ""
     yield from _listed("Too many holders, outside the lock's promises", result.overlaps)
     for state, heading in _HEADINGS.items():
-        yield from _listed(heading, (case for case in result.cases if case.state is state))
+        cases = [case for case in result.cases if case.state is state]
+        if state is State.NOT_EXERCISED:
+            cases = [case for case in cases if not case.optional and not result.contradicted]
+        yield from _listed(heading, cases)
     if result.notes:
         yield "Notes:"
         yield from (f"   {note}" for note in result.notes)
