@@ -293,7 +293,7 @@ class Exemptions:
         life = latest_expiry_ns(self.promises, grant.lease_ns) if self._connected or leased else grant.lease_ns or 0
         bound = self.expires_by(grant, max(threat.end, _completed(grant)), life) + SETTLE_NS
         key = self._keys[grant.key]
-        lost = key.seen_lost(grant, threat.start)
+        lost = key.seen_lost(grant, max(threat.start, self._granted_from(grant)))
         if lost <= bound or lost == FOREVER:
             return threat
         alive = [] if self.promises.several else list(key.seen_alive(grant, bound, lost))
@@ -328,7 +328,7 @@ class _Key:
         """Return the time (ns) at which another client was next granted the key, or the holder learned of its loss.
 
         If the grant's reply was late, that client may have been answered first. It counts if it was answered after
-        `since`, when the fault began, and still held the key when the reply arrived.
+        `since`, the earliest time at which the grant can have been lost, and still held the key when the reply arrived.
         """
         own = self._uses.get(grant.index, ())
         signs = [one for one in own if one.error == "not-held" or (one.f == LOST and one.outcome == "ok")]

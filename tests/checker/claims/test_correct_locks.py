@@ -98,3 +98,12 @@ def test_a_script_may_keep_a_lock_beyond_the_final_phase(scripted, then, expecte
     )
     results = checker.check(script.events(text), ["recovery"], Options(plan=Plan(2, scripted)))
     assert results.claims["recovery"].verdict == expected
+
+
+def test_a_rival_from_before_the_grant_does_not_show_that_it_was_lost():
+    pause = 'nemesis pause {"fault": "f1", "targets": ["n0"], "action": "%s"}\n'
+    text = (
+        f"{pause % 'injected'}@ 1\n1 acquire a lease_ms=3000\n1 ok\n@ 9.9\n0 acquire a lease_ms=3000\n0 ok\n"
+        f"@ 10\n{pause % 'healed'}{refusals(2, 16, 20)}2 acquire a\n2 ok\n0 release a\n0 ok"
+    )
+    assert verdict("mutual-exclusion", text, lease="renewed") == "invalid"
