@@ -42,6 +42,9 @@ ONLY_WHEN_NAMED = frozenset(
     {kinds.CLOCK, kinds.DISK_RESTORE, kinds.DISK_WIPE, kinds.LOSE_REPLY, kinds.CLIENT_KILL, kinds.CLIENT_CLOCK, RANDOM}
 ).union(kinds.WIRE_FAULTS)
 
+#: The kinds that take a node away, with their shapes.
+OUTAGES = ((kinds.KILL, None), (kinds.PARTITION, "one"), (kinds.PAUSE, None))
+
 #: Retries, because a random shape or target may not fit a small cluster.
 ATTEMPTS_MAX = 50
 
@@ -56,8 +59,13 @@ def expand(
     capabilities: Collection[Capability] = tuple(Capability),
     clients: int | None = None,
     has_leader: bool = True,
+    failovers: bool = False,
 ) -> tuple[FaultSpec, ...]:
-    """Return the specs with each `random` expanded, deterministically for a given seed, and their clocks chosen."""
+    """Return the specs with each `random` expanded, deterministically for a given seed, and their clocks chosen.
+
+    With `failovers`, every second fault of a `random` without `kinds` takes away the leader or, if none is known, each
+    node in turn. That is for runs in real time, which have too few faults to hit the leader by chance.
+    """
     seen: Counter[FaultSpec] = Counter()
     expanded: list[FaultSpec] = []
     for spec in specs:
@@ -70,7 +78,14 @@ def expand(
         if not on:  # no kind is supported here; validation reports that
             continue
         intensity = draws.uniform(0.5, 1.5)
-        for start_ns in _starts(spec, time_limit_ns):
+        for number, start_ns in enumerate(_starts(spec, time_limit_ns)):
+            if failovers and number % 2 == 0 and not spec.named_kinds:
+                target = "leader" if has_leader else (nodes[(seed + number // 2) % len(nodes)],)
+                kind, shape = draws.choice(OUTAGES)
+                outage = FaultSpec(kind, target, shape, at_ns=start_ns, for_ns=spec.for_ns)
+                if not validate(outage, nodes, time_limit_ns, capabilities, clients, has_leader=has_leader):
+                    expanded.append(outage)
+                    continue
             drawn = _draw(on, spec, start_ns, intensity, draws)
             attempts = 0
             while (

@@ -10,7 +10,9 @@ import re
 import shlex
 import sys
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import jinja2
 import yaml
@@ -22,7 +24,7 @@ from cluster.systems import version_selection
 from cluster.systems.base import Feature, features
 from cluster.systems.server import Server
 from fencepost import command_hints
-from fencepost.ci import gitlab_pipeline, install_source
+from fencepost.ci import gitlab_pipeline, install_source, own_adapters
 from fencepost.exits import UserError
 from fencepost.scenario import Scenario, ScenarioError, adapters, fault_plan, load, suite_file
 from fencepost.scenario.lock_test import LockTestSpec
@@ -36,6 +38,8 @@ _GITLAB_INCLUDE = Path("ci/fencepost.gitlab-ci.yml")
 _MINUTES_MIN = 10
 #: A generous allowance for starting, recovering and checking one run.
 _OVERHEAD_S = 60
+#: Time for each cluster fault to start one run of a search.
+_CLUSTER_SEARCH_NS = 20 * 60 * 10**9
 
 
 def write(provider: str | None, folder: Path) -> list[str]:
@@ -85,14 +89,18 @@ def _files(provider: str, folder: Path) -> tuple[dict[Path, bytes], list[str]]:
         scenarios = [entry.load() for entry in (*suite.entries, *suite.planted)]
     else:
         found = list(_scenario_files(folder))
-        if not found:
-            raise UserError(f"new ci: there are no scenarios in {folder}; `fencepost new library NAME` writes one")
         scenarios = [load(file) for file in found]
-        tests = _missing_tests(scenarios)
-        scenarios += tests.values()
-        entries = [*(os.path.relpath(file, SUITE.parent) for file in found), *({"test": one} for one in tests)]
+        added = list(_adapter_entries(folder, scenarios))
+        if not found and not added:
+            raise UserError(
+                f"new ci: there are no scenarios or adapters in {folder}; `fencepost new library NAME` writes both"
+            )
+        scenarios += [scenario for _, scenario in added]
+        entries = [*(_from_suite(file) for file in found), *(entry for entry, _ in added)]
         listed = {"suite": "nightly", "scenarios": entries}
         files[SUITE] = yaml.safe_dump(listed, sort_keys=False, allow_unicode=True).encode()
+    if provider == "gitlab" and any(scenario.place == "docker" for scenario in scenarios):
+        notes.append("the job starts containers: give it a runner with a local Docker engine and Compose")
     needed = {extra for scenario in scenarios for extra in _extras(scenario)}
     extras = f"[{','.join(sorted(needed))}]" if needed else ""
     if (source := install_source.url()) is None:
@@ -105,22 +113,30 @@ def _files(provider: str, folder: Path) -> tuple[dict[Path, bytes], list[str]]:
     return files, notes
 
 
-def _missing_tests(scenarios: Sequence[Scenario]) -> dict[str, Scenario]:
-    """Return a `fencepost test` for each of the project's own adapters that has none, by its name in the suite file.
+def _from_suite(path: Path | str) -> str:
+    return os.path.relpath(path, SUITE.parent)
+
+
+def _adapter_entries(folder: Path, scenarios: Sequence[Scenario]) -> Iterator[tuple[dict[str, Any], Scenario]]:
+    """Yield suite entries that test each of the project's own adapters, and then search for the rest of the time.
 
     Without them, the suite of a new project would inject no faults.
     """
-    tests, tested = {}, set()
-    for scenario in scenarios:
-        adapter = adapters.for_scenario(scenario)
-        if adapter is None or adapter.root == adapters.SHIPPED.resolve():
-            continue
-        name = os.path.relpath(adapter.root / adapter.name.rpartition("/")[2], SUITE.parent)
-        if scenario.test is not None:
-            tested.add(name)
-        elif scenario.place == "local" and scenario.system == adapter.server:
-            tests[name] = for_test(adapter.name, LockTestSpec(), scenario.path)
-    return {name: test for name, test in tests.items() if name not in tested}
+    used = [own_adapters.of_scenario(scenario) for scenario in scenarios]
+    tested = {own.path for own, scenario in zip(used, scenarios, strict=True) if own and scenario.test is not None}
+    for own in dict.fromkeys([*filter(None, used), *own_adapters.without_scenario(folder, scenarios)]):
+        try:
+            scenario = for_test(str(own.path), LockTestSpec(), compose=own.compose)
+        except ScenarioError:
+            if own in used:
+                continue  # its scenario has further settings, such as the services that are nodes
+            raise
+        files = [_from_suite(file) for file in own.compose]
+        compose = {"compose": files[0] if len(files) == 1 else files} if files else {}
+        if own.path not in tested:
+            yield {"test": _from_suite(own.path), **compose}, scenario
+        search_ns = _CLUSTER_SEARCH_NS if scenario.deployment and scenario.nodes > 1 else suite_file.FUZZ_NS
+        yield {"fuzz": _from_suite(own.path), **compose}, replace(scenario, test=None, time_limit_ns=search_ns)
 
 
 def _scenario_files(folder: Path) -> Iterator[Path]:
@@ -156,10 +172,7 @@ def _render(provider: str, scenarios: Sequence[Scenario], source: str, stage: st
             packages |= {"mmdebstrap", "debian-archive-keyring"}
         if (adapter := adapters.for_scenario(scenario)) is not None and (python := scenario.python or adapter.python):
             pythons.add(python)
-    seconds = sum(
-        (scenario.test.usual_ns if scenario.test else scenario.time_limit_ns) / 1e9 + _OVERHEAD_S
-        for scenario in scenarios
-    )
+    seconds = sum(scenario.usual_ns / 1e9 + _OVERHEAD_S for scenario in scenarios)
     environment = jinja2.Environment(
         loader=jinja2.PackageLoader("fencepost", "templates/new"),
         variable_start_string="<<",  # GitHub has its own use for braces

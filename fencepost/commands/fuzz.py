@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import os
 import time
 from collections.abc import Iterable
 from dataclasses import replace
@@ -39,7 +38,6 @@ from fencepost.search import fuzz_scheduler, library_fuzz, variants
 from fencepost.search.fuzz import JobResult, Tally
 from fencepost.search.library_fuzz import Search
 from fencepost.store import layout
-from fencepost.suites import local_workers
 
 app = typer.Typer()
 
@@ -87,7 +85,7 @@ def fuzz(
     any, the verdict is unknown.
 
     Library scenarios run in real time, several in parallel. Only their library and server are kept; the workload and
-    faults are random.
+    faults are random. A cluster gets node faults while its locks are in random states.
 
     With --for, part of the time goes to short variants whose workload, faults and settings are all random, and every
     second run mutates an earlier one that reached new coverage in the nodes. With --seeds, this guidance needs --guide
@@ -175,7 +173,7 @@ def _libraries(search: Search, jobs: int | None, console: Console, folder: Path,
         line = f"{kind:<12}{ran.scenario}, seed {ran.seed}: {ran.message}  {where}"
         console.print(line, markup=False, highlight=False, soft_wrap=True)
 
-    tally = search.run(jobs or local_workers.WAITING_PER_CORE * (os.cpu_count() or 1), folder, told)
+    tally = search.run(jobs or search.jobs, folder, told)
     _show_gaps(tally, console)
     if as_json:
         print_json({**tally.to_dict(), "folders": folders})

@@ -22,6 +22,7 @@ from fencepost.atomic_files import unwritable, write_json, write_text
 from fencepost.exits import Exit, UserError
 from fencepost.locktest import case_directories, result_aggregation, source_lines
 from fencepost.locktest.case_executor import Executor, started
+from fencepost.locktest.clusters import schedule as cluster_schedule
 from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
 from fencepost.locktest.results import html_report, result, terminal
 from fencepost.locktest.results.merged_outcome import merged
@@ -143,7 +144,10 @@ class _Test:
             self._server = server
             case_directories.record_subject(subject.base, self._folder, server)
             executor = Executor(subject, self._folder, server)
-            await Scheduler(subject, executor, self._findings, jobs).run()
+            scheduler = Scheduler(subject, executor, self._findings, jobs)
+            await scheduler.run()
+        if self._findings.unusable is None:
+            await cluster_schedule.run(subject, executor, self._findings, scheduler.wants)
 
     def write(self, scenario: Scenario) -> tuple[LockTestResult, Outcome]:
         findings, folder = self._findings, self._folder

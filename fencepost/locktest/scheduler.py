@@ -36,7 +36,6 @@ from fencepost.locktest.cases import (
 from fencepost.locktest.cases.baseline_cases import Situation
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.cases.case_scenario import Case
-from fencepost.locktest.clusters import schedule as cluster_schedule
 from fencepost.locktest.guarantee_states import state_of
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import State
@@ -131,7 +130,6 @@ class Scheduler:
                 self._findings.selected += 1
                 self._spawn(self._basics())
             self._start_all(untraced)
-            self._spawn(cluster_schedule.run(subject, self._executor, self._findings, self._is_wanted))
             for situation in (situations := list(baseline_cases.situations_of(subject))):
                 self._spawn(self._enumerate(situation))
             self._spawn(self._combine(situations))
@@ -144,7 +142,8 @@ class Scheduler:
         contended = await self._traces.get(baseline_cases.REFUSED.name, self._traces[baseline_cases.WAIT.name])
         return None if set(contended.violated).isdisjoint(EXCLUSION) else state_of(contended)[1]
 
-    def _is_wanted(self, case: Case) -> bool:
+    def wants(self, case: Case) -> bool:
+        """Return whether a case is still worth running after what has been found."""
         return self._wanted(case)
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:

@@ -71,6 +71,7 @@ def faults(scenario: Scenario) -> tuple[FaultSpec, ...]:
         capabilities(scenario),
         scenario.workload.clients,
         has_leader(scenario),
+        failovers=scenario.library is not None and scenario.nodes > 1,
     )
 
 

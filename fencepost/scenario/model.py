@@ -65,6 +65,8 @@ SETTLE_FROM_LOG, SETTLE_NOTHING = "log", "nothing"
 PROGRESS_NS = 10_000_000_000
 #: Longer than a request's transit time, even on a busy machine.
 OVERTAKING_NS = 1_000_000_000
+#: The usual duration of all cluster cases of a test on three nodes.
+CLUSTER_CASES_NS = 360_000_000_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,6 +128,12 @@ class Scenario:
     path: Path | None = field(default=None, compare=False)
     #: Descriptions of the changes made to fit the scenario into a shorter time limit or onto another lock.
     adjusted: tuple[str, ...] = field(default=(), compare=False)
+
+    @property
+    def usual_ns(self) -> int:
+        """The estimated duration in ns, for a suite's time budget: the time limit, or that of a whole test."""
+        own_cluster = self.nodes > 1 and (self.deployment is not None or ":" in self.system)
+        return self.time_limit_ns + (CLUSTER_CASES_NS if self.test is not None and own_cluster else 0)
 
     def waived_coverage(self) -> dict[str, int]:
         """Return the coverage minimums that are set to 0.

@@ -37,6 +37,7 @@ FIELDS = ("suite", "description", "scenarios", "planted")
 VARIED = ("place", "network", "seed", "nodes", "time_limit", "server_version")
 ENTRY_FIELDS = ("scenario", *VARIED, "seeds", "matrix", "weight", "library", "compose")
 TEST_FIELDS = ("test", "thorough", "weight", "compose")
+FUZZ_FIELDS = ("fuzz", "weight", "compose")
 
 #: The maximum number of runs that one entry may expand to.
 VARIANTS_MAX = 1000
@@ -44,6 +45,8 @@ VARIANTS_MAX = 1000
 RUNS_MAX = 100_000
 
 WEIGHT_MAX = 1000
+#: The usual duration of one run of a `fuzz` entry.
+FUZZ_NS = 90 * 10**9
 
 _A_PATH = "a scenario: its path, relative to this file, or a shipped name"
 _SEEDS = f"a list of seeds, or {A_RANGE}"
@@ -76,11 +79,15 @@ class SuiteEntry:
     library: tuple[str, Path] | None = None
     #: Compose files that replace those of `library` or of the `test` adapter.
     compose: tuple[str, ...] = ()
+    #: Whether each run is drawn from its seed, as by `fencepost fuzz`, instead of being the `test`.
+    fuzz: bool = False
 
     def load(self) -> scenarios.Scenario:
         """Load the scenario and apply the overrides. Raises ScenarioError."""
         if self.test is not None:
             scenario = for_test(*self.test, self.file, compose=self.compose)
+            if self.fuzz:
+                scenario = replace(scenario, name=scenario.name.replace("test", "fuzz", 1), time_limit_ns=FUZZ_NS)
         elif self.library is not None:
             scenario = load_for(self.file, *self.library, self.compose)
         else:
@@ -152,7 +159,7 @@ def _variants(item: Item, suite: Path) -> tuple[SuiteEntry, ...]:
     folder = suite.parent
     if not item.is_mapping():
         return (SuiteEntry(_file(item, folder)),)
-    if item.has_field("test"):
+    if item.has_field("test") or item.has_field("fuzz"):
         return (_test(item, suite),)
     fields = item.fields(ENTRY_FIELDS)
     file = fields.need("scenario", lambda entry: _file(entry, folder), folder, _A_PATH)
@@ -174,11 +181,12 @@ def _variants(item: Item, suite: Path) -> tuple[SuiteEntry, ...]:
 
 
 def _test(item: Item, suite: Path) -> SuiteEntry:
-    fields = item.fields(TEST_FIELDS)
-    library = fields.need("test", value_parsers.text("an adapter"), "", "an adapter")
+    fuzz = not item.has_field("test")
+    fields = item.fields(FUZZ_FIELDS if fuzz else TEST_FIELDS)
+    library = fields.need("fuzz" if fuzz else "test", value_parsers.text("an adapter"), "", "an adapter")
     weight = fields.get("weight", lambda entry: entry.integer(1, WEIGHT_MAX), 1)
     spec = LockTestSpec(fields.get("thorough", Item.boolean, False))
-    return SuiteEntry(suite, weight=weight, test=(library, spec), compose=_compose(fields, suite))
+    return SuiteEntry(suite, weight=weight, test=(library, spec), compose=_compose(fields, suite), fuzz=fuzz)
 
 
 def _compose(fields: Fields, suite: Path) -> tuple[str, ...]:

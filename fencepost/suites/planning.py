@@ -1,8 +1,8 @@
 """Decides which run of a suite comes next, and when the suite ends.
 
 Without a time budget, each entry runs once, in order. With one, each entry runs once, recently failing ones first.
-Entries then repeat with fresh seeds in proportion to their weights, while the next run still fits. All choices are
-drawn from the suite's seed.
+Entries then repeat with fresh seeds in proportion to their weights, while the next run still fits. A test is not
+repeated if a `fuzz` entry searches its adapter. All choices are drawn from the suite's seed.
 """
 
 from __future__ import annotations
@@ -10,10 +10,12 @@ from __future__ import annotations
 import random
 from collections import Counter
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, fields, replace
 from functools import cache
 
-from fencepost.scenario import ScenarioError
+from fencepost.exits import UserError
+from fencepost.locktest import seeded_runs
+from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.scenario.syntax.value_parsers import SEED_MAX
 
@@ -30,6 +32,17 @@ class Job:
     number: int
     place: int
     entry: SuiteEntry
+
+
+@dataclass(frozen=True, slots=True)
+class GeneratedEntry(SuiteEntry):
+    """A suite entry that holds a generated scenario instead of a file."""
+
+    plan: Scenario | None = None
+
+    def load(self) -> Scenario:
+        assert self.plan is not None
+        return self.plan
 
 
 class Plan:
@@ -60,6 +73,10 @@ class Plan:
         self._runs: Counter[int] = Counter()
         self._count = 0
         self._first = list(self._entries)
+        searched = {one.test[0] for one in self._entries.values() if one.fuzz and one.test}
+        self._repeated = [
+            place for place, one in self._entries.items() if one.fuzz or not (one.test and one.test[0] in searched)
+        ]
         if budget_s is not None:
             self._first.sort(key=lambda place: place not in self._red)
 
@@ -88,14 +105,15 @@ class Plan:
         left_s = float("inf") if self._budget_s is None else self._budget_s - spent_s
         fitting = next((place for place in self._first if self._needs_s(place) <= left_s), None)
         if fitting is not None:
-            return self._job(fitting, self._entries[fitting])
+            entry = self._entries[fitting]
+            fresh = entry.fuzz and entry.seed is None  # or each night would begin with the same run
+            return self._job(fitting, replace(entry, seed=self._draws().randint(0, SEED_MAX)) if fresh else entry)
         if self._budget_s is None or self._first:
             return None
-        again = [place for place in self._entries if self._needs_s(place) <= left_s and self._expected_s[place]]
+        again = [place for place in self._repeated if self._needs_s(place) <= left_s and self._expected_s[place]]
         if not again:
             return None
-        # Seed each draw separately, so that a resumed suite makes the same choices.
-        draws = random.Random(f"{self._seed}/{self._count}")
+        draws = self._draws()
         place = min(again, key=lambda one: (self._runs[one] / self._weight(one), draws.random()))
         return self._job(place, replace(self._entries[place], seed=draws.randint(0, SEED_MAX)))
 
@@ -103,6 +121,10 @@ class Plan:
         """Update the estimate of a run's start-up and checking time from a finished run, unless it was simulated."""
         if self._expected_s[job.place] and job.entry.place != "sim":
             self._overhead_s = 0.7 * self._overhead_s + 0.3 * max(0.0, seconds - self._expected_s[job.place])
+
+    def _draws(self) -> random.Random:
+        # Seed each draw separately, so that a resumed suite makes the same choices.
+        return random.Random(f"{self._seed}/{self._count}")
 
     def _weight(self, place: int) -> int:
         return self._entries[place].weight * (RED_WEIGHT if place in self._red else 1)
@@ -112,7 +134,16 @@ class Plan:
 
     def _job(self, place: int, entry: SuiteEntry) -> Job:
         self.skip(self._count + 1, place)
-        return Job(self._count, place, entry)
+        return Job(self._count, place, _drawn(entry) if entry.fuzz else entry)
+
+
+def _drawn(one: SuiteEntry) -> SuiteEntry:
+    """Return a `fuzz` entry with the run for its seed. An invalid one is left to fail when it runs."""
+    try:
+        plan = seeded_runs.draw(one.load(), one.seed or 0)
+    except (ScenarioError, UserError):
+        return one
+    return GeneratedEntry(**{field.name: getattr(one, field.name) for field in fields(one)}, plan=plan)
 
 
 def _name_and_limit_s(one: SuiteEntry) -> tuple[str, float]:
@@ -121,4 +152,4 @@ def _name_and_limit_s(one: SuiteEntry) -> tuple[str, float]:
         scenario = one.load()
     except ScenarioError:
         return one.file.stem, 0.0
-    return scenario.name, scenario.time_limit_ns / 1e9
+    return scenario.name, (scenario.time_limit_ns if one.fuzz else scenario.usual_ns) / 1e9

@@ -1,5 +1,7 @@
 """Runs the cluster cases in turn on one cluster, and confirms each failure alone on a fresh one.
 
+- Only one cluster runs at a time, after the test's other cases. Their many clients would starve its nodes, and a
+  Compose project with fixed addresses cannot run twice.
 - A violation or an unclear result may mean that the cluster's state is damaged, so the next case gets a new cluster.
 - Once a fault has exposed a violation, its other targets are skipped.
 - If the leader is unknown, each node gets its turn. The leader can evade that by moving, which shows: no turn
@@ -8,13 +10,11 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import itertools
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Callable, Collection
 from dataclasses import replace
-from typing import Protocol
 
 from checker import Verdict
 from checker.claims import fencing
@@ -31,6 +31,7 @@ from fencepost.locktest.guarantee_states import state_of
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import State
 from fencepost.locktest.root_causes import Cause
+from fencepost.locktest.scheduler import Findings
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
 
@@ -38,19 +39,6 @@ from fencepost.scenario import Scenario
 CONFIRMATIONS_MAX = 5
 #: If more cases than this have no clear result, repeating them is unlikely to help.
 REPEATS_MAX = 4
-
-
-class Findings(Protocol):
-    """The part of the test's progress (`fencepost.locktest.scheduler.Findings`) that these cases add to."""
-
-    planned: int
-    selected: int
-    skipped: int
-    attempts: list[Attempt]
-    by_cause: defaultdict[Cause, list[Attempt]]
-    confirmed: dict[Cause, Attempt]
-
-    def root_of(self, cause: Cause) -> Cause | None: ...
 
 
 async def run(subject: LockUnderTest, executor: Executor, findings: Findings, wanted: Callable[[Case], bool]) -> None:
@@ -64,7 +52,6 @@ class _Schedule:
         self._plan, self._executor, self._findings, self._wanted = plan, executor, findings, wanted
         selected = (one for one in plan.planned() if plan.subject.spec.selects(one.name))
         self._selected = {one: plan.shared(one, {}).case for one in selected}
-        self._group = asyncio.TaskGroup()
         self._stack = contextlib.AsyncExitStack()
         self._cluster: worker.Worker | None = None
         self._numbers = itertools.count(1)
@@ -72,14 +59,13 @@ class _Schedule:
         self._violated: set[ClusterFault] = set()
         self._interrupting: set[ClusterFault] = set()
         self._repeats = 0
-        self._confirming = asyncio.Lock()
         self._confirmations: Counter[Cause] = Counter()
 
     async def run(self) -> None:
         findings = self._findings
         findings.planned += len(self._selected)
         findings.selected += len(self._selected)
-        async with self._group, self._stack:
+        async with self._stack:
             for planned, case in self._selected.items():
                 if planned.fault in self._violated or not self._wanted(case):
                     findings.planned -= 1
@@ -114,7 +100,7 @@ class _Schedule:
             self._violated.add(planned.fault)
             cause, placement = attribute(attempt, built, planned.fault, self._findings.by_cause.keys())
             self._findings.by_cause[cause].append(attempt)
-            self._group.create_task(self._confirm(cause, planned, placement))
+            await self._confirm(cause, planned, placement)
         elif planned.fault.deposes and attempt.history is not None and attempt.outcome.results is not None:
             evidence = Evidence(attempt.history, attempt.outcome.results, attempt.outcome.folder.wire)
             self._interrupting |= {planned.fault} if built.interrupted(evidence) else set()
@@ -129,7 +115,7 @@ class _Schedule:
         attempt = await self._executor.run(built.case, cluster.record)
         state, _ = state_of(attempt)
         skewed = state is State.NOT_PROMISED and planned.fault.shifts_clock
-        if skewed or state in (State.BROKEN, State.UNKNOWN, State.ERROR):
+        if skewed or attempt.violated or state in (State.UNKNOWN, State.ERROR):
             self._cluster = None
             await self._stack.aclose()
         return built, attempt
@@ -145,14 +131,13 @@ class _Schedule:
 
     async def _confirm(self, cause: Cause, planned: Planned, placement: Placement | None) -> None:
         """Try to repeat a violation with its lock state alone, and failing that with all of them."""
-        async with self._confirming:
-            for tried in (placement, placement, None):
-                if self._findings.root_of(cause) or self._confirmations[cause] >= CONFIRMATIONS_MAX:
-                    return
-                self._confirmations[cause] += 1
-                attempt = await self._executor.run(self._plan.alone(planned, tried, self._first_roles), _on_own_cluster)
-                if cause.claim in attempt.violated:
-                    self._findings.confirmed[cause] = attempt
+        for tried in (placement, placement, None):
+            if self._findings.root_of(cause) or self._confirmations[cause] >= CONFIRMATIONS_MAX:
+                return
+            self._confirmations[cause] += 1
+            attempt = await self._executor.run(self._plan.alone(planned, tried, self._first_roles), _on_own_cluster)
+            if cause.claim in attempt.violated:
+                self._findings.confirmed[cause] = attempt
 
 
 async def _on_own_cluster(scenario: Scenario, folder: RunFolder) -> str | None:

@@ -9,6 +9,7 @@ import pytest
 
 from bench import libraries as bench
 from fencepost.findings_page.facts import FIELD
+from fencepost.locktest import random_workloads
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import dump, load
@@ -35,8 +36,8 @@ def test_each_seed_gives_a_scenario_that_can_run_and_a_few_meet_each_kind_of_fau
         kinds |= {fault.fault for fault in found.nemesis}
         leases.add(found.workload.lease_ms)
     kills = {"client-kill"} if name != "redis-acquire-retry" else set()  # such a lock stays when its client is killed
-    assert kinds == {"pause", "kill", "client-pause", "lose-reply", *library_fuzz.ANY_MESSAGE} | kills
-    assert leases == {work.lease_ms for work in library_fuzz.PROFILES}
+    assert kinds == {"pause", "kill", "client-pause", "lose-reply", *random_workloads.ANY_MESSAGE} | kills
+    assert leases == {work.lease_ms for work in random_workloads.PROFILES}
 
 
 def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatch: pytest.MonkeyPatch) -> None:

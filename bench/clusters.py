@@ -1,0 +1,96 @@
+"""`fencepost test` on three nodes of lockd in a Compose project, as a black box: mutants found, time and memory.
+
+python -m bench.clusters [MUTANT...] [-k PATTERN] [--store DIR]
+
+Memory is the peak proportional set size of the harness, its clients and the containers' processes. A test takes
+minutes, so this has no `main` and is not part of `make bench`.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import io
+import json
+import os
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+import docker
+import psutil
+
+from cluster.places.docker import engine, image_build
+
+PROJECT = Path(__file__).with_name("black_box")
+CORRECT = "correct"
+MUTANTS = ("expire-ignores-token", "no-ghost-clean-up", "counter-not-in-snapshot", "lease-on-wall-clock")
+SAMPLE_S = 3
+
+
+@contextlib.contextmanager
+def image(client: docker.DockerClient, mutant: str) -> Iterator[str]:
+    """Build an image that serves as lockd or one of its mutants, and remove it afterwards."""
+    module = ["cluster.node"] if mutant == CORRECT else ["cluster.mutants", mutant]
+    serve = ["python3", "-m", *module, "serve", "--listen=0.0.0.0:7000", "--data=/data", "--insecure", "--secluded"]
+    dockerfile = f"FROM {image_build.ensure(client, print)}\nEXPOSE 7000\nENTRYPOINT {json.dumps(serve)}\n"
+    name = f"fencepost/black-box:{mutant}-{os.getpid()}"
+    client.images.build(fileobj=io.BytesIO(dockerfile.encode()), tag=name, rm=True)
+    try:
+        yield name
+    finally:
+        client.images.remove(name, noprune=True)
+
+
+def _bytes(client: docker.DockerClient, root: psutil.Process, store: Path) -> int:
+    roots, total = [root], 0
+    for container in client.containers.list(filters={"label": engine.FOLDER_LABEL}, ignore_removed=True):
+        if Path(container.labels[engine.FOLDER_LABEL]).is_relative_to(store):
+            with contextlib.suppress(psutil.Error):
+                roots.append(psutil.Process(container.attrs["State"]["Pid"]))
+    for one in roots:
+        with contextlib.suppress(psutil.Error):
+            total += sum(process.memory_full_info().pss for process in (one, *one.children(recursive=True)))
+    return total
+
+
+def row(client: docker.DockerClient, mutant: str, only: Sequence[str], store: Path) -> list[str]:
+    command = [sys.executable, "-m", "fencepost", "test", "lockd_client", "--json", "--quiet", f"--store={store}"]
+    command += [f"-k{pattern}" for pattern in only]
+    with image(client, mutant) as name, tempfile.TemporaryFile("w+") as output:
+        began, peak, loads = time.monotonic(), 0, []
+        with subprocess.Popen(command, stdout=output, cwd=PROJECT, env={**os.environ, "LOCKD_IMAGE": name}) as process:
+            root = psutil.Process(process.pid)
+            while process.poll() is None:
+                peak = max(peak, _bytes(client, root, store))
+                loads.append(os.getloadavg()[0])
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    process.wait(SAMPLE_S)
+        seconds = time.monotonic() - began
+        output.seek(0)
+        result = json.loads(output.read() or "{}")
+    failures = "; ".join(f"`{one['claim']}`: {one['title']}" for one in result.get("failures", ()))
+    figures = len(result.get("cases", ())), process.returncode, seconds, peak / 1e6, sum(loads) / len(loads)
+    return [f"`{mutant}`", *(f"{figure:.0f}" for figure in figures), failures]
+
+
+def compare() -> None:
+    parser = argparse.ArgumentParser(prog="python -m bench.clusters", description=__doc__)
+    parser.add_argument("mutants", nargs="*", default=[CORRECT, *MUTANTS])
+    parser.add_argument("-k", action="append", default=[], dest="only", help="run only the cases with this name")
+    parser.add_argument("--store", type=Path, help="keep the runs here")
+    options = parser.parse_args()
+    head = ["image", "cases", "exit code", "s", "MB", "mean load", "failures"]
+    print(f"| {' | '.join(head)} |\n{'|---' * len(head)}|")
+    with contextlib.closing(engine.connect()) as client:
+        for mutant in options.mutants:
+            with tempfile.TemporaryDirectory() as scratch:
+                store = ((options.store or Path(scratch)) / mutant).resolve()
+                print(f"| {' | '.join(row(client, mutant, options.only, store))} |", flush=True)
+
+
+if __name__ == "__main__":
+    compare()

@@ -1,0 +1,57 @@
+"""Cluster cases tell a broken image from a correct one, with only a Compose file and an adapter."""
+
+import contextlib
+import json
+import os
+import subprocess
+import sys
+
+import pytest
+
+from bench import clusters as black_box
+from fencepost.locktest.clusters import faults, lock_states
+from fencepost.locktest.clusters.cases import Plan, Planned
+from fencepost.locktest.clusters.rounds import Placement
+from fencepost.locktest.lock_under_test import subject_of
+from fencepost.scenario import dump
+from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.scenario.reader import for_test
+from tests.docker_engine import engine
+
+pytestmark = [pytest.mark.containers, pytest.mark.timeout(900)]
+
+ADAPTER = str(black_box.PROJECT / "lockd_client")
+BROKEN = "counter-not-in-snapshot"
+
+
+def on_both_images(folder, *words):
+    """Run a command on the correct and the broken image at once. Return their exit codes and their JSON."""
+    with contextlib.ExitStack() as stack:
+        started = []
+        for mutant in (black_box.CORRECT, BROKEN):
+            variables = {**os.environ, "LOCKD_IMAGE": stack.enter_context(black_box.image(engine(), mutant))}
+            command = [sys.executable, "-m", "fencepost", *words, "--json", "--quiet", f"--store={folder / mutant}"]
+            process = subprocess.Popen(command, cwd=black_box.PROJECT, env=variables, stdout=subprocess.PIPE)
+            started.append(stack.enter_context(process))
+        outputs = [json.loads(process.communicate()[0]) for process in started]
+    return [process.returncode for process in started], outputs
+
+
+def test_a_restart_exposes_a_token_counter_that_snapshots_lack(tmp_path, monkeypatch):
+    monkeypatch.setenv("LOCKD_IMAGE", "unused")
+    subject = subject_of(for_test(ADAPTER, LockTestSpec(lease_ms=2000)))
+    case = Plan(subject, subject.base).alone(Planned(faults.RESTART_ALL, None), Placement(lock_states.HELD, True), {})
+    (tmp_path / "repro.yaml").write_text(dump(case.scenario))
+    codes, (_, broken) = on_both_images(tmp_path, "run", str(tmp_path / "repro.yaml"))
+    assert codes == [0, 1]
+    assert broken["claims"]["fencing"]["verdict"] == "invalid"
+
+
+@pytest.mark.slow
+def test_a_failure_on_the_shared_cluster_is_confirmed_alone(tmp_path):
+    codes, (correct, broken) = on_both_images(tmp_path, "test", ADAPTER, "-k", "cluster.restart-all")
+    assert codes == [0, 1]
+    assert correct["guarantees"]["server restart"]["fencing"] == "held"
+    (failure,) = broken["failures"]
+    assert (failure["claim"], failure["cases"]) == ("fencing", ["cluster.restart-all"])
+    assert failure["folder"].endswith(".alone")

@@ -1,0 +1,137 @@
+"""Which cluster cases run on which cluster, and what counts as their evidence. Histories are constructed."""
+
+import contextlib
+import itertools
+import json
+from fnmatch import fnmatchcase
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from checker.history import History
+from cluster.errors import PlaceError
+from fencepost.locktest.cases.requirements import Evidence
+from fencepost.locktest.clusters import faults, schedule
+from fencepost.locktest.clusters.cases import Plan, Planned
+from fencepost.locktest.lock_under_test import subject_of, with_nodes
+from fencepost.locktest.scheduler import Findings
+from fencepost.run_folder import RunFolder
+from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.scenario.reader import for_test
+from tests.checker import script
+from tests.fencepost.locktest.scripted_lock import FINE, TWO_HOLDERS, attempt
+
+INTERRUPTED = f'{FINE}\n1 acquire k9 step="served"\n@ 3\n1 ok\n1 release k9\n1 ok'
+
+
+@pytest.fixture
+def run(tmp_path, monkeypatch):
+    """Return a function that runs the cases `only` of a lock without a known leader, and lists what happened."""
+    happened, numbers = [], itertools.count()
+
+    async def start(*_):
+        happened.append("start")
+
+    async def roles():
+        return {}
+
+    @contextlib.asynccontextmanager
+    async def started(*_):
+        yield SimpleNamespace(start=start, roles=roles, record=None)
+
+    async def run(only, histories):
+        async def execute(case, _):
+            happened.append(case.name.removeprefix("cluster."))
+            text = next((text for name, text in histories.items() if fnmatchcase(happened[-1], name)), FINE)
+            return attempt(case, text, tmp_path / str(next(numbers)))
+
+        subject, findings = subject_of(for_test("pottery", LockTestSpec(thorough=True, only=only))), Findings()
+        await schedule.run(subject, SimpleNamespace(folder=RunFolder(tmp_path), run=execute), findings, lambda _: True)
+        return happened, findings
+
+    monkeypatch.setattr(schedule.worker, "started", started)
+    monkeypatch.setattr(Plan, "_requirements", lambda *_: ())
+    return run
+
+
+async def test_cases_share_a_cluster_until_one_fails_and_is_confirmed_alone(run):
+    histories = {"kill.n2": TWO_HOLDERS, "kill.held.alone": TWO_HOLDERS, "pause.n1": TWO_HOLDERS}
+    happened, findings = await run(("cluster.kill.n", "cluster.pause.n1"), histories)
+    assert happened == ["start", "kill.n1", "kill.n2", "kill.held.alone", "start", "pause.n1"]
+    ((cause, attempts),) = findings.entries().items()
+    assert [one.case.name for one in attempts] == ["cluster.kill.n2", "cluster.pause.n1"]
+    assert findings.confirmed[cause].case.name == "cluster.kill.held.alone"
+
+
+async def test_a_violation_that_no_fresh_cluster_repeats_is_not_confirmed(run):
+    happened, findings = await run(("cluster.kill.n1",), {"kill.n1": TWO_HOLDERS})
+    assert happened[2:] == ["kill.held.alone", "kill.held.alone", "kill.all.alone"]
+    assert (len(findings.by_cause), findings.confirmed) == (1, {})
+
+
+async def test_two_holders_after_a_clock_jump_are_another_failure(run):
+    _, findings = await run(("cluster.kill.n1", "cluster.clock-forward.n1"), {"*": TWO_HOLDERS})
+    assert len(findings.confirmed) == 2
+
+
+@pytest.mark.parametrize(
+    ("interrupting", "repeated"),
+    [
+        ((), []),  # there is no leader
+        (("kill.n3", "isolate.n1"), []),
+        (("kill.n3", "isolate.n2.again"), ["isolate.n1.again", "isolate.n2.again"]),
+    ],
+)
+async def test_a_fault_that_the_leader_evaded_is_repeated(run, interrupting, repeated):
+    happened, _ = await run(("cluster.kill.n", "cluster.isolate.n"), dict.fromkeys(interrupting, INTERRUPTED))
+    assert happened[7:] == repeated
+
+
+async def test_a_cluster_that_does_not_start_is_tried_once(run, monkeypatch):
+    async def refuse(_):
+        raise PlaceError("no image")
+
+    monkeypatch.setattr(schedule._Schedule, "_start", refuse)
+    happened, _ = await run(("cluster.kill.n",), {})
+    assert happened == ["kill.n1"]
+
+
+def kill(action):
+    return f"nemesis kill {json.dumps({'fault': 'f1', 'action': action, 'targets': ['n1']})}"
+
+
+def asks(step, copies, outcome, process=1):
+    names = [f"held{copy if copy > 1 else ''}-{step}" for copy in range(1, copies + 1)]
+    return "\n".join(f'{process} acquire k{n} step="{name}"\n{process} {outcome}' for n, name in enumerate(names, 1))
+
+
+@pytest.mark.parametrize(
+    ("library", "during", "after", "reached"),
+    [
+        ("mongodb", [asks("during", 1, "fail held")], "fail held", True),
+        ("mongodb", [asks("during", 1, "info raised Timeout")], "fail held", False),  # no failover
+        ("mongodb", [asks("during", 1, "fail held")], "info raised Timeout", False),
+        ("mongodb", [asks("during", 1, "fail held")], "ok", False),  # the lease was over
+        ("redis-cluster", [asks("during", 8, "fail held")], "fail held", False),  # all keys are on other shards
+        (
+            "redis-cluster",
+            [asks("during", 1, "info raised Down", 2), asks("during", 8, "fail held")],
+            "fail held",
+            True,
+        ),
+        (
+            "redis-cluster",
+            [asks("during", 8, "fail held"), asks("during", 1, "info raised Down", 2)],
+            "fail held",
+            False,
+        ),
+    ],
+)
+def test_a_failover_counts_only_if_the_held_keys_were_served_without_the_target(library, during, after, reached):
+    subject = subject_of(for_test(library, LockTestSpec()))
+    plan = Plan(subject, with_nodes(subject.base, 6 if library == "redis-cluster" else 3))
+    case = plan.shared(Planned(faults.LAGGING, plan.roles[0]), {"n1": plan.roles[0]}).case
+    lines = [asks("own", 1, "ok", 0), kill("inject"), kill("injected"), *during, kill("heal"), kill("healed")]
+    history = History.of(script.events("\n".join([*lines, asks("after", 1, after)])))
+    assert (case.unmet(Evidence(history, None, Path())) is None) is reached

@@ -1,0 +1,84 @@
+"""A search on a cluster draws node faults and lock states, and a nightly suite runs it after the test."""
+
+import pytest
+import yaml
+
+from fencepost.ci import workflow
+from fencepost.locktest import seeded_runs
+from fencepost.scenario import dump, fault_plan, load, suite_file
+from fencepost.scenario.rules.validation import rule_violations
+from fencepost.suites.planning import Plan
+
+COMPOSE = "services:\n" + "".join(f"  lock{n}: {{image: 'lock:dev', expose: [8080]}}\n" for n in (1, 2, 3))
+ADAPTER = """
+class Lock:
+    def __init__(self, server): ...
+    def acquire(self, key, lease_s, wait_s): ...
+    def release(self, lock): ...
+"""
+WORKLOAD = "time_limit: 45s\nworkload: {kind: mutex, clients: 3, keys: 1, rate: 10/s, lease: 5s, hold: 100ms}\n"
+
+
+@pytest.fixture
+def project(tmp_path, monkeypatch):
+    (tmp_path / "compose.yaml").write_text(COMPOSE)
+    (tmp_path / "team_client.py").write_text(ADAPTER)
+    (tmp_path / "service.py").write_text("class Table:\n    def acquire(self): ...\n    def release(self): ...\n")
+    monkeypatch.chdir(tmp_path)
+    return tmp_path
+
+
+def scenario_in(project, fields):
+    (project / "s.yaml").write_text(f"library: team_client\n{WORKLOAD}{fields}")
+    return load(project / "s.yaml")
+
+
+def test_a_few_seeds_give_every_kind_of_node_fault(project):
+    scenario = scenario_in(project, "compose: compose.yaml")
+    drawn = [seeded_runs.draw(scenario, seed) for seed in range(2 * seeded_runs.CYCLE)]
+    assert drawn[1] == seeded_runs.draw(scenario, 1)
+    assert not [problem for one in drawn[: seeded_runs.CYCLE] for problem in rule_violations(one)]
+    scripted = [one for one in drawn if one.workload.steps]
+    assert {"partition", "kill", "pause", "delay", "clock"} <= {one.fault for run in scripted for one in run.nemesis}
+    assert len({tuple(step.id for step in run.workload.steps) for run in scripted}) == len(scripted) == 10
+    assert [one.seed for one in drawn if one.test] == [6, 13]
+    (project / "drawn.yaml").write_text(dump(drawn[0]))
+    assert load(project / "drawn.yaml") == drawn[0]
+
+
+def test_a_declared_wall_clock_is_not_shifted(project):
+    (project / "team_client.py").write_text(ADAPTER + "    promises = {'clock': 'wall'}\n")
+    scenario = scenario_in(project, "compose: compose.yaml")
+    assert "clock" not in {one.fault for seed in range(14) for one in seeded_runs.draw(scenario, seed).nemesis}
+
+
+@pytest.mark.parametrize(
+    ("fields", "targets"),
+    [
+        ("compose: compose.yaml", {("lock1",), ("lock2",), ("lock3",)}),
+        ("compose: compose.yaml\nleader: {command: is-leader}", {"leader"}),
+    ],
+)
+def test_random_faults_take_the_leader_away(project, fields, targets):
+    faults = fault_plan.faults(scenario_in(project, f"{fields}\nnemesis: random"))
+    assert targets <= {one.target for one in faults if one.fault in ("kill", "pause") or one.shape == "one"}
+
+
+def test_a_compose_file_and_an_adapter_get_a_suite_that_tests_once_and_then_searches(project):
+    workflow.write("github", project)
+    entry = {"compose": "../compose.yaml"}
+    listed = yaml.safe_load(workflow.SUITE.read_text())["scenarios"]
+    assert listed == [{"test": "../team_client", **entry}, {"fuzz": "../team_client", **entry}]
+
+    def night(seed):
+        plan = Plan(suite_file.load(workflow.SUITE).entries, seed=seed, budget_s=1800)
+        jobs = [plan.next(spent_s) for spent_s in (0, 400, 500, 1600)]
+        assert plan.next(1790) is None
+        return jobs
+
+    first, second = night(1), night(2)
+    assert [job.place for job in first] == [0, 1, 1, 1]
+    assert first[0].entry.load().test.only == ()
+    runs = [job.entry.load() for job in (*first[1:], *second[1:])]
+    assert len({run.seed for run in runs}) == len(runs)
+    assert all(run.nemesis or run.test.only for run in runs)
