@@ -69,7 +69,8 @@ def _rank(cause: Cause) -> tuple[object, ...]:
 def _same_bug(first: _Entry, other: _Entry) -> bool:
     """Return whether the evidence attributes `other` to the bug behind `first`, which is at least as serious."""
     if first.cause.faultless and other.cause.late is None and other.cause.claim in first.violated:
-        return other.cause.claim != first.cause.claim  # the same claim was kept apart for a reason
+        # Two fault-free cases seldom have the same lesser problem for one reason.
+        return other.cause.claim != first.cause.claim or other.cause.claim in EXCLUSION or not other.cause.faultless
     mistakes = [one.failure.mistake.name for one in (first, other) if one.failure.mistake is not None]
     if first.call != other.call or len(set(mistakes)) > 1:
         return False
@@ -112,4 +113,4 @@ def _trigger(cause: Cause, requests: str) -> Trigger:
         return Trigger(NO_FAULT if cause.faultless else fault, cause.origin, requests)
     if not cause.faultless:
         return Trigger(cause.origin)
-    return Trigger(NO_FAULT if cause.claim in EXCLUSION or cause.origin == NO_FAULT else f"{NO_FAULT}: {cause.origin}")
+    return Trigger(NO_FAULT if cause.origin == NO_FAULT else f"{NO_FAULT}: {cause.origin}")

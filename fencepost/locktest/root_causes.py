@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from checker import Finding, Verdict
-from checker.claims.catalog import EXCLUSION
 from checker.severity import worst_first
 from cluster.wire import log
 from fencepost.locktest.blame import Blame
@@ -85,8 +84,8 @@ def cause_of(attempt: Attempt) -> Cause:
 def repeats(cause: Cause, root: Cause, *, cautious: bool) -> bool:
     """Return whether `cause` is the fault-free failure `root` again: what breaks without a fault breaks with one too.
 
-    The same violation at a targeted request, or a lesser one in another fault-free case, may also be a second bug. It
-    is kept apart if the caller is `cautious`.
+    The same violation in another situation may also be a second bug, which accepting the first must not hide. A
+    `cautious` caller keeps it apart, unless the lock fails even in plain use and no request is to blame.
 
     A race that free contention hit is also the one that a delayed request shows, and that case names the request.
     """
@@ -96,6 +95,4 @@ def repeats(cause: Cause, root: Cause, *, cautious: bool) -> bool:
         return cause.origin == CONTENTION and bool(root.late)
     if not cautious or (cause.origin, cause.late) == (root.origin, root.late):
         return True
-    if cause.late is not None or not cause.faultless:
-        return cause.late is None
-    return root.origin == NO_FAULT or (cause.claim in EXCLUSION and root.late is None)
+    return cause.late is None and root.origin == NO_FAULT

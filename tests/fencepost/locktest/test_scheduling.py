@@ -2,7 +2,9 @@
 
 import pytest
 
+from fencepost.findings.accepted import Accepted
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
+from fencepost.locktest.tolerance import Tolerance
 from tests.fencepost.locktest.scripted_lock import LATE_RELEASE, SLOW, TWO_HOLDERS, result_of
 
 RACE = "release.DEL.hold-request"
@@ -30,14 +32,24 @@ def test_a_failure_without_a_fault_absorbs_its_repeats(tmp_path, keep_going):
     result = result_of(tmp_path, broken, [EARLY], keep_going=keep_going)
     (failure,) = result.failures
     assert (result.exit_code, failure.claim) == (1, "mutual-exclusion")
-    assert {"overrun", "try.1"} <= set(failure.cases)
-    assert {case.name for case in result.cases if case.state == "broken"} == set(failure.cases)
+    cases = {case for part in failure.parts for case in part.cases}
+    assert {"overrun", "try.1"} <= cases
+    assert {case.name for case in result.cases if case.state == "broken"} == cases
     assert (RACE in ran(result), not result.problems) == (keep_going, keep_going)
 
 
 def test_a_failure_without_a_fault_hides_no_race_from_a_suite(tmp_path):
     result = result_of(tmp_path, {"overrun": TWO_HOLDERS, RACE: LATE_RELEASE}, keep_going=True)
     assert entries(result) == [("mutual-exclusion", None), ("mutual-exclusion", "DEL in release")]
+
+
+@pytest.mark.parametrize("second", ["overrun", "holder-paused", "server-restart"])
+def test_an_accepted_failure_without_a_fault_accepts_none_in_another_situation(tmp_path, second):
+    rounded = {"fractional-lease": TWO_HOLDERS}
+    (known,) = result_of(tmp_path / "before", rounded, keep_going=True).parts
+    tolerance = Tolerance(accepted={known.id: Accepted(known.id, "whole seconds only")})
+    result = result_of(tmp_path / "after", rounded | {second: TWO_HOLDERS}, (), tolerance, keep_going=True)
+    assert [part.cases for part in result.parts if part.tolerated is None] == [(second,)]
 
 
 def test_an_availability_problem_ends_the_test_early_but_hides_no_race(tmp_path):
