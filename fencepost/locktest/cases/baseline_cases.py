@@ -86,7 +86,7 @@ class Situation:
     def traced(self, subject: LockUnderTest) -> Case:
         script = self.start(subject)
         if self.do is None:
-            script.sleep(script.expiry_s)
+            script.sleep(max(0, script.expiry_s - script.lease_s))  # the ending holds for one more lease
         elif self.blocks:
             script.sleep(QUEUE_S)
             script.release(BLOCKER)
