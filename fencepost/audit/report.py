@@ -67,10 +67,9 @@ class Audit:
 
     def statement(self, sums_digest: str) -> dict[str, Any]:
         """Return the in-toto statement. `sums_digest`, the checksum list's digest, ties it to the evidence files."""
-        commit = {"gitCommit": self.subject.commit} if self.subject.commit and not self.subject.modified else {}
         return {
             "_type": "https://in-toto.io/Statement/v1",
-            "subject": [{"name": self.subject.release, "digest": {"sha256": self.subject.sha256, **commit}}],
+            "subject": statement_subjects(self.subject, tied=any(run.tied for run in self.result.runs)),
             "predicateType": PREDICATE,
             "predicate": {
                 **self.result.predicate(),
@@ -85,3 +84,14 @@ class Audit:
                 "runs": [run.to_dict() for run in self.result.runs],
             },
         }
+
+
+def statement_subjects(subject: Subject, *, tied: bool) -> list[dict[str, Any]]:
+    """Return the subject as in-toto resource descriptors. Only a run that is `tied` to it can vouch for other names."""
+    commit = {"gitCommit": subject.commit} if subject.commit and not subject.modified else {}
+    # Registries and signing tools know an image by its manifest's digest, which differs from its ID.
+    published = (one.partition("@sha256:") for one in subject.repo_digests if tied)
+    return [
+        {"name": subject.release, "digest": {"sha256": subject.sha256, **commit}},
+        *({"name": name, "digest": {"sha256": digest}} for name, _, digest in published),
+    ]

@@ -6,7 +6,7 @@ No code stored in the audit is run. Only the signature shows that the histories 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Annotated, Any
@@ -16,6 +16,7 @@ import msgspec
 from checker import verifier
 from checker.certificates.write import seal
 from checker.history import HistoryError
+from cluster.code_identity import Subject
 from fencepost.atomic_files import document
 from fencepost.audit import checksums, signing
 from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result
@@ -57,7 +58,7 @@ class _Predicate(msgspec.Struct, rename="camel"):
 
 
 class _Statement(msgspec.Struct):
-    subject: Annotated[list[_Resource], msgspec.Meta(min_length=1, max_length=1)]
+    subject: Annotated[list[_Resource], msgspec.Meta(min_length=1)]
     predicate: _Predicate
 
 
@@ -100,10 +101,19 @@ def verify(folder: Path, signers: Path | None = None, identity: str | None = Non
     return found
 
 
+def unsupported_subjects(digests: Sequence[str | None], ran: Iterable[Subject]) -> list[str]:
+    """Return a problem for each further subject that no run recorded as a registry digest of the first."""
+    first, *others = digests
+    known = {name.rpartition(":")[2] for one in ran if one.sha256 == first for name in one.repo_digests}
+    return [f"{checksums.STATEMENT}: no run tested the subject sha256:{one}" for one in others if one not in known]
+
+
 def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
     store, stated, subject = folder / checksums.RUNS, statement.predicate, statement.subject[0]
     runs = index.runs(store, keep=False)
     entries = {run.folder: _recheck(RunFolder(store / run.folder), run.scenario, found) for run in runs}
+    tied = (one for run in runs for one in RunFolder(store / run.folder).components())
+    found.problems += unsupported_subjects([one.digest.get("sha256") for one in statement.subject], tied)
     found.facts += [("what ran", label) for label in sorted({run.label for run in runs if run.label})]
     found.facts.append(
         ("evidence", f"runs checked again: {len(runs)}; verdicts proved by certificate: {found.certified}")

@@ -40,7 +40,7 @@ class _Loader(yaml.SafeLoader):
     """Ignores GitLab's tags, such as !reference."""
 
 
-_Loader.add_constructor(None, lambda *_: None)  # type: ignore[arg-type]
+_Loader.add_constructor(None, lambda *_: None)
 
 
 def read(file: Path) -> Pipeline:
