@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from dataclasses import dataclass
 
@@ -40,6 +41,11 @@ class Deployment:
     #: An image reference that replaces every image of the same repository, such as the subject of an audit.
     substitute: str | None = None
     leader: LeaderProbe | None = None
+    #: Values for the variables that Compose expands, where the environment does not set them.
+    variables: tuple[tuple[str, str], ...] = ()
+
+    def compose_environment(self) -> dict[str, str]:
+        return {**dict(self.variables), **os.environ}
 
     def node_names(self) -> tuple[str, ...] | None:
         """Return the services' names; None if the nodes must be numbered, because a name could be mistaken."""

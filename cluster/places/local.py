@@ -45,7 +45,7 @@ from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.node_process import NodeProcess
 from cluster.proxy_bypass import bypassing
 from cluster.systems import version_selection
-from cluster.systems.base import Address, NodeView, System, other_ports
+from cluster.systems.base import Address, NodeView, System, other_ports, redirects_clients
 from cluster.systems.server import missing
 
 logger = logging.getLogger(__name__)
@@ -237,7 +237,7 @@ class LocalPlace(LinkDelegation):
         return self.network.client_address(node)
 
     async def directory(self) -> Directory | None:
-        if not getattr(self.system, "redirects_clients", False):
+        if not redirects_clients(self.system):
             return None
         return Directory({node: entry.view.listen for node, entry in self._nodes.items()})
 

@@ -340,6 +340,11 @@ def steps_down(system: System) -> bool:
     return bool(getattr(system, "steps_down", False))
 
 
+def redirects_clients(system: System) -> bool:
+    """Return whether clients learn the nodes' own addresses from the system, and connect to those."""
+    return bool(getattr(system, "redirects_clients", False))
+
+
 def roles(system: System) -> Sequence[str]:
     """Return the roles that faults can target."""
     return tuple(getattr(system, "roles", ()))

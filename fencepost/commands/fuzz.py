@@ -17,8 +17,10 @@ from cluster.plurals import counted
 from fencepost import scenario as scenarios
 from fencepost import worker_pools
 from fencepost.atomic_files import write_text
+from fencepost.commands.adapter_options import scenario_or_adapter
 from fencepost.commands.app import (
     EPILOG,
+    ComposeOption,
     JsonOption,
     QuietOption,
     StoreOption,
@@ -53,7 +55,7 @@ PROGRESS_S = 2.0
 def fuzz(
     scenarios: Annotated[
         list[Path] | None,
-        typer.Argument(metavar="SCENARIO...", help="Scenario files. Default: the shipped lockd scenarios."),
+        typer.Argument(metavar="SCENARIO...", help="Scenario files or adapters. Default: the shipped lockd scenarios."),
     ] = None,
     seeds: Annotated[str | None, typer.Option(metavar="A..B", help="The range of seeds, inclusive.")] = None,
     for_: Annotated[
@@ -73,6 +75,7 @@ def fuzz(
     mutant: Annotated[
         str | None, typer.Option(metavar="NAME", help="Test this mutant, a lockd with a deliberate bug.")
     ] = None,
+    compose: ComposeOption = None,
     folder: StoreOption = Path("store"),
     quiet: QuietOption = False,
     as_json: JsonOption = False,
@@ -98,9 +101,10 @@ def fuzz(
         chosen: Iterable[int] | None = None if seeds is None else variants.seeds_of(seeds)
     except ValueError as problem:
         raise UserError(f"--seeds: found {seeds!r}; expected {problem}") from None
-    loaded = [
-        with_mutant(one, mutant) for one in (map(runner.load, scenarios) if scenarios else fuzz_scheduler.shipped())
-    ]
+    if compose and not scenarios:
+        raise UserError("--compose needs an adapter")
+    given = [scenario_or_adapter(path, compose) for path in scenarios or ()]
+    loaded = [with_mutant(one, mutant) for one in given or fuzz_scheduler.shipped()]
     if corpus is not None and (guide is False or any(one.library is not None for one in loaded)):
         raise UserError("--corpus is for guided simulations; it cannot be used with --no-guide or a library scenario")
     if any(one.library is not None for one in loaded):

@@ -122,7 +122,7 @@ def shrink(
     if trials is not None:
         try:
             with terminable():
-                best, rate = trials.confirm(shrinker.accepted)
+                best, rate = trials.confirm(shrinker.accepted, ran_out=shrinker.out_of_time)
         except KeyboardInterrupt:
             rate = "not measured: interrupted"
     small = best.scenario if best.results is None else best.scenario.as_regression_test(best.results)

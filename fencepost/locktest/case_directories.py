@@ -22,6 +22,7 @@ def record_subject(base: Scenario, test: RunFolder, server: Service) -> None:
     """Store the identity and a copy of the code under test, once for all cases."""
     provenance = Provenance(base, test)
     provenance.add_system(server.system)
+    provenance.add_place(server.place)
     version = server.serving or server.version()
     system = {"name": base.system, "version": version, "tokens_span_keys": server.system.tokens_span_keys}
     recorded = versions(system, base.place, server.clients.record(provenance))

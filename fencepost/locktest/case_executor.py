@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 import checker
 from checker.history import Event
 from cluster.errors import PlaceError
+from cluster.systems.base import redirects_clients
 from fencepost.atomic_files import write_json
 from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, AdapterChecks, CheckResult
 from fencepost.locktest import case_directories
@@ -71,7 +72,8 @@ class Executor:
         self._servers = tuple(str(server.place.address(node)) for node in server.place.nodes)
         self._starvation = server.starvation
         # Clients of a cluster may discover names and addresses, which only its own place knows.
-        self._owner = server if subject.base.deployment is not None or subject.base.nodes > 1 else None
+        discovers = subject.base.deployment is not None or subject.base.nodes > 1 or redirects_clients(server.system)
+        self._owner = server if discovers else None
         self._numbers = itertools.count(1)
         self._tokens_span_keys = server.system.tokens_span_keys
         self._names: Counter[str] = Counter()

@@ -151,7 +151,9 @@ class _Test:
 
     def write(self, scenario: Scenario) -> tuple[LockTestResult, Outcome]:
         findings, folder = self._findings, self._folder
-        server = (self._server and self._server.serving) or self._subject.base.system
+        base = self._subject.base
+        own = ", ".join(base.node_names()) if base.system == systems.GENERIC else base.system
+        server = (self._server and self._server.serving) or own
         for cause, attempts in findings.by_cause.items():
             case_directories.write_reports(findings.confirmed.get(cause, attempts[0]).outcome)
         seconds = time.monotonic() - self._began

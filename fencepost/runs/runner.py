@@ -322,6 +322,7 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
         network = places.network(scenario.place, scenario.network)
         provenance = Provenance(scenario, folder)
         provenance.add_system(run.service.system)
+        provenance.add_place(run.service.place)
         version_record = versions(about, scenario.place, run.service.clients.record(provenance), network=network)
         write_json(folder.versions, version_record | provenance.to_dict(served_by, run.service.place))
         try:

@@ -20,7 +20,7 @@ from cluster.errors import PlaceError
 from cluster.libraries.adapter_metadata import CLUSTER_FIELDS, Adapter
 from cluster.quantities import format_duration
 from cluster.systems.credentials import Tls
-from fencepost.scenario import credentials
+from fencepost.scenario import container_replay, credentials
 from fencepost.scenario.credentials import Auth, CredentialError
 from fencepost.scenario.model import NODES_MAX, Scenario
 from fencepost.scenario.syntax import value_parsers
@@ -115,7 +115,7 @@ def _compose(item: Item, folder: Path) -> Deployment:
     files = partial(compose_files, folder=folder)
     if not item.is_mapping():
         return Deployment(files(item))
-    fields = item.fields(("file", "services", "port", "substitute"))
+    fields = item.fields(("file", "services", "port", "substitute", "variables"))
     services: tuple[str, ...] = fields.get("services", lambda names: names.each("services", _service), ())
     return Deployment(fields.need("file", files, (), "the path of a Compose file"), services, **_common(fields))
 
@@ -123,7 +123,7 @@ def _compose(item: Item, folder: Path) -> Deployment:
 def _image(item: Item) -> Deployment:
     if not item.is_mapping():
         return Deployment(image=_reference(item))
-    fields = item.fields(("name", "command", "environment", "port", "substitute"))
+    fields = item.fields(("name", "command", "environment", "port", "substitute", "variables"))
     return Deployment(
         image=fields.need("name", _reference, "", _AN_IMAGE),
         command=fields.get("command", _command, ()),
@@ -168,7 +168,18 @@ def _pattern(item: Item) -> str:
 
 def _common(fields: Fields) -> dict[str, Any]:
     port = fields.get("port", lambda item: item.integer(1, 65535), None)
-    return {"port": port, "substitute": fields.get("substitute", _reference, None)}
+    variables = fields.get("variables", _variables, ())
+    return {"port": port, "substitute": fields.get("substitute", _reference, None), "variables": variables}
+
+
+def _variables(item: Item) -> tuple[tuple[str, str], ...]:
+    if not item.is_mapping():
+        raise InvalidValueError(item.found(), "a mapping such as {TAG: latest}")
+    pairs = tuple(sorted(_environment(item)))
+    for name, value in pairs:
+        if not re.fullmatch(r"[A-Za-z_]\w*", name) or "\0" in value:
+            raise InvalidValueError(repr(name), "the name and value of an environment variable")
+    return pairs
 
 
 def _reference(item: Item) -> str:
@@ -209,24 +220,28 @@ def _environment(item: Item) -> tuple[tuple[str, str], ...]:
 def with_node_services(scenario: Scenario, document: Document) -> Scenario:
     """Return the scenario with its node services, the Compose services that count as nodes, filled in.
 
-    Problems in the Compose files are recorded in `document`.
+    So are the variables that the containers depend on. Problems in the Compose files are recorded in `document`.
     """
     deployment = scenario.deployment
-    if deployment is None or not deployment.files or document.broken("compose"):
+    if deployment is None or document.broken("compose"):
         return scenario
+    if not deployment.files:
+        return replace(scenario, deployment=container_replay.with_variables(deployment))
     if absent := [file for file in deployment.files if not os.path.isfile(file)]:
-        document.add_problem(
-            "compose", f"no file {absent[0]}", "the path of a Compose file, relative to the file that names it"
-        )
+        remedy = "a Compose file, relative to the file that names it; repeat a run from its project's directory"
+        document.add_problem("compose", f"no file {absent[0]}", remedy)
         document.finish()
     from cluster.places.docker.compose import project  # the Docker SDK is slow to import
 
     try:
-        services = project.node_services(project.load(deployment), deployment.services, scenario.system)
+        resolved = project.load(deployment)
+        services = project.node_services(resolved, deployment.services, scenario.system)
     except PlaceError as problem:
         document.add_problem("compose", f"that {problem}", "a Compose project as in `fencepost docs clusters`")
         document.finish()  # the number of nodes is unknown, so other complaints would mislead
-    return replace(scenario, deployment=replace(deployment, services=services))
+    return replace(
+        scenario, deployment=container_replay.with_variables(replace(deployment, services=services), resolved)
+    )
 
 
 def for_scenario(scenario: Scenario) -> Deployment | None:
@@ -275,7 +290,7 @@ def to_dict(scenario: Scenario) -> dict[str, Any]:
     fields = _given(auth=_given(**asdict(scenario.auth)), tls=tls, ready_timeout=timeout)
     if (one := for_scenario(scenario)) is None:
         return fields
-    common = _given(port=one.port, substitute=one.substitute)
+    common = _given(port=one.port, substitute=one.substitute, variables=dict(one.variables))
     if one.leader is not None:
         fields["leader"] = _given(**asdict(one.leader) | {"command": list(one.leader.command)})
     if one.image is None:

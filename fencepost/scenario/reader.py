@@ -19,7 +19,15 @@ from cluster.places.simulation_options import DEFAULT_OPTIONS, SimulationOptions
 from cluster.plurals import counted
 from cluster.venvs.interpreters import A_PYTHON, specifier
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import adapters, container_fields, credentials, hosts_file, lock_test, replay_code_lookup
+from fencepost.scenario import (
+    adapters,
+    container_fields,
+    container_replay,
+    credentials,
+    hosts_file,
+    lock_test,
+    replay_code_lookup,
+)
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.model import (
     NODES_MAX,
@@ -129,6 +137,7 @@ def load(path: Path, *, with_hosts: bool = True) -> Scenario:
             *replay_code_lookup.source_folders(RunFolder(path.parent), replay_code_lookup.SYSTEM),
         )
         adapters.add_system_folder(scenario.library, path)
+    scenario = container_replay.relocated(scenario, RunFolder(path.parent))
     scenario = _with_node_count(container_fields.with_node_services(scenario, document))
     _validate(scenario, document, with_hosts=with_hosts)
     return replace(scenario, path=_without_links(path))

@@ -16,7 +16,11 @@ from cluster.code_identity import repository_of
 from fencepost.run_folder import RunFolder
 
 #: The parts of versions.json that can have source files.
-LIBRARY, SYSTEM = "library", "system"
+LIBRARY, SYSTEM, COMPOSE = "library", "system", "compose"
+
+
+def stored_compose_file(run: RunFolder) -> Path:
+    return run.code / COMPOSE / "resolved.yaml"
 
 
 def location(root: Path) -> dict[str, Any]:

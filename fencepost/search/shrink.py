@@ -28,7 +28,7 @@ from cluster.plurals import counted
 from cluster.registry import UnknownNameError
 from fencepost.scenario import Expectation, Scenario
 from fencepost.scenario.rules.validation import rule_violations
-from fencepost.search.shrink_candidates import PASSES
+from fencepost.search.shrink_candidates import FIRST_ON_REAL_NODES, PASSES
 from fencepost.search.simulated_run import SimulatedRun, simulate
 from nemesis.spec import FaultSpec
 from workloads.spec import Step as WorkloadStep
@@ -170,13 +170,19 @@ class Shrinker:
         """Apply each shrinking pass until it finds no smaller failing scenario. Return whether any pass found one."""
         assert self.best is not None
         before = self.best
-        for what, candidates, worth in PASSES:
+        # Real runs are few, so they go first to the passes that make the most difference to a reader.
+        passes = PASSES if self.repeats is None else sorted(PASSES, key=lambda one: one[1] not in FIRST_ON_REAL_NODES)
+        for what, candidates, worth in passes:
             while self._take(what, candidates(self.best), worth):
                 pass
         return self.best is not before
 
+    @property
+    def out_of_time(self) -> bool:
+        return self.clock() >= self._deadline
+
     def _over(self) -> bool:
-        return self.clock() >= self._deadline or (self.best is not None and self.enough(self.best))
+        return self.out_of_time or (self.best is not None and self.enough(self.best))
 
     def _take(self, what: str, candidates: Iterator[Scenario], worth: int = 1) -> bool:
         """Accept the first candidate that violates the claim, and return whether there was one.

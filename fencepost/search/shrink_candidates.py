@@ -517,3 +517,4 @@ PASSES: Sequence[tuple[str, Candidates, int]] = (
     ("plainer steps", simpler_steps, 1),
     ("repeated faults", repeated_faults, 1),
 )
+FIRST_ON_REAL_NODES = (earlier_end, fewer_faults)

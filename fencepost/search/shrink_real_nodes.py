@@ -30,6 +30,9 @@ CONFIDENCE = 0.95
 #: The number of runs used to estimate a failure rate.
 SAMPLE = 5
 
+#: Once the original has failed, its sample stops growing at this fraction of the time budget.
+BASELINE = 0.2
+
 #: The fraction of the time budget for shrinking. The rest is for measuring the result.
 SHRINKING = 0.8
 
@@ -74,7 +77,7 @@ class Trials:
         `shrinker` must run its candidates with `self.attempt`. Raises NothingToShrinkError, UserError,
         KeyboardInterrupt.
         """
-        runs = self._sample(replace(scenario, coverage=scenario.waived_coverage()), least=1)
+        runs = self._baseline(replace(scenario, coverage=scenario.waived_coverage()), shrinker.claim)
         violated = [claim for run in runs for claim in run.violated if shrinker.claim in (None, claim)]
         if not violated:
             failures = [run.failure for run in runs if run.failure is not None]
@@ -87,18 +90,22 @@ class Trials:
         failing = [run for run in runs if claim in run.violated]
         shrinker.repeats = repeats_for(len(failing), len(runs))
         self.say(f"{_describe_rate(runs, claim)}; each candidate runs up to {shrinker.repeats} times")
-        return shrinker.reduce(failing[0])
+        # Faults that already have their nodes and times differ from those that ran only by jitter.
+        explicit = all(isinstance(fault.target, tuple) or fault.cuts for fault in scenario.nemesis)
+        explicit = explicit and not any(fault.every_ns for fault in scenario.nemesis)
+        return shrinker.reduce(replace(failing[0], resolved=scenario.nemesis) if explicit else failing[0])
 
-    def confirm(self, accepted: Sequence[SimulatedRun]) -> tuple[SimulatedRun, str]:
+    def confirm(self, accepted: Sequence[SimulatedRun], *, ran_out: bool = False) -> tuple[SimulatedRun, str]:
         """Return the smallest of a shrinker's results that still reproduces, and its failure rate in words.
 
         `accepted` lists the results from the original, whose rate is already known, to the smallest. The smallest is
         tried first. If a result does not reproduce, the next one tried is halfway between it and the original.
+        `ran_out` is whether the shrinker stopped for lack of time.
         """
         position = last = len(accepted) - 1
         while position > 0:
             scenario = accepted[position].scenario
-            claim, runs = scenario.expect.invalid[0], self._sample(scenario, least=0)
+            claim, runs = scenario.expect.invalid[0], self._sample(scenario)
             if any(claim in run.violated for run in runs):
                 return accepted[position], _describe_rate(runs, claim)
             if runs:
@@ -106,7 +113,8 @@ class Trials:
             elif position == last:
                 return accepted[last], "not measured within the time limit; this scenario failed twice while shrinking"
             position //= 2
-        return accepted[0], "as measured at the start; this is the original, as no smaller scenario reproduced"
+        why = "time ran out; allow more with --for" if ran_out else "no smaller scenario reproduced"
+        return accepted[0], f"as measured at the start; this is the original, as {why}"
 
     def attempt(self, candidate: Attempt) -> tuple[SimulatedRun | None, int]:
         """Run a smaller candidate. It must fail twice to count: one failure may be due to a busy machine."""
@@ -126,9 +134,20 @@ class Trials:
                 return replace(run, scenario=scenario), tried + 1
         return None, len(candidate.seeds)
 
-    def _sample(self, scenario: Scenario, *, least: int) -> list[SimulatedRun]:
+    def _baseline(self, scenario: Scenario, claim: str | None) -> list[SimulatedRun]:
+        """Run the original at least once. After a failure, another run must be expected to fit into BASELINE."""
+        began = self.clock()
+        runs = [self._run(scenario, stop_at_first=False)]
+        while len(runs) < SAMPLE and not self._over():
+            failed = any(claim in (None, one) for run in runs for one in run.violated)
+            if failed and (self.clock() - began) * (1 + 1 / len(runs)) > BASELINE * (self.until - began):
+                break
+            runs.append(self._run(scenario, stop_at_first=False))
+        return runs
+
+    def _sample(self, scenario: Scenario) -> list[SimulatedRun]:
         runs: list[SimulatedRun] = []
-        while len(runs) < least or (len(runs) < SAMPLE and not self._over()):
+        while len(runs) < SAMPLE and not self._over():
             runs.append(self._run(scenario, stop_at_first=False))
         return runs
 

@@ -1,7 +1,8 @@
 """The links between a Docker run's nodes and its client processes.
 
 Clients run on this machine and share one address, so the agents cannot tell them apart. Each client therefore gets its
-own loopback proxy to each node. A client that learns a node's real address bypasses them, which `ways_around` detects.
+own loopback proxy to each node. Without its own network (`cluster.libraries.client_network`), a client that learns a
+node's real address bypasses them, which `ways_around` detects.
 """
 
 from __future__ import annotations

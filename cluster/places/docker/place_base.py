@@ -32,6 +32,7 @@ from cluster.places.base import (
     Clock,
     ClockOffset,
     ClockSetting,
+    Directory,
     Link,
     Process,
     ProcessState,
@@ -47,7 +48,7 @@ from cluster.places.docker.node_base import ContainerNode
 from cluster.places.link_interface import LinkDelegation, Links
 from cluster.places.processes import vdso_clock
 from cluster.places.processes.reaper import Reaper
-from cluster.systems.base import MAIN_PORT, Address, System
+from cluster.systems.base import MAIN_PORT, Address, System, redirects_clients
 
 SETTLE_BUDGET_S = 20.0
 #: The name of the agent's port, for probes that do not depend on the server's protocol.
@@ -124,6 +125,11 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
         self._node(node)
         network = self._networks.by_node[node]
         return network.inner if self._networks.direct else network.published
+
+    async def directory(self) -> Directory | None:
+        if not redirects_clients(self.system):
+            return None
+        return Directory({node: network.inner for node, network in self._networks.by_node.items()})
 
     async def start_node(self, node: str) -> None:
         await self._node(node).start()

@@ -24,7 +24,7 @@ from cluster.systems.base import Launch, NodeView
 from cluster.systems.server import Server
 from fencepost.atomic_files import write_text
 from fencepost.run_folder import RunFolder
-from fencepost.runs.provenance import code_copy, source_files
+from fencepost.runs.provenance import code_copy, containers, source_files
 from fencepost.scenario import Scenario, adapters, release_artefacts, replay_code_lookup
 from fencepost.scenario.replay_code_lookup import LIBRARY, SYSTEM
 
@@ -134,6 +134,11 @@ class Provenance:
             code = code_identity.combined((one.name, one.sha256 or "") for one in self._system_files)
             self._program = replace(self._system_files[0], kind="server", name=name, sha256=code)
 
+    def add_place(self, place: object) -> None:
+        """Store the configuration of the user's containers, if the place runs any. Raises OSError."""
+        if (location := containers.store(self.scenario, place, self.folder)) is not None:
+            self._locations[replay_code_lookup.COMPOSE] = location
+
     def to_dict(self, server_version: str, place: object) -> dict[str, Any]:
         """Return the `subject`, `components`, `locations` and `left_out` sections of versions.json."""
         server = replace(self._program or Subject("server", self.scenario.system), version=server_version)
@@ -196,6 +201,7 @@ def differences(scenario: Scenario, folder: RunFolder) -> Iterator[str]:
     earlier = adapters.replayed_directory(scenario)
     if earlier is None:
         return
+    yield from containers.differences(scenario, earlier, folder)
     recorded = {(one.kind == "server", one.name): one for one in earlier.components()}
     for now in folder.components():
         then = recorded.get((now.kind == "server", now.name))

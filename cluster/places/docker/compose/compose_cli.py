@@ -30,16 +30,22 @@ def command() -> tuple[str, ...]:
     raise PlaceError("`image:` and `compose:` need Docker Compose: install `docker compose` or `docker-compose`")
 
 
-def resolve(files: Sequence[str], document: Document | None = None) -> Document:
+def resolve(
+    files: Sequence[str], document: Document | None = None, environment: Mapping[str, str] | None = None
+) -> Document:
     """Return the project after Compose has merged and interpolated it. A literal `$` is `$$` in the result."""
     arguments = [word for file in files or ["-"] for word in ("-f", file)]
-    resolved: Document = yaml.safe_load(run([*arguments, "config"], document))
+    resolved: Document = yaml.safe_load(run([*arguments, "config"], document, environment))
     return resolved
 
 
-def run(arguments: Sequence[str], document: Document | None = None) -> bytes:
+def run(
+    arguments: Sequence[str], document: Document | None = None, environment: Mapping[str, str] | None = None
+) -> bytes:
     """Return Compose's output. `document` goes to standard input, never to disk, because it may contain secrets."""
-    done = subprocess.run([*command(), *arguments], input=_encoded(document), capture_output=True, check=False)
+    done = subprocess.run(
+        [*command(), *arguments], input=_encoded(document), env=environment, capture_output=True, check=False
+    )
     if done.returncode != 0:
         raise _failure(done.stderr)
     return done.stdout

@@ -6,6 +6,7 @@ import contextlib
 import tarfile
 import tempfile
 from collections.abc import Callable, Sequence
+from copy import deepcopy
 from pathlib import Path
 
 from docker.models.containers import Container
@@ -18,7 +19,7 @@ from cluster.places import node_names, ownership_markers
 from cluster.places.agents.network_agent import AGENT_PORT
 from cluster.places.base import Capability, Directory, Link, ProcessState
 from cluster.places.docker import engine, networks, node_image
-from cluster.places.docker.compose import compose_cli, images, isolation, project
+from cluster.places.docker.compose import compose_cli, images, isolation, masking, project
 from cluster.places.docker.compose.compose_cli import Document
 from cluster.places.docker.compose.directory import Host, directory_of
 from cluster.places.docker.compose.leader_probe import LeaderTracker
@@ -38,6 +39,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
     def __init__(self, system: System, nodes: Sequence[str], folder: Path, deployment: Deployment) -> None:
         super().__init__(system, nodes, folder)
         self._project = project.load(deployment, nodes)
+        self._masked = masking.masked(self._project)
         self._services: dict[str, str] = {}
         self._endpoints: dict[str, networks.Endpoint] = {}
         self._subjects: list[Subject] = []
@@ -62,8 +64,8 @@ class ComposePlace(ContainerPlace[ContainerNode]):
                 # By ID, so that the recorded digest is the one that runs even if the tag moves.
                 service["image"] = image.id
                 service.pop("build", None)
-        for service in self._project["services"].values():
-            service["image"] = images.reference(service)
+            for service in self._project["services"].values():
+                service["image"] = client.images.get(images.reference(service)).id
 
     @staticmethod
     def prepare(deployment: Deployment, say: Callable[[str], object]) -> None:
@@ -75,6 +77,10 @@ class ComposePlace(ContainerPlace[ContainerNode]):
 
     def subjects(self) -> Sequence[Subject]:
         return self._subjects
+
+    def configuration(self) -> tuple[Document, dict[str, str]]:
+        image_ids = {name: str(service["image"]) for name, service in self._project["services"].items()}
+        return deepcopy(self._masked), image_ids
 
     def system_version(self) -> str:
         return ", ".join(subject.label for subject in self._subjects)

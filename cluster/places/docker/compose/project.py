@@ -17,13 +17,16 @@ from cluster.places.docker.compose.compose_cli import Document
 
 def load(deployment: Deployment, nodes: Sequence[str] = ("n1",)) -> Document:
     """Return the resolved project. Raises PlaceError, also if it cannot be isolated from the user's own containers."""
+    environment = deployment.compose_environment()
     if deployment.image is None:
-        project = compose_cli.resolve(_with_override(deployment.files))
+        project = compose_cli.resolve(with_override(deployment.files), None, environment)
     else:
-        project = compose_cli.resolve([], {"services": {node: _service(deployment, node) for node in nodes}})
+        project = compose_cli.resolve(
+            [], {"services": {node: _service(deployment, node) for node in nodes}}, environment
+        )
     services = project.get("services") or {}
     # Compose 1 keeps inactive profiles and short syntax, and names no project.
-    active = set(os.environ.get("COMPOSE_PROFILES", "").split(","))
+    active = set(environment.get("COMPOSE_PROFILES", "").split(","))
     project["services"] = services = {
         name: service
         for name, service in services.items()
@@ -53,7 +56,7 @@ def _default_name(deployment: Deployment) -> str:
     return os.environ.get("COMPOSE_PROJECT_NAME") or re.sub(r"[^-_a-z0-9]", "", folder.lower())
 
 
-def _with_override(files: Sequence[str]) -> Sequence[str]:
+def with_override(files: Sequence[str]) -> Sequence[str]:
     """Add compose.override.yaml to a lone compose.yaml, as `docker compose up` does."""
     first = Path(files[0])
     if len(files) > 1 or first.stem not in ("compose", "docker-compose"):

@@ -1,0 +1,119 @@
+"""Stores the Compose configuration that a run used, and compares it with that of the run that it repeats.
+
+`code/compose/resolved.yaml` is the project after merging and interpolation. Its secrets are masked, its paths are
+relative to the project's directory, and each service has its image's ID and the digests of its mounted files.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any, Protocol, runtime_checkable
+
+import yaml
+
+from cluster import code_identity
+from fencepost.atomic_files import write_text
+from fencepost.run_folder import RunFolder
+from fencepost.runs.provenance import secret_files
+from fencepost.scenario import Scenario, replay_code_lookup
+from fencepost.scenario.replay_code_lookup import stored_compose_file
+
+IMAGE_ID, MOUNTED = "x-image-id", "x-mounted-files"
+#: The settings of a service that are compared. Versions of Compose print the others differently.
+COMPARED = ("image", IMAGE_ID, "command", "entrypoint", "environment", "user", "build.args", "build.target", MOUNTED)
+MOUNTED_BYTES_MAX = 1_000_000
+DIFFERENCES_MAX = 8
+
+
+@runtime_checkable
+class SupportsConfiguration(Protocol):
+    def configuration(self) -> tuple[dict[str, Any], Mapping[str, str]]:
+        """Return the resolved Compose project with its secrets masked, and the ID of each service's image."""
+
+
+def store(scenario: Scenario, place: object, folder: RunFolder) -> dict[str, Any] | None:
+    """Store the place's configuration if it has one, and return the project's location, if any. Raises OSError."""
+    if scenario.deployment is None or not isinstance(place, SupportsConfiguration):
+        return None
+    project, image_ids = place.configuration()
+    for name, service in project["services"].items():
+        service[IMAGE_ID] = image_ids[name]
+        if digests := dict(_mounted_files(service)):
+            service[MOUNTED] = digests
+    root = Path(scenario.deployment.files[0]).parent if scenario.deployment.files else None
+    stored_compose_file(folder).parent.mkdir(parents=True, exist_ok=True)
+    write_text(stored_compose_file(folder), yaml.safe_dump(_relative(project, root), allow_unicode=True))
+    return None if root is None else replay_code_lookup.location(root)
+
+
+def _mounted_files(service: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    for mount in service["volumes"]:
+        file = Path(mount["source"].replace("$$", "$")) if mount["type"] == "bind" else None
+        with contextlib.suppress(OSError):
+            # The digest of a short password would give it away.
+            if (
+                file
+                and file.is_file()
+                and file.stat().st_size <= MOUNTED_BYTES_MAX
+                and not secret_files.suspicion(file)
+            ):
+                yield mount["target"], code_identity.digest(file)[:12]
+
+
+def _relative(value: Any, root: Path | None, key: str = "") -> Any:
+    """Make the host's paths relative to `root`, so that they say nothing about this machine."""
+    if isinstance(value, dict):
+        return {name: _relative(one, root, name) for name, one in value.items()}
+    if isinstance(value, list):
+        return [_relative(one, root, key) for one in value]
+    if root is not None and key in ("source", "context", "file") and isinstance(value, str) and os.path.isabs(value):
+        return f"./{os.path.relpath(value, root)}"
+    return value
+
+
+def differences(scenario: Scenario, earlier: RunFolder, now: RunFolder) -> Iterator[str]:
+    """Yield a warning for each way in which the containers of `now` differ from those of `earlier`."""
+    if scenario.deployment is None:
+        return
+    if unset := [
+        f"{name}={value}" for name, value in scenario.deployment.variables if value and name not in os.environ
+    ]:
+        yield f"this run used the recorded {', '.join(unset)}; set a variable in the environment to override it"
+    if scenario.deployment.files == (os.path.abspath(stored_compose_file(earlier)),):
+        yield f"this run used the configuration stored in {stored_compose_file(earlier)}, not a working copy"
+    old, new = _settings(earlier), _settings(now)
+    if not old or not new:
+        return
+    changes: dict[str, list[str]] = {}
+    for service in sorted(old.keys() | new.keys()):
+        if service not in old or service not in new:
+            changes.setdefault("the service is " + ("new" if service in new else "gone"), []).append(service)
+            continue
+        for name in sorted(old[service].keys() | new[service].keys()):
+            if (before := old[service].get(name, "unset")) != (after := new[service].get(name, "unset")):
+                changes.setdefault(f"{name} is {after} instead of {before}", []).append(service)
+    for change, services in list(changes.items())[:DIFFERENCES_MAX]:
+        yield f"the containers differ from what was recorded: {', '.join(services)}: {change}"
+    if len(changes) > DIFFERENCES_MAX:
+        yield f"for more differences, compare {stored_compose_file(earlier)} and {stored_compose_file(now)}"
+
+
+def _settings(run: RunFolder) -> dict[str, dict[str, str]]:
+    """Return the COMPARED settings of each service, flattened; {} if the run stored none that can be read."""
+    try:
+        services = yaml.safe_load(stored_compose_file(run).read_bytes())["services"]
+        return {name: dict(_flattened(service)) for name, service in services.items()}
+    except (OSError, yaml.YAMLError, TypeError, KeyError, AttributeError):
+        return {}
+
+
+def _flattened(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:
+    for key, one in value.items():
+        if isinstance(one, dict):
+            yield from _flattened(one, f"{prefix}{key}.")
+        elif one is not None and any(f"{prefix}{key}.".startswith(f"{name}.") for name in COMPARED):
+            text = " ".join(map(str, one)) if isinstance(one, list) else str(one)
+            yield f"{prefix}{key}".removeprefix("x-"), repr(text[:19] if key == IMAGE_ID else text)

@@ -1,0 +1,92 @@
+"""Lets a run of the user's containers be repeated in another checkout and another shell."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from cluster import redaction
+from cluster.container_spec import Deployment
+from fencepost.run_folder import RunFolder
+from fencepost.scenario import replay_code_lookup
+from fencepost.scenario.model import Scenario
+from fencepost.scenario.replay_code_lookup import COMPOSE, stored_compose_file
+
+#: A variable that Compose expands, or passes on because `environment` gives it no value.
+_VARIABLE = re.compile(r"""(?m)\$\{?([A-Za-z_]\w*)|^\s*(?:- *["']?([A-Z_][A-Z0-9_]*)["']?|([A-Z_][A-Z0-9_]*):)\s*$""")
+#: These describe the machine, not the project.
+_OF_THE_MACHINE = ("HOME", "PWD", "PATH", "USER", "UID", "GID", "HOSTNAME", "TMPDIR")
+
+
+def with_variables(deployment: Deployment, resolved: dict[str, Any] | None = None) -> Deployment:
+    """Return the deployment with the current values of the variables that it uses, except for secrets.
+
+    `resolved` is the Compose project, if the deployment has files.
+    """
+    from cluster.places.docker.compose import masking, project  # the Docker SDK is slow to import
+
+    if resolved is None:
+        environment = {name: os.path.expandvars(value) for name, value in deployment.environment}
+        service = {"command": [*map(os.path.expandvars, deployment.command)], "environment": environment}
+        resolved = {"services": {"image": service}}
+    secrets = set(masking.secrets(resolved))
+    texts = [deployment.image or "", *deployment.command, *(value for _, value in deployment.environment)]
+    for file in project.with_override(deployment.files) if deployment.files else ():
+        texts.append(Path(file).read_text(errors="replace"))
+    found = _VARIABLE.findall("\n".join(texts).replace("$$", ""))
+    variables = dict(deployment.variables)
+    for name in {"COMPOSE_PROFILES", *map("".join, found)}.intersection(os.environ).difference(_OF_THE_MACHINE):
+        value = variables[name] = os.environ[name]
+        in_secret = value and any(value in one.replace("$$", "$") for one in secrets)
+        if in_secret or any(masking.in_variable(name, value)) or redaction.redact(value) != value:
+            del variables[name]
+    return replace(deployment, variables=tuple(sorted(variables.items())))
+
+
+def relocated(scenario: Scenario, run: RunFolder) -> Scenario:
+    """Return a scenario from the directory `run` with the paths of its Compose project on this machine.
+
+    The working copy is looked for as in `replay_code_lookup`, and then at its old path. The last resort is the stored
+    configuration, if it is complete.
+    """
+    deployment = scenario.deployment
+    if deployment is None or not deployment.files or not run.section(replay_code_lookup.SYSTEM):
+        return scenario
+    old = Path(deployment.files[0]).parent
+    # A run that stored no location may still be repeated from its project's directory.
+    for root in (*replay_code_lookup.source_folders(run, COMPOSE), old, Path.cwd()):
+        files = tuple(_moved(file, old, root) for file in deployment.files)
+        if all(map(os.path.isfile, files)):
+            return _with_keys(replace(scenario, deployment=replace(deployment, files=files)), old, root)
+    if _is_complete(stored := stored_compose_file(run)):
+        return replace(scenario, deployment=replace(deployment, files=(os.path.abspath(stored),)))
+    return scenario
+
+
+def _moved(file: str, old: Path, new: Path) -> str:
+    return os.path.abspath(new / os.path.relpath(file, old))
+
+
+def _with_keys(scenario: Scenario, old: Path, new: Path) -> Scenario:
+    """Move the certificates and the password file along with the project, where they exist there."""
+
+    def follow(file: str | None) -> str | None:
+        return _moved(file, old, new) if file and os.path.isfile(_moved(file, old, new)) else file
+
+    tls = scenario.tls
+    tls = tls and replace(tls, ca=follow(tls.ca), cert=follow(tls.cert), key=follow(tls.key))
+    return replace(scenario, tls=tls, auth=replace(scenario.auth, password_file=follow(scenario.auth.password_file)))
+
+
+def _is_complete(stored: Path) -> bool:
+    """Return whether a stored configuration can run alone: it needs no secret, and no file of the project."""
+    with contextlib.suppress(OSError, UnicodeError, yaml.YAMLError):
+        text = yaml.safe_dump(yaml.safe_load(stored.read_text("utf-8")))
+        return redaction.MASK not in text and not re.search(r"(?m)\b(source|context|file): ['\"]?\./", text)
+    return False
