@@ -6,6 +6,7 @@ import asyncio
 import secrets
 from collections.abc import Awaitable, Callable, Mapping
 from importlib import metadata
+from pathlib import Path
 from types import MappingProxyType
 from typing import Any
 from weakref import WeakKeyDictionary
@@ -52,6 +53,7 @@ class Lockd:
     promises = MappingProxyType({"tokens": "all-keys", "survives": ["restart", "failover", "minority"], "fair": True})
     features = frozenset(Feature) - {Feature.PORTS, Feature.DATA}  # it simulates its own disk faults
     data_files = (LOG_NAME,)
+    source_folder = Path(__file__).parents[1] / "node"
 
     def __init__(self, mutant: str | None = None) -> None:
         self.mutant = mutant

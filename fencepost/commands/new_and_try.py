@@ -29,12 +29,12 @@ from fencepost.terminal_escaping import indented
 
 app = typer.Typer()
 
-KINDS = ("library", "system", "scenario", "ci")
+KINDS = ("library", "service", "system", "scenario", "ci")
 
 
 @app.command()
 def new(
-    kind: Annotated[str, typer.Argument(metavar="library|system|scenario|ci", help="What to create.")],
+    kind: Annotated[str, typer.Argument(metavar="library|service|system|scenario|ci", help="What to create.")],
     name: Annotated[
         str | None, typer.Argument(metavar="NAME", help="The name of what is created. For ci: github or gitlab.")
     ] = None,
@@ -45,7 +45,7 @@ def new(
         str, typer.Option(metavar="NAME", help=f"The language of a library: {', '.join(starter_files.LANGUAGES)}.")
     ] = "python",
 ) -> None:
-    """Create starter files for a library, a system, a scenario or CI.
+    """Create starter files for a library, a service in Compose, a system, a scenario or CI.
 
     The files run unchanged, against an example lock.
     """
@@ -56,13 +56,23 @@ def new(
         raise UserError(f"new: found {kind!r}; expected one of {', '.join(KINDS)}")
     if name is None:
         raise UserError(f"new {kind}: a NAME is required")
-    write = {"library": starter_files.library, "system": starter_files.system, "scenario": starter_files.scenario}[kind]
+    write = {
+        "library": starter_files.library,
+        "service": starter_files.service,
+        "system": starter_files.system,
+        "scenario": starter_files.scenario,
+    }[kind]
     language = language.lower()
     if language != "python" and kind != "library":
         raise UserError("new: --language applies only to a library")
     written = write(name, folder) if language == "python" else starter_files.program(name, folder, language)
     print(f"wrote {', '.join(map(str, written.files))}")
-    print("the files work as they are; replace the example with your lock, and check your changes with:")
+    first = (
+        "the files work as they are; replace the example with your lock"
+        if written.runs
+        else "put your client in the adapter"
+    )
+    print(f"{first}, and check your changes with:")
     for command in written.next:
         print(f"  {command}")
 

@@ -6,7 +6,7 @@ import json
 import keyword
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from fencepost import command_hints
@@ -37,6 +37,8 @@ _PROGRAMS = {
     "sh": ({"client.sh": "MODULE_client/client.sh"}, "command: sh MODULE_client/client.sh"),
 }
 _SOURCES = "sources: [MODULE_client]  # what each run stores; a change here triggers a build"
+#: The names that Compose looks for, in its order.
+_COMPOSE_FILES = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
 LANGUAGES = ("python", *_PROGRAMS)
 
 
@@ -46,6 +48,8 @@ class Skeleton:
 
     files: tuple[Path, ...]
     next: tuple[str, ...]
+    #: Whether the files work before they are edited.
+    runs: bool = True
 
 
 def library(name: str, folder: Path) -> Skeleton:
@@ -67,6 +71,19 @@ def program(name: str, folder: Path, language: str) -> Skeleton:
         f"{module}-calm.yaml": _scenario(module).replace(f"library: {module}", f"library: {adapter}"),
     }
     return _write(folder, adapter, files)
+
+
+def service(name: str, folder: Path) -> Skeleton:
+    """Write an adapter for a Compose project and a scenario, and an example project if needed. Raises UserError."""
+    module = _module(name)
+    own = next((file for file in _COMPOSE_FILES if (folder / file).exists()), None)
+    example = {"compose.yaml": "service-compose.yaml", f"{module}_server.py": "service-server.py"}
+    files = {
+        **{file: _filled(template, module) for file, template in example.items() if own is None},
+        f"{module}.py": _filled("service-client.py", module).replace("compose.yaml", own or "compose.yaml"),
+        f"{module}.yaml": _filled("service.yaml", module),
+    }
+    return replace(_write(folder, module, files), runs=own is None)
 
 
 def system(name: str, folder: Path) -> Skeleton:

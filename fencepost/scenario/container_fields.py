@@ -168,7 +168,7 @@ def _pattern(item: Item) -> str:
 
 def _common(fields: Fields) -> dict[str, Any]:
     port = fields.get("port", lambda item: item.integer(1, 65535), None)
-    variables = fields.get("variables", _variables, ())
+    variables: tuple[tuple[str, str], ...] = fields.get("variables", _variables, ())
     return {"port": port, "substitute": fields.get("substitute", _reference, None), "variables": variables}
 
 
@@ -266,7 +266,7 @@ def problems(scenario: Scenario, system: object) -> Iterator[tuple[str, str, str
         yield problem.field, problem.found, problem.remedy
     if deployment is None:
         remedy = "`servers`, `image` or `compose` as well"
-        if not scenario.servers and scenario.system == systems.GENERIC:
+        if not scenario.servers and scenario.system == systems.GENERIC and scenario.library is None:
             yield "system", f"{scenario.system}, which cannot be started", remedy
         if not scenario.servers and scenario.system in systems.names() and (scenario.tls or scenario.auth != Auth()):
             yield "tls" if scenario.tls else "auth", "this field for a server that Fencepost starts unprotected", remedy

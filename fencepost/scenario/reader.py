@@ -178,7 +178,7 @@ def _for_adapter(library: str, path: Path | None, system: str | None, compose: S
         f"test-{Path(library).name}"[:NAME_CHARACTERS_MAX],
         replace(LIBRARY_PLACEHOLDER, asks=defaults.asks),
         LockTestSpec().usual_ns,
-        system or _default_system(library, defaults, cluster),
+        system or _default_system(library, defaults),
         library,
         place="local" if cluster.deployment is None else "docker",
         checks=defaults.checks,
@@ -188,10 +188,9 @@ def _for_adapter(library: str, path: Path | None, system: str | None, compose: S
     return _with_node_count(scenario)
 
 
-def _default_system(library: str | None, defaults: adapters.Defaults, cluster: container_fields.Cluster) -> str:
-    """Return the system of a scenario that names none. Validation refuses lockd for an adapter that names none."""
-    generic = library is not None and cluster.deployment is not None
-    return defaults.system or (systems.GENERIC if generic else "lockd")
+def _default_system(library: str | None, defaults: adapters.Defaults) -> str:
+    """Return the system of a scenario that names none. Validation requires servers or containers for GENERIC."""
+    return defaults.system or ("lockd" if library is None else systems.GENERIC)
 
 
 def _with_node_count(scenario: Scenario) -> Scenario:
@@ -328,7 +327,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         fields, path.parent, container_fields.of_adapter(defaults.adapter if inherits else None)
     )
     anywhere = "docker" if cluster.deployment else "existing" if "servers" in fields else "local"
-    system = _default_system(library, defaults, cluster)
+    system = _default_system(library, defaults)
     assumptions = fields.get("assumptions", _assumptions, _Assumptions())
     versions = fields.get("version", _versions, _Versions())
     scenario = Scenario(

@@ -170,9 +170,7 @@ class Shrinker:
         """Apply each shrinking pass until it finds no smaller failing scenario. Return whether any pass found one."""
         assert self.best is not None
         before = self.best
-        # Real runs are few, so they go first to the passes that make the most difference to a reader.
-        passes = PASSES if self.repeats is None else sorted(PASSES, key=lambda one: one[1] not in FIRST_ON_REAL_NODES)
-        for what, candidates, worth in passes:
+        for what, candidates, worth in PASSES if self.repeats is None else (*FIRST_ON_REAL_NODES, *PASSES):
             while self._take(what, candidates(self.best), worth):
                 pass
         return self.best is not before

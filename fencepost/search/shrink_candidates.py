@@ -12,7 +12,7 @@ from checker.history import NEMESIS, Event
 from checker.verdict import CitedOperation, Finding, Verdict
 from fencepost.scenario import Scenario
 from fencepost.search.simulated_run import SimulatedRun
-from nemesis.spec import FOR_NS_MIN, FaultSpec
+from nemesis.spec import FOR_NS_MIN, FaultSpec, first_start_ns
 from workloads.scripted_steps import ACTIONS
 from workloads.similar_keys import PLAIN
 from workloads.spec import Step
@@ -91,6 +91,14 @@ def earlier_start(run: SimulatedRun) -> Iterator[Scenario]:
 def fewer_faults(run: SimulatedRun) -> Iterator[Scenario]:
     for faults in _parts(run.scenario.nemesis):
         yield replace(run.scenario, nemesis=tuple(faults))
+
+
+def last_fault(run: SimulatedRun) -> Iterator[Scenario]:
+    """Keep only the last fault that began before the violation showed."""
+    first = finding(run)
+    shown_ns = math.inf if first is None else _over_s(first) * SECOND
+    if before := [fault for fault in run.scenario.nemesis if first_start_ns(fault) <= shown_ns]:
+        yield replace(run.scenario, nemesis=(max(before, key=first_start_ns),))
 
 
 def merged_faults(run: SimulatedRun) -> Iterator[Scenario]:
@@ -517,4 +525,8 @@ PASSES: Sequence[tuple[str, Candidates, int]] = (
     ("plainer steps", simpler_steps, 1),
     ("repeated faults", repeated_faults, 1),
 )
-FIRST_ON_REAL_NODES = (earlier_end, fewer_faults)
+#: Real runs are few, so they start with the likeliest candidates that matter most to a reader.
+FIRST_ON_REAL_NODES: Sequence[tuple[str, Candidates, int]] = (
+    ("only the last fault", last_fault, 1),
+    ("fewer faults", fewer_faults, 1),
+)

@@ -116,7 +116,9 @@ def runnable(page: Path) -> Iterator[str]:
 
 def marks(page: Path) -> list[pytest.MarkDecorator]:
     slow = [] if page.name in QUICK else [pytest.mark.slow]
-    return slow + [pytest.mark.containers] * any("--place docker" in line for line in runnable(page))
+    return slow + [pytest.mark.containers] * any(
+        re.search("--place docker|new service", line) for line in runnable(page)
+    )
 
 
 @pytest.mark.parametrize(

@@ -39,7 +39,11 @@ def shortened(demo: Path) -> dict[str, Any]:
     scenario["time_limit"] = scaled(scenario["time_limit"])
     faults = scenario["nemesis"]
     times = [{field: scaled(fault[field]) for field in ("at", "for")} for fault in faults]
-    first = list({fault["fault"]: fault for fault in faults if "leader" not in str(fault)}.values())
+    first = list(
+        {
+            fault["fault"]: fault for fault in faults if "leader" not in str(fault) and "follower" not in str(fault)
+        }.values()
+    )
     ordered = first + [fault for fault in faults if fault not in first]
     scenario["nemesis"] = [fault | time for fault, time in zip(ordered, times, strict=True)]
     scenario["coverage"] = {"operations": 10, "partitions": 1, "kills": 1, "pauses": 1}

@@ -121,6 +121,13 @@ def bases(client: docker.DockerClient) -> list[str]:
     return [base for base in (_official(), _from_packages()) if has_image(client, base)]
 
 
+def tag_base(client: docker.DockerClient, tag: str, say: Notify) -> None:
+    """Give a base image, which has Python, this tag unless the engine has it. Raises PlaceError."""
+    if not has_image(client, tag):
+        with explained(f"the image {tag} could not be made"):
+            client.images.get(_base(client, say, from_packages=False)[0]).tag(tag)
+
+
 def _base(client: docker.DockerClient, say: Notify, from_packages: bool) -> tuple[str, tuple[int, int]]:
     """Obtain a base image, and return its name and Python version."""
     official = _official()

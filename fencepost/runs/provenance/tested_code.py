@@ -14,7 +14,6 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-import cluster.node
 from cluster import code_identity, registry, venvs
 from cluster.code_identity import Subject, SupportsSubjects
 from cluster.libraries.adapter_metadata import Adapter
@@ -128,8 +127,8 @@ class Provenance:
                         self._watch_launches(system)
                 else:
                     self._program = Subject("server", name, sha256=code_identity.digest(Path(program)))
-        elif name == "lockd":
-            self._program = Subject("server", name, sha256=code_identity.digest(Path(cluster.node.__file__).parent))
+        elif not registry.is_own(name) and (sources := getattr(system, "source_folder", None)) is not None:
+            self._program = Subject("server", name, sha256=code_identity.digest(sources))
         elif self._system_files:
             code = code_identity.combined((one.name, one.sha256 or "") for one in self._system_files)
             self._program = replace(self._system_files[0], kind="server", name=name, sha256=code)

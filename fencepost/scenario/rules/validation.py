@@ -160,8 +160,8 @@ def _library(scenario: Scenario) -> Iterator[RuleViolation]:
         return
     try:
         adapters.promises(scenario)
-        found = adapters.for_scenario(scenario)
-        if found is not None and found.server is None and scenario.system == "lockd":
+        adapters.for_scenario(scenario)
+        if scenario.system == systems.GENERIC and not (scenario.servers or scenario.deployment):
             remedy = "the system that the library uses, such as redis, or its `compose` file: here or in its adapter"
             yield RuleViolation("system", "nothing", remedy, ("library",))
         if places.loop_factory(scenario.place) is not None:

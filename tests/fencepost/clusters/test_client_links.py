@@ -9,6 +9,7 @@ import time
 import pytest
 
 from cluster import places, systems
+from cluster.libraries import client_network
 from cluster.places.base import Link
 from cluster.systems.base import NodeUnreachable
 from fencepost import scenario as scenarios
@@ -103,8 +104,20 @@ async def test_each_link_fault_affects_only_the_named_client(tmp_path, kind):
             await asyncio.wait({task})
 
 
-async def test_a_fault_is_skipped_for_a_client_that_bypasses_its_proxies(tmp_path):
+async def test_a_fault_reaches_a_client_at_an_address_that_it_discovered(tmp_path):
     engine()
+    fields = f"library: redis-sentinel\nplace: docker\nnodes: 3\nversion: {{server: {ssh_hosts.image(servers=False)}}}"
+    async with started(tmp_path, fields, ["partition"]) as (service, faults):
+        await grant_s(service, 0)
+        injector, planned = faults["partition"]
+        await injector.apply(await injector.prepare(planned))
+        await grant_s(service, 1)
+        assert (await (await service.connect("n1", 0)).acquire("cut off", 1000, 0)).type == "info"
+
+
+async def test_a_fault_is_skipped_for_a_client_that_bypasses_its_proxies(tmp_path, monkeypatch):
+    engine()
+    monkeypatch.setattr(client_network, "unsupported", lambda: "this machine has no namespaces")
     fields = f"library: redis-sentinel\nplace: docker\nnodes: 3\nversion: {{server: {ssh_hosts.image(servers=False)}}}"
     async with started(tmp_path, fields, ["delay", "partition", "reset"]) as (service, faults):
         assert not await service.place.ways_around([Link("client-0", "n1")])

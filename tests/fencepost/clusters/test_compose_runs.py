@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import json
 import random
+import shutil
+import textwrap
 import time
 
 import psutil
 import pytest
 
+from fencepost import scenario as scenarios
 from tests.docker_engine import engine
 from tests.fencepost.clusters import team
 from tests.fencepost.places.test_killed_in_docker import MOMENT_S_MAX, STAGES, left
@@ -78,3 +82,73 @@ def test_a_killed_harness_leaves_nothing(tmp_path, seed):
 
 def processes_in(folder):
     return [one for one in psutil.process_iter(["cwd"]) if (one.info["cwd"] or "").startswith(str(folder))]
+
+
+@pytest.mark.slow
+def test_the_starter_runs_and_its_violation_is_repeated_in_another_checkout(tmp_path, monkeypatch):
+    (mine := tmp_path / "mine").mkdir()
+    assert team.fencepost(mine, "new", "service", "own")[0] == 0
+    assert team.fencepost(mine, "run", "own.yaml")[0] == 0
+    with monkeypatch.context() as shell:
+        shell.setenv("CLOCK", "wall")
+        code, output = team.fencepost(mine, "run", "own.yaml")
+    assert (code, "clock of lock1" in " ".join(output.split())) == (1, True)
+    report = shutil.copytree(mine / "store" / "latest", tmp_path / "report")
+    theirs = mine.rename(tmp_path / "theirs")
+    with (theirs / "own_server.py").open("a") as source:
+        source.write("# edited\n")
+    code, output = team.fencepost(theirs, "repro", report / "repro.yaml")
+    assert (code, "CLOCK=wall" in output, "/app/server.py" in output) == (1, True, True)
+
+
+#: Replicas behind a balancer that publishes no port, and a client that knows only the balancer's name.
+BALANCED = """
+services:
+  lock:
+    image: IMAGE
+    command: --protected-mode no --save ''
+    expose: [6379]
+    deploy: {replicas: 2}
+  front:
+    image: localhost/fencepost-python
+    depends_on: [lock]
+    healthcheck: {test: [CMD, python3, -c, "import socket; socket.create_connection(('front', 81))"], interval: 2s}
+    command:
+      - python3
+      - -c
+      - |
+        import asyncio
+        async def pipe(reader, writer):
+            while data := await reader.read(9999):
+                writer.write(data)
+            writer.close()
+        async def serve(reader, writer):
+            answers, requests = await asyncio.open_connection("lock-1", 6379)
+            await asyncio.gather(pipe(reader, requests), pipe(answers, writer))
+        async def main():
+            await (await asyncio.start_server(serve, port=81)).serve_forever()
+        asyncio.run(main())
+"""
+BY_NAME = """
+compose = "compose.yaml"
+leader = {"command": ["redis-cli", "info", "commandstats"], "match": "cmdstat_set:"}
+"""
+
+
+@pytest.mark.slow
+def test_requests_to_a_side_service_are_recorded_and_a_command_finds_the_leader(tmp_path):
+    (tmp_path / "compose.yaml").write_text(BALANCED.replace("IMAGE", team.redis_image()))
+    assert team.fencepost(tmp_path, "new", "library", "own")[0] == 0
+    adapter = (tmp_path / "own.py").read_text().replace("server.host, server.port", '"front", 81')
+    adapter = adapter.replace('    server = "redis"', textwrap.indent(BY_NAME, "    ") + "#")
+    (tmp_path / "own.py").write_text(adapter)
+    faults = "[{fault: drop-reply, target: one, at: 1s}, {fault: pause, target: leader, at: 5s, for: 1s}]"
+    (tmp_path / "s.yaml").write_text(f"library: own\ntime_limit: 12s\n{team.WORKLOAD}nemesis: {faults}")
+    assert team.fencepost(tmp_path, "run", "s.yaml")[0] == 0
+    run = tmp_path / "store" / "latest"
+    records = [json.loads(line) for line in (run / "wire.jsonl").read_text().splitlines()]
+    assert {one["node"] for one in records} == {"front:81"}
+    assert "dropped" in {one["kind"] for one in records}
+    (pause,) = (one for one in scenarios.read(run / "repro.yaml").nemesis if one.fault == "pause")
+    assert pause.target == ("lock-1",)
+    assert (run / "nodes" / "n2" / "node.log").samefile(run / "nodes" / "lock-2" / "node.log")

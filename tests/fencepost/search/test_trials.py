@@ -97,6 +97,24 @@ def test_no_run_begins_when_the_time_is_up(monkeypatch: pytest.MonkeyPatch, tmp_
     assert len(begun) == 3
 
 
+@pytest.mark.parametrize(("budget_s", "originals"), [(50.0, 1), (1000.0, SAMPLE)])
+def test_a_short_budget_goes_to_candidates(monkeypatch, tmp_path, budget_s, originals):
+    """Each run takes 10 s."""
+    (tmp_path / "s.yaml").write_text(TWICE.format(mutant="release-ignores-token", place="sim"))
+    plan, candidates = runner.load(tmp_path / "s.yaml"), []
+    made = simulate(plan)
+
+    def run(*_, stop_at_first):
+        candidates.append(stop_at_first)
+        return made
+
+    monkeypatch.setattr(Trials, "_run", run)
+    trials = Trials(tmp_path, lambda _: None, until=budget_s, clock=lambda: 10.0 * len(candidates))
+    trials.shrink(Shrinker(None, lambda _: None, 0.8 * budget_s, clock=trials.clock, try_out=trials.attempt), plan)
+    assert candidates.index(True) == originals
+    assert "time ran out" in trials.confirm([made], ran_out=True)[1]
+
+
 @pytest.mark.parametrize(("repeating", "kept"), [({0, 1, 2}, 2), ({0, 1}, 1), ({0}, 0)])
 def test_a_result_that_no_longer_reproduces_is_not_kept(monkeypatch, tmp_path, repeating, kept):
     (tmp_path / "s.yaml").write_text(TWICE.format(mutant="release-ignores-token", place="sim"))

@@ -20,11 +20,13 @@ import docker
 
 from cluster.container_spec import split_reference
 from cluster.errors import PlaceError
-from cluster.places.docker import node_image
+from cluster.places.docker import image_build, node_image
 from cluster.places.docker.compose import compose_cli
 from cluster.places.docker.compose.compose_cli import Document
 
 REPOSITORY = "fencepost/compose"
+#: Python 3 for starter projects, which must also run where no registry is reachable.
+PYTHON = "localhost/fencepost-python"
 #: What precedes an image's name in a Dockerfile, and the name. An argument's default may be used in a later `FROM`.
 _IMAGE_USE = re.compile(r"""(?im)(^\s*FROM\s+(?:--\S+\s+)*|[-,]from=|^\s*ARG\s+\w+=["']?)([^\s,"']+)""")
 
@@ -67,6 +69,8 @@ def ensure(client: docker.DockerClient, project: Document, say: Callable[[str], 
         except graphlib.CycleError as cycle:
             raise PlaceError(f"the builds of {', '.join(map(names.__getitem__, cycle.args[1]))} form a cycle") from None
         for image in images:
+            if image == PYTHON:
+                image_build.tag_base(client, image, say)
             if image not in builds:
                 node_image.pull_if_missing(client, image, say)
                 continue

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Collection, Mapping, Sequence
+from copy import deepcopy
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,8 @@ from cluster.container_spec import Deployment, split_reference
 from cluster.errors import PlaceError
 from cluster.places.docker.compose import compose_cli, images, isolation
 from cluster.places.docker.compose.compose_cli import Document
+
+_REPLICA_OF = "x-replica-of"
 
 
 def load(deployment: Deployment, nodes: Sequence[str] = ("n1",)) -> Document:
@@ -45,6 +48,7 @@ def load(deployment: Deployment, nodes: Sequence[str] = ("n1",)) -> Document:
         if deployment.substitute and _repository(service) == split_reference(deployment.substitute)[0]:
             service["image"] = deployment.substitute
             service.pop("build", None)
+    _split_replicas(services)
     if hazards := list(isolation.hazards(project)):
         raise PlaceError(f"the Compose project cannot be isolated from the host: {'; '.join(hazards)}")
     return project
@@ -89,21 +93,53 @@ def node_services(project: Document, listed: Sequence[str], system: str) -> tupl
     """Return the Compose services that are the cluster's nodes. Raises PlaceError.
 
     These are the `listed` ones, if any. Otherwise they are the long-running services if they share an image, or else
-    those whose image is named after the system.
+    those whose image is named after the system, or else the only ones that share an image.
     """
     services = project["services"]
-    chosen = listed or _default_services(services, system)
+    chosen = [one for entry in listed for one in _replicas(services, entry)] or _default_services(services, system)
     names = [entry.partition(":")[0] for entry in chosen]
     for name in names:
         if name not in services:
             raise PlaceError(f"there is no service {name}; the project has {', '.join(services)}")
         if names.count(name) > 1:
             raise PlaceError(f"the service {name} is listed twice")
-        if services[name].get("scale", services[name].get("deploy", {}).get("replicas", 1)) != 1:
-            raise PlaceError(f"the service {name} has replicas, but a node is one container")
+        if _scale(services[name]) != 1:
+            raise PlaceError(f"the service {name} has no replicas")
         if services[name].get("network_mode", "bridge") != "bridge":
             raise PlaceError(f"the service {name} has network_mode, but a node needs its own address")
     return tuple(chosen)
+
+
+def _scale(service: Document) -> int:
+    return int(service.get("scale", service.get("deploy", {}).get("replicas", 1)))
+
+
+def _split_replicas(services: dict[str, Document]) -> None:
+    """Replace each service that has replicas by NAME-1, NAME-2, ..., which all answer to NAME, as its replicas did."""
+    for name in [name for name, service in services.items() if _scale(service) > 1]:
+        names = [f"{name}-{number}" for number in range(1, _scale(services[name]) + 1)]
+        if taken := services.keys() & names:
+            raise PlaceError(f"a replica of {name} would have the name of the service {min(taken)}")
+        service = services.pop(name)
+        service.pop("scale", None)
+        service.get("deploy", {}).pop("replicas", None)
+        networks = service["networks"] = {
+            key: one or {} for key, one in (service.get("networks") or {"default": {}}).items()
+        }
+        for settings in networks.values():
+            settings["aliases"] = [*settings.get("aliases", ()), name]
+        services |= {one: deepcopy(service) | {_REPLICA_OF: name} for one in names}
+        for other in services.values():
+            if (dependency := other.get("depends_on", {}).pop(name, None)) is not None:
+                other["depends_on"] |= {one: dict(dependency) for one in names}
+            if "links" in other:
+                other["links"] = [one for link in other["links"] for one in _replicas(services, link)]
+
+
+def _replicas(services: Mapping[str, Document], entry: str) -> list[str]:
+    """Return NAME or NAME:SUFFIX, once for each replica of that service."""
+    name, colon, suffix = entry.partition(":")
+    return [one + colon + suffix for one, service in services.items() if service.get(_REPLICA_OF) == name] or [entry]
 
 
 def _default_services(services: Mapping[str, Document], system: str) -> list[str]:
@@ -114,30 +150,42 @@ def _default_services(services: Mapping[str, Document], system: str) -> list[str
         if dependency["condition"] == "service_completed_successfully"
     }
     names = sorted(services.keys() - jobs)
-    if len({str(services[name].get("image") or services[name].get("build")) for name in names}) > 1:
+    by_image: dict[str, list[str]] = {}
+    for name in names:
+        by_image.setdefault(images.reference(services[name]), []).append(name)
+    if len(by_image) > 1:
         family = {system, system.partition("-")[0], system.removesuffix("ql")}
-        names = [name for name in names if _repository(services[name]).rpartition("/")[2] in family]
+        replicated = [group for group in by_image.values() if len(group) > 1]
+        if len(replicated) > 1:  # the team's own code, rather than the store behind it
+            replicated = [group for group in replicated if "build" in services[group[0]]]
+        named = [name for name in names if _repository(services[name]).rpartition("/")[2] in family]
+        names = named or (replicated[0] if len(replicated) == 1 else [])
     if not names:
-        raise PlaceError(f"`services` must say which of {', '.join(services) or 'its services'} are the lock servers")
+        which = f"which of {', '.join(services) or 'its services'} are the lock servers"
+        raise PlaceError(f"`services` must say {which}, as in `compose: {{file: FILE, services: [a, b, c]}}`")
     return names
 
 
 def client_port(name: str, service: Document, exposed: Collection[str], usual: int | None) -> int:
     """Infer the client port from the service, the ports that its image exposes, and the system's usual one."""
-    for declared in ([*service.get("ports", ()), *service.get("expose", ())], exposed):
-        ports = {port for entry in declared if (port := _tcp_port(entry)) is not None}
+    published, declared = _tcp_ports(service.get("ports", ())), declared_ports(service)
+    for ports in (declared, published, _tcp_ports(exposed)):
         if usual in ports:
             break
         if len(ports) == 1:
-            return ports.pop()
+            return min(ports)
     if usual is None:
-        raise PlaceError(f"cannot infer the client port of {name}: add `port` to `image:` or `compose:`")
+        remedy = "add `port` to `image` or `compose`, as in `compose: {file: FILE, port: 8080}`"
+        raise PlaceError(f"cannot infer the client port of {name}: {remedy}")
     return usual
 
 
 def declared_ports(service: Document) -> frozenset[int]:
     """Return the container's TCP ports in the service's `ports` and `expose`."""
-    entries = (*service.get("ports", ()), *service.get("expose", ()))
+    return _tcp_ports((*service.get("ports", ()), *service.get("expose", ())))
+
+
+def _tcp_ports(entries: Collection[Any]) -> frozenset[int]:
     return frozenset(port for entry in entries if (port := _tcp_port(entry)) is not None)
 
 

@@ -1,0 +1,218 @@
+"""An adapter describes its containers once, and scenarios, tests and suites are checked against them."""
+
+from __future__ import annotations
+
+import copy
+from pathlib import Path
+
+import pytest
+import yaml
+
+from checker.promises import EVERYTHING
+from cluster.container_spec import LeaderProbe
+from cluster.errors import PlaceError
+from cluster.places.docker.compose import compose_cli, project
+from fencepost import scenario as scenarios
+from fencepost.commands.adapter_options import adapter_scenario, scenario_or_adapter
+from fencepost.exits import UserError
+from fencepost.locktest.lock_under_test import subject_of
+from fencepost.scenario import ScenarioError, adapters, fault_plan, suite_file
+from fencepost.scenario.lock_test import LockTestSpec
+from tests.fencepost.clusters.team import WORKLOAD
+
+SERVICES = ("Lock-a", "lock-b", "lock-c")
+PROJECT = {"services": {name: {"image": "lock", "expose": [8080]} for name in SERVICES} | {"front": {"image": "nginx"}}}
+PYTHON = "class Own:\n    {}\n    def acquire(self, key, lease_s, wait_s): ...\n    def release(self, lock): ...\n"
+
+
+@pytest.fixture(autouse=True)
+def team(tmp_path, monkeypatch):
+    """Compose itself takes a second to start, and these projects need no merging or interpolation."""
+    monkeypatch.setattr(compose_cli, "resolve", lambda files, *_: yaml.safe_load(Path(files[0]).read_text()))
+    monkeypatch.chdir(tmp_path)
+    Path("deploy").mkdir()
+    Path("deploy/compose.yaml").write_text(yaml.safe_dump(PROJECT))
+    adapter('compose = "deploy/compose.yaml"')
+
+
+def adapter(*attributes):
+    Path("own.py").write_text(PYTHON.format("; ".join(attributes) or "pass"))
+
+
+def load(fields="", library="own"):
+    Path("s.yaml").write_text(f"library: {library}\ntime_limit: 60s\n{WORKLOAD}{fields}\n")
+    loaded = scenarios.load(Path("s.yaml"))
+    Path("dumped.yaml").write_text(scenarios.dump(loaded))
+    assert scenarios.load(Path("dumped.yaml")) == loaded
+    return loaded
+
+
+def fault(fields):
+    return f"nemesis: [{{{fields}, at: 1s, for: 1s}}]"
+
+
+@pytest.mark.parametrize("library", ["own", "program.yaml"])
+def test_every_command_gets_the_adapters_containers(library):
+    Path("program.yaml").write_text("command: 'true'\ncompose: deploy/compose.yaml")
+    Path("t.yaml").write_text(f"library: {library}\ntest: standard")
+    Path("suite.yaml").write_text(f"scenarios: [{{test: {library}}}, {{scenario: mutex-kills, library: {library}}}]")
+    found = [
+        load(library=library),
+        subject_of(scenarios.load(Path("t.yaml"))).base,
+        adapter_scenario(library, LockTestSpec(), None, None),
+        scenario_or_adapter(Path(library), None),
+        *(entry.load() for entry in suite_file.load(Path("suite.yaml")).entries),
+    ]
+    assert {(one.place, one.system, one.node_names()) for one in found} == {("docker", "tcp", SERVICES)}
+
+
+def test_the_option_replaces_the_files_and_keeps_the_rest():
+    Path("other.yaml").write_text(yaml.safe_dump(PROJECT))
+    adapter('compose = {"file": "absent.yaml", "services": ["front"], "port": 81}', 'leader = "/leader"')
+    deployment = adapter_scenario("own", LockTestSpec(), None, [Path("other.yaml")]).deployment
+    assert (Path(deployment.files[0]).name, deployment.services, deployment.port) == ("other.yaml", ("front",), 81)
+    assert deployment.leader == LeaderProbe("/leader")
+
+
+def test_an_adapter_without_servers_needs_the_option():
+    adapter()
+    with pytest.raises(UserError, match="--compose"):
+        adapter_scenario("own", LockTestSpec(), None, None)
+    with pytest.raises(ScenarioError, match="system: found nothing"):
+        load()
+    assert adapter_scenario("own", LockTestSpec(), None, [Path("deploy/compose.yaml")]).nodes == 3
+    assert load("system: lockd").system == "lockd"
+
+
+def test_an_adapter_may_have_its_own_use_for_the_names():
+    adapter('server = "redis"', "leader = True", "nodes = [1]", 'auth = ("a", "b")', "image = object()")
+    assert load().deployment is None
+    assert load("compose: deploy/compose.yaml").deployment.leader is None
+
+
+def test_a_scenario_that_names_other_servers_ignores_the_adapters():
+    assert load("servers: [127.0.0.1:1]").deployment is None
+
+
+def test_nodes_are_named_by_service_or_by_position():
+    assert load(fault("fault: kill, target: [lock-a, n3]")).nemesis[0].target == ("Lock-a", "lock-c")
+    assert load(fault("fault: partition, cuts: [[client-0, n2]]")).nemesis[0].cuts == (("client-0", "lock-b"),)
+    with pytest.raises(ScenarioError, match="no node front"):
+        load(fault("fault: kill, target: [front]"))
+
+
+def test_services_whose_names_could_be_mistaken_are_numbered():
+    Path("deploy/compose.yaml").write_text("services: {n2: {image: x}, other: {image: x}}")
+    assert load().node_names() == ("n1", "n2")
+
+
+@pytest.mark.parametrize("where", ["fault: kill, target: leader", "fault: partition, shape: isolated-leader"])
+def test_a_leader_target_needs_a_probe(where):
+    with pytest.raises(ScenarioError, match="`leader` probe"):
+        load(fault(where))
+    assert load(f"leader: {{command: is-leader, match: 'yes'}}\n{fault(where)}").deployment.leader.match == "yes"
+    assert load(f"system: etcd\n{fault(where)}").deployment.leader is None
+    with pytest.raises(ScenarioError, match=r"a role \(primary"):
+        load(f"system: redis-sentinel\n{fault(where)}")
+
+
+@pytest.mark.parametrize("probe", ["leader", "{http: /a, command: b}", "{match: a}", "{http: /a, match: '('}", "/a b"])
+def test_a_malformed_probe_is_refused(probe):
+    with pytest.raises(ScenarioError, match="leader"):
+        load(f"leader: {probe}")
+
+
+@pytest.mark.parametrize("probe", ["", "leader: /leader"])
+def test_random_faults_aim_at_the_leader_only_if_it_can_be_found(probe):
+    scenario = load(f"nemesis: random\n{probe}")
+    drawn = [one for seed in range(5) for one in fault_plan.faults(scenarios.override(scenario, seed=seed))]
+    assert len(drawn) >= 50
+    assert any(one.needs_leader for one in drawn) == bool(probe)
+
+
+@pytest.mark.parametrize(
+    "faults", [fault("fault: clock, target: one, jump: +1m"), fault("fault: random, kinds: clock")]
+)
+def test_the_default_clock_is_the_one_that_can_be_shifted(faults):
+    assert [one.given()["clock"] for one in fault_plan.faults(load(faults))] == ["wall"]
+    assert [one.given()["clock"] for one in fault_plan.faults(load(f"place: local\nsystem: lockd\n{faults}"))] == [
+        "lease"
+    ]
+
+
+def test_a_shipped_scenario_keeps_the_faults_that_the_cluster_can_take():
+    adapter()
+    Path("suite.yaml").write_text(
+        "scenarios: [{scenario: mutex-partitions, library: own, compose: deploy/compose.yaml}]"
+    )
+    scenario = suite_file.load(Path("suite.yaml")).entries[0].load()
+    assert [one.shape for one in scenario.nemesis] == ["one", "one-way", "majority-minority"]
+    assert len(scenario.adjusted) == 3
+    assert "linearizable" not in scenario.checks
+
+
+def test_a_shipped_scenario_without_any_possible_fault_is_refused():
+    Path("disks.yaml").write_text(f"time_limit: 9s\n{WORKLOAD}{fault('fault: disk-full, target: one')}")
+    Path("suite.yaml").write_text("scenarios: [{scenario: disks.yaml, library: own}]")
+    with pytest.raises(ScenarioError, match="disk-full"):
+        suite_file.load(Path("suite.yaml")).entries[0].load()
+
+
+@pytest.mark.parametrize(
+    ("promises", "fields", "survives", "declared_by", "wall_clock_limit"),
+    [
+        ({}, "", EVERYTHING, "the default for a cluster", None),
+        ({"survives": ["restart"]}, "", ("restart",), "the adapter own", None),
+        ({"clock": "wall"}, "", EVERYTHING, "the default for a cluster", "the adapter own"),
+        ({}, "system: redis", ("restart",), "the system redis", "the system redis"),
+        ({"survives": EVERYTHING, "clock": "monotonic"}, "system: redis", EVERYTHING, "the adapter own", None),
+        ({}, "system: mongodb", EVERYTHING, "the default for a cluster", "the system mongodb"),
+        ({}, "image: x", ("restart",), *["the default for a single server"] * 2),
+        ({}, "image: x\nsystem: etcd", ("restart",), "the default for a single server", None),
+    ],
+)
+def test_the_first_declaration_decides_what_a_lock_survives(promises, fields, survives, declared_by, wall_clock_limit):
+    adapter('compose = "deploy/compose.yaml"', f"promises = {promises!r}")
+    scenario = load(fields)
+    found = adapters.promises(scenario)
+    assert (found.survives, found.declared_by) == (survives, declared_by)
+    assert adapters.wall_clock_limit(scenario) == wall_clock_limit
+
+
+def services(**images):
+    return {"services": {name: {"image": image} for name, image in images.items()}}
+
+
+@pytest.mark.parametrize(
+    ("document", "nodes"),
+    [
+        (services(a="lock", b="lock", balancer="haproxy", db="postgres"), ("a", "b")),
+        (services(a="lock", db="postgres"), None),
+        (services(a="lock", b="lock", e1="store", e2="store"), None),
+        ({"services": services(e1="store", e2="store")["services"] | {n: {"build": {}} for n in "ab"}}, ("a", "b")),
+    ],
+)
+def test_the_replicated_service_is_the_cluster_unless_that_is_ambiguous(document, nodes):
+    if nodes is None:
+        with pytest.raises(PlaceError, match="`services`"):
+            project.node_services(document, (), "tcp")
+    else:
+        assert project.node_services(document, (), "tcp") == nodes
+
+
+def test_replicas_become_nodes_that_share_the_services_name():
+    document = copy.deepcopy(services(lock="lock", front="nginx"))
+    document["services"]["lock"]["deploy"] = {"replicas": 2}
+    document["services"]["front"]["depends_on"] = {"lock": {"condition": "service_started"}}
+    Path("deploy/compose.yaml").write_text(yaml.safe_dump(document))
+    assert load("compose: {file: deploy/compose.yaml, services: [lock:81]}").deployment.services == (
+        "lock-1:81",
+        "lock-2:81",
+    )
+    resolved = project.load(load().deployment)["services"]
+    assert list(resolved["front"]["depends_on"]) == ["lock-1", "lock-2"]
+    assert resolved["lock-2"]["networks"]["default"]["aliases"] == ["lock"]
+
+
+def test_the_published_port_is_the_clients():
+    assert project.client_port("a", {"ports": ["81:8080"], "expose": [7000]}, (), None) == 8080
