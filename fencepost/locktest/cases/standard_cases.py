@@ -98,9 +98,9 @@ def _waits(subject: LockUnderTest) -> Iterator[Case]:
         script.give_back(CALL)
     yield script.case("wait-past-lease", NO_FAULT, "a client waits for most or all of its own lease, and then holds")
 
-    # A limit that starts again whenever the queue moves is overrun by the longest wait ahead.
+    # A limit that starts again whenever the queue moves is overrun by the longest wait ahead, if that is shorter.
     script = _blocked(subject, 0 if subject.kept_alive else 30)
-    waits = {WITNESS: 13.0, script.spare: 8.5, script.spare + 1: 4.0, VICTIM: 5.0}
+    waits = {WITNESS: LATE_S + 2, script.spare: LATE_S / 2, VICTIM: LATE_S + 3}
     contention_cases.connect(script, list(waits))
     for place in script.in_parallel(len(waits)):
         client = list(waits)[place]
