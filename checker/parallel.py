@@ -6,14 +6,20 @@ Without fork, or with a single job, the tasks run in the calling process.
 
 from __future__ import annotations
 
+import gc
 import multiprocessing
 import os
+import signal
 import threading
-from collections.abc import Callable, Sequence
-from concurrent.futures import ProcessPoolExecutor
+from collections import deque
+from collections.abc import Callable, Generator, Sequence
+from contextlib import suppress
+from multiprocessing.connection import Connection, wait
+from multiprocessing.process import BaseProcess
 from typing import TypeVar
 
 T = TypeVar("T")
+Task = TypeVar("Task")
 
 
 def usable_cpus() -> int:
@@ -28,9 +34,61 @@ def in_processes(
     jobs = min(jobs, len(tasks))
     if jobs < 2 or "fork" not in multiprocessing.get_all_start_methods():
         return [work(*shared, *task) for task in tasks]
+    from concurrent.futures import ProcessPoolExecutor
+
     context = multiprocessing.get_context("fork")
     with ProcessPoolExecutor(jobs, context, _begin, (shared,)) as pool:
         return [future.result() for future in [pool.submit(_do, work, task) for task in tasks]]
+
+
+def as_finished(work: Callable[[Task], T], tasks: Sequence[Task], jobs: int) -> Generator[tuple[int, T | None]]:
+    """Yield each task's index and result as soon as it is known. The result is None if its process died.
+
+    A process pool would lose all tasks with one process, and could not stop the running ones when this is closed.
+    """
+    if len(tasks) < 2 or "fork" not in multiprocessing.get_all_start_methods():
+        yield from enumerate(map(work, tasks))
+        return
+    waiting = deque(range(len(tasks)))
+    busy: dict[Connection, int] = {}
+    processes: list[BaseProcess] = []
+
+    def assign(worker: Connection) -> None:
+        busy[worker] = waiting.popleft()
+        with suppress(BrokenPipeError):  # `recv` reports it
+            worker.send(busy[worker])
+
+    try:
+        while waiting or busy:
+            while waiting and len(busy) < jobs:
+                ours, theirs = multiprocessing.Pipe()
+                process = multiprocessing.get_context("fork").Process(target=_serve, args=(theirs, work, tasks))
+                with theirs:
+                    process.start()
+                processes.append(process)
+                assign(ours)
+            for worker in wait(list(busy)):
+                assert isinstance(worker, Connection)
+                number, result = busy.pop(worker), None
+                with suppress(EOFError, OSError):
+                    result = worker.recv()
+                    if waiting:
+                        assign(worker)
+                yield number, result
+    finally:
+        for started in processes:
+            started.kill()
+            started.join()
+
+
+def _serve(parent: Connection, work: Callable[[Task], object], tasks: Sequence[Task]) -> None:
+    end_with_parent()
+    if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
+        signal.signal(signal.SIGINT, signal.SIG_DFL)  # the parent reports Ctrl-C
+    gc.freeze()  # a collection would copy every inherited page
+    with suppress(EOFError):
+        while True:
+            parent.send(work(tasks[parent.recv()]))
 
 
 def end_with_parent() -> None:
@@ -38,11 +96,11 @@ def end_with_parent() -> None:
     parent = multiprocessing.parent_process()
     assert parent is not None
 
-    def wait() -> None:
+    def watch() -> None:
         parent.join()
         os._exit(1)
 
-    threading.Thread(target=wait, daemon=True).start()
+    threading.Thread(target=watch, daemon=True).start()
 
 
 _shared: Sequence[object] = ()

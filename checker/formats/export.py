@@ -25,7 +25,7 @@ class Target(StrEnum):
 
 
 #: Characters that XML 1.0 cannot represent.
-_NOT_XML = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
+_NOT_XML = "[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]"
 
 
 def export(history: History, target: Target, options: Options | None = None) -> Iterator[str]:
@@ -43,7 +43,7 @@ def _graphml(history: History, options: Options | None) -> Iterator[str]:
     graph = precedence_graph(history, options)
     for _, attributes in graph.nodes(data=True):
         if "key" in attributes:
-            attributes["key"] = _NOT_XML.sub(lambda found: ascii(found[0])[1:-1], attributes["key"])
+            attributes["key"] = re.sub(_NOT_XML, lambda found: ascii(found[0])[1:-1], attributes["key"])
     return (f"{line}\n" for line in nx.generate_graphml(graph, named_key_ids=True))
 
 

@@ -15,7 +15,6 @@ import msgspec
 from checker.events import NEMESIS, Event, HistoryError
 from checker.formats.records import Record, coerce_int, is_client
 from checker.operations import OPERATIONS
-from checker.search.models import advice
 
 #: Other names for our operations.
 SYNONYMS: Mapping[str, str] = {
@@ -161,6 +160,8 @@ def to_events(records: Iterable[Record], names: Names) -> list[Event]:
 
 def _require_lock_history(records: Sequence[Record], names: Names) -> None:
     """Raise HistoryError for a history of another kind of object, and name the model that checks it."""
+    from checker.search.models import advice
+
     clients = [record for record in records if record.process is not None]
     functions = {str(record.f) for record in clients}
     strange = next((record for record in clients if names.function(record.f) is None), None)

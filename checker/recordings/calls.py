@@ -70,6 +70,8 @@ class Recording:
     doubts: tuple[str, ...] = ()
     #: For logs: the number of lines that each rule matched.
     matched: Mapping[str, int] = field(default_factory=dict)
+    #: For logs: the hand-overs that rest on an assumption, because the earlier holder logged no release.
+    unproven: int = 0
 
     def to_wall(self, writer: int) -> int:
         """Return the offset (ns) that converts a recorded process's timestamps to wall-clock time."""

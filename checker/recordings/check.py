@@ -14,7 +14,7 @@ from checker.lock.grant_intervals import LeaseTerms
 from checker.options import Options, OptionsError
 from checker.recordings import clock_offsets, overlapping_work
 from checker.recordings.calls import Recording
-from checker.recordings.merge import MergedRecording, join
+from checker.recordings.merge import MergedRecording, is_grant, outcome_of
 from checker.timeline import Timeline
 from checker.verdict import ClaimResult, Finding, Results, Verdict
 
@@ -37,16 +37,16 @@ class Assumptions:
 
 
 def check(
-    recording: Recording, claims: Sequence[str] | None, assumptions: Assumptions
+    recording: Recording, claims: Sequence[str] | None, assumptions: Assumptions, *, events_wanted: bool = True
 ) -> tuple[Results, Sequence[Event]]:
-    """Check a recording; return the results and the merged events. Raises HistoryError, OptionsError."""
+    """Check a recording; return the results and, if wanted, the merged events. Raises HistoryError, OptionsError."""
     started = time.perf_counter()
     wanted = claims or (CLAIMS if assumptions.complete else CLAIMS[:2])
     if unknown := [claim for claim in wanted if claim not in CLAIMS]:
         raise OptionsError(f"cannot check {', '.join(map(repr, unknown))} on a recording; use {', '.join(CLAIMS)}")
     if recording.doubts and not any(call.f == "acquire" for call in recording.calls):
         return _nothing_followed(recording, wanted), ()
-    joined = join(recording)
+    joined = MergedRecording(recording)
     judges: dict[str, Callable[[], ClaimResult]] = {
         overlapping_work.CLAIM: lambda: _alone(joined, recording, assumptions),
         mutual_exclusion.CLAIM: lambda: _exclusion(joined, recording, assumptions),
@@ -55,12 +55,12 @@ def check(
         claim: judges[claim]() if claim in judges else _complete(claim, recording, assumptions) for claim in wanted
     }
     outcomes = dict.fromkeys(("ok", "fail", "info"), 0)
-    for operation in joined.history.operations:
-        if operation.f in ("acquire", "release"):
-            outcomes[operation.outcome] += 1
+    for call in recording.calls:
+        outcomes[outcome_of(call)] += 1
+    events = joined.history.events if events_wanted else ()
     warnings = (*recording.warnings, *_warnings(recording))
     seconds = round(time.perf_counter() - started, 6)
-    return Results(results, outcomes, {}, seconds, warnings, matched=recording.matched), joined.history.events
+    return Results(results, outcomes, {}, seconds, warnings, matched=recording.matched), events
 
 
 def _nothing_followed(recording: Recording, claims: Sequence[str]) -> Results:
@@ -84,13 +84,13 @@ def _exclusion(joined: MergedRecording, recording: Recording, assumptions: Assum
 
     Overlaps between different hosts are checked by the claim `alone`.
     """
-    if assumptions.complete:
-        joined = join(recording, abandoned=False)
-    judged = [one for one in joined.history.operations if not _granted(one) or one.lease_ns is not None]
-    if not any(map(_granted, judged)):
+    if not any(call.lease_s is not None and is_grant(call) for call in recording.calls):
         message = "no grant has a known lease, so only the claim `alone` checks for overlaps"
         finding = Finding(mutual_exclusion.CLAIM, Verdict.NOT_JUDGED, message, data={"kind": "no-lease"})
         return ClaimResult(Verdict.NOT_JUDGED, (finding,))
+    if assumptions.complete:
+        joined = MergedRecording(recording, abandoned=False)
+    judged = [one for one in joined.history.operations if not _granted(one) or one.lease_ns is not None]
     timeline = Timeline.of(())
     terms = LeaseTerms(assumptions.clock_error)
     by_clock: dict[str, list[Operation]] = {}
@@ -140,7 +140,7 @@ def _complete(claim: str, recording: Recording, assumptions: Assumptions) -> Cla
         reason = "this claim needs one clock, but several hosts were recorded"
     if reason is not None:
         return ClaimResult(Verdict.UNKNOWN, (Finding(claim, Verdict.UNKNOWN, reason, data={"kind": "incomplete"}),))
-    history = join(recording, abandoned=False).history
+    history = MergedRecording(recording, abandoned=False).history
     return check_history(history, [claim], Options(clock_error=assumptions.clock_error)).claims[claim]
 
 

@@ -16,12 +16,15 @@ from itertools import islice, pairwise
 from typing import NamedTuple
 
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.operations import OPEN
 from checker.recordings.calls import Recording
 from checker.recordings.merge import MergedRecording, WorkInterval
 from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "alone"
+
+UNPROVEN = "hand-overs that the log cannot prove"
 
 #: The error of sampling two hosts' clocks.
 MARGIN_NS = 1_000_000
@@ -49,12 +52,17 @@ def pairs(done: Sequence[WorkInterval], recording: Recording, apart_ns: int | No
     An overlap that is longer than the possible difference between the two clocks is preferred.
     """
     active: list[WorkInterval] = []
+    reach = -OPEN
     for one in done:
+        if reach <= one.start:
+            active, reach = [one], one.end
+            continue
+        reach = max(reach, one.end)
         active = [other for other in active if other.end > one.start]
         met = [
             Pair(other, one, _apart(other, one, recording, apart_ns))
             for other in active
-            if other.grant.process != one.grant.process and one.end > other.start
+            if other.process != one.process and one.end > other.start
         ]
         if met:
             yield max(met, key=lambda pair: pair.sure)
@@ -66,11 +74,13 @@ def _unreleased(
 ) -> Iterator[Pair]:
     """Yield each grant without a recorded release, paired with an adjacent grant that it may have overlapped."""
     for earlier, later in pairwise(done):
+        if earlier.possible_end is None and later.possible_end is None:
+            continue
         for first, second in ((earlier, later), (later, earlier)):
             if first.possible_end is None:
                 continue
             apart = _apart(first, second, recording, apart_ns) or 0
-            reaches = first.possible_end - (first.grant.lease_ns or 0) * error > second.start + apart
+            reaches = first.possible_end - second.start - apart > (first.lease_ns or 0) * error
             if reaches and (first is earlier or second.end > first.start + apart):
                 yield Pair(first, second, apart)
 
@@ -93,22 +103,23 @@ def check(
     findings: list[Finding] = []
     unreleased: list[Pair] = []
     violations = between_hosts = within = 0
-    reported: set[int] = set()
+    reported: set[tuple[int, int]] = set()
     for key, of_key in joined.work.items():
         unreleased += _unreleased(of_key, recording, apart_ns, clock_error)
         for pair in pairs(of_key, recording, apart_ns):
             violations += pair.sure
             between_hosts += pair.apart_ns is None
             within += not pair.sure and pair.apart_ns is not None
-            if pair.sure and pair.first.grant.index not in reported and len(reported) < FINDINGS_MAX:
-                reported.add(pair.first.grant.index)
+            if pair.sure and len(reported) < FINDINGS_MAX and (pair.first.process, pair.first.asked) not in reported:
+                reported.add((pair.first.process, pair.first.asked))
                 findings.append(_finding(key, pair, joined, narrator, clock_error))
     grants = sum(map(len, joined.work.values()))
     if not violations:
         findings += islice(_uncertain_findings(joined, recording, unreleased), FINDINGS_MAX)
     numbers = {"grants": grants, "violations": violations, "between_hosts": between_hosts, "within_clock_error": within}
     verdict = Verdict.INVALID if violations else Verdict.UNKNOWN if findings or between_hosts else Verdict.VALID
-    exempted = {"within the clock error": within} if within else {}
+    reasons = {"within the clock error": within, UNPROVEN: recording.unproven if verdict is Verdict.VALID else 0}
+    exempted = {reason: count for reason, count in reasons.items() if count}
     return ClaimResult(verdict, tuple(findings), numbers, judged=grants, exempted=exempted)
 
 
@@ -121,11 +132,11 @@ def _uncertain_findings(joined: MergedRecording, recording: Recording, unrelease
         yield Finding(CLAIM, Verdict.UNKNOWN, doubt, data={"kind": "not-followed"})
     for first, second, _ in unreleased:
         message = (
-            f"key {first.grant.key!r}: {_who(first)} has no recorded release and was last seen holding the lock at"
-            f" {_moment(first.end, joined):%Y-%m-%d %H:%M:%S} UTC. It may still have been working when {_who(second)}"
-            f" held the lock {max(0, second.start - first.end) / NANOSECONDS:.3f} s later"
+            f"key {first.call.key!r}: {_who(first, joined)} has no recorded release and was last seen holding the"
+            f" lock at {_moment(first.end):%Y-%m-%d %H:%M:%S} UTC. It may still have been working when"
+            f" {_who(second, joined)} held the lock {max(0, second.start - first.end) / NANOSECONDS:.3f} s later"
         )
-        yield Finding(CLAIM, Verdict.UNKNOWN, message, first.grant.key, data={"kind": "never-released"})
+        yield Finding(CLAIM, Verdict.UNKNOWN, message, first.call.key, data={"kind": "never-released"})
 
 
 def _finding(key: str, pair: Pair, joined: MergedRecording, narrator: FindingBuilder, clock_error: float) -> Finding:
@@ -133,15 +144,18 @@ def _finding(key: str, pair: Pair, joined: MergedRecording, narrator: FindingBui
     both_s = max(0, min(first.end, second.end) - second.start) / NANOSECONDS
     lasted = f" for {both_s:.{3 if both_s >= 0.001 else 6}f} s" if both_s >= 1e-6 else ""
     headline = (
-        f"key {key!r}: two clients held the lock at once{lasted}: {_who(first)} from"
-        f" {_moment(first.start, joined):%Y-%m-%d} {_span(first, joined)} UTC, and {_who(second)} from"
-        f" {_span(second, joined)}"
+        f"key {key!r}: two clients held the lock at once{lasted}: {_who(first, joined)} from"
+        f" {_moment(first.start):%Y-%m-%d} {_span(first)} UTC, and {_who(second, joined)} from"
+        f" {_span(second)}"
     )
-    roles = [(first.grant, _cause(pair, clock_error)), (second.grant, "acquired the lock meanwhile")]
+    roles = [
+        (joined.acquire(first), _cause(pair, clock_error)),
+        (joined.acquire(second), "acquired the lock meanwhile"),
+    ]
     holders = [
-        {"who": _who(one), "from": start.isoformat(), "until": end.isoformat()}
+        {"who": _who(one, joined), "from": start.isoformat(), "until": end.isoformat()}
         for one in (first, second)
-        for start, end in [_bounds(one, joined)]
+        for start, end in [_bounds(one)]
     ]
     data = {"kind": "two-at-work", "both_s": both_s, "holders": holders}
     return narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=key, data=data)
@@ -152,11 +166,11 @@ def _cause(pair: Pair, clock_error: float) -> str:
 
     If the times allow, also say whether the lock admitted a second client or the holder outlived its lease.
     """
-    lease_ns, asked = pair.first.grant.lease_ns, pair.first.grant.invoke.time
+    lease_ns, asked = pair.first.lease_ns, pair.first.asked
     if lease_ns is None:
         return "acquired the lock and had not released it"
     length = f"{lease_ns / NANOSECONDS:g} s"
-    if asked + lease_ns * (1 - clock_error) > pair.second.start + (pair.apart_ns or 0):
+    if lease_ns * (1 - clock_error) > pair.second.start - asked + (pair.apart_ns or 0):
         return f"acquired the lock, and its lease of {length} cannot have expired: the lock admitted a second client"
     over_s = (pair.first.end - asked - lease_ns) / NANOSECONDS
     if over_s > 0:
@@ -164,17 +178,17 @@ def _cause(pair: Pair, clock_error: float) -> str:
     return f"acquired the lock with a lease of {length}"
 
 
-def _who(one: WorkInterval) -> str:
-    return one.grant.node or f"process {one.grant.process}"
+def _who(one: WorkInterval, joined: MergedRecording) -> str:
+    return joined.recording.writers[one.call.writer].description or f"process {one.process}"
 
 
-def _moment(time: int, joined: MergedRecording) -> datetime:
-    return datetime(1970, 1, 1, tzinfo=UTC) + timedelta(microseconds=(time + joined.origin) // 1000)
+def _moment(time: int) -> datetime:
+    return datetime(1970, 1, 1, tzinfo=UTC) + timedelta(microseconds=time // 1000)
 
 
-def _bounds(one: WorkInterval, joined: MergedRecording) -> tuple[datetime, datetime]:
-    return _moment(min(one.start, one.end), joined), _moment(one.end, joined)
+def _bounds(one: WorkInterval) -> tuple[datetime, datetime]:
+    return _moment(min(one.start, one.end)), _moment(one.end)
 
 
-def _span(one: WorkInterval, joined: MergedRecording) -> str:
-    return " to ".join(f"{moment:%H:%M:%S.%f}"[:-3] for moment in _bounds(one, joined))
+def _span(one: WorkInterval) -> str:
+    return " to ".join(f"{moment:%H:%M:%S.%f}"[:-3] for moment in _bounds(one))

@@ -11,14 +11,16 @@ import logging
 import os
 from collections.abc import Callable
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
-from rich.console import Console
 
 from cluster.cli_common import program
 from fencepost.commands.command_groups import LazyGroup
 from fencepost.exits import UserError
+
+if TYPE_CHECKING:
+    from rich.console import Console
 
 EPILOG = (
     "Exit codes: 0 valid · 1 a claim was violated · 2 unknown · 3 coverage too low · 254 bad arguments or a bad file · "
@@ -55,6 +57,8 @@ JsonOption = Annotated[bool, typer.Option("--json", help="Print one JSON documen
 
 def make_console(as_json: bool, *, quiet: bool = False, verbose: bool = False) -> Console:
     """Return the console for progress output. With `verbose`, also send the log to stderr."""
+    from rich.console import Console
+
     if verbose:
         handler = logging.StreamHandler()
         handler.setFormatter(logging.Formatter("%(levelname)-7s %(name)s: %(message)s"))

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import nullcontext
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
@@ -13,12 +14,13 @@ import typer
 from msgspec import structs
 
 from checker import Results
-from fencepost.commands.app import EPILOG, JsonOption, QuietOption, print_json, write_file
+from fencepost.commands.app import EPILOG, JsonOption, QuietOption, expect_writable, print_json, write_file
 from fencepost.console import verdicts
 from fencepost.exits import Exit, Finished, UserError, worst
-from fencepost.histories import certificates, check_recordings, external_formats
 from fencepost.histories import check as checking
+from fencepost.histories import check_recordings, discovery, external_formats
 from fencepost.histories.check_options import Request
+from fencepost.histories.outcome import Outcome
 from fencepost.terminal_escaping import escape_controls, indented
 
 app = typer.Typer()
@@ -41,7 +43,7 @@ def check(
         list[Path],
         typer.Argument(
             metavar="HISTORY",
-            help="A history file, a run directory, a fencepost.watch recording, or - for standard input.",
+            help="History files, runs, directories of them, a fencepost.watch recording, or - for standard input.",
         ),
     ],
     claims: Annotated[
@@ -134,7 +136,7 @@ def check(
         typer.Option(metavar="auto|columns|python", help="The engine for long histories. All give the same results."),
     ] = "auto",
     jobs: Annotated[
-        int, typer.Option(metavar="N", help="Processes for checking a long history; 0 means one per core.")
+        int, typer.Option(metavar="N", help="Processes for many histories or a long one; 0 means one per core.")
     ] = 0,
     fields: Annotated[
         Path | None,
@@ -146,10 +148,13 @@ def check(
         bool,
         typer.Option("--all-recorded", help="For recordings: assert that every client of these locks was recorded."),
     ] = False,
+    junit: Annotated[Path | None, typer.Option(metavar="FILE", help="Write JUnit XML.")] = None,
     quiet: QuietOption = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Check a recorded history.
+    """Check recorded histories.
+
+    Several histories are checked in parallel, with one line for each; the exit code is the worst.
 
     For a run directory, the scenario supplies the claims, clock error and coverage; an interrupted run has no verdict
     unless it shows a violation. Jepsen histories (history.edn, history.txt, the log or the directory), Porcupine
@@ -179,34 +184,49 @@ def check(
         )
     history = histories[0]
     recorded = fields is not None or check_recordings.is_recording(history)
-    if not recorded and (all_recorded or len(histories) > 1):
-        what = "--all-recorded" if all_recorded else "several files"
+    if all_recorded and not recorded:
         raise UserError(
-            f"{what} can be used only with a directory recorded by fencepost.watch, or with logs and --fields"
+            "--all-recorded can be used only with a directory recorded by fencepost.watch, or with logs and --fields"
         )
+    if junit is not None:
+        expect_writable(junit)
+
+    def adjusted(request: Request) -> Request:
+        dense = replace(request.options, tokens_dense=True)
+        return structs.replace(request, options=dense) if tokens_dense else request
+
+    def request_for(path: Path, jobs: int) -> Request:
+        return adjusted(checking.request(path, names, clock_error, tokens_span_keys, reading, engine, settle, jobs))
+
+    if not recorded and ((found := discovery.find(histories)).paths != [history] or len(histories) > 1):
+        if any(output is not None for output in (report, draw, sub_history, certificate)):
+            raise UserError("--report, --draw, --sub-history and --certificate need a single history")
+        checking.validate(names, engine, jobs)
+        if clock_error is not None:
+            check_recordings.parse_share(clock_error)
+        each = partial(request_for, jobs=1 if len(found.paths) > 1 else jobs)
+        raise Finished(_check_many(found, each, jobs, junit, quiet=quiet, as_json=as_json))
     with nullcontext(history) if recorded else external_formats.opened(history) as path:
         if recorded:
-            found = check_recordings.recorded(histories, clock_error, all_recorded, fields)
-            request = checking.of_recording(found, names)
+            recording = check_recordings.recorded(histories, clock_error, all_recorded, fields, quiet=quiet)
+            request = adjusted(checking.of_recording(recording, names))
         else:
-            request = checking.request(path, names, clock_error, tokens_span_keys, reading, engine, settle, jobs)
+            request = request_for(path, jobs)
         request = structs.replace(request, name=history)
-        if tokens_dense:
-            request = structs.replace(request, options=replace(request.options, tokens_dense=True))
         if certificate is not None and (recorded or external_formats.is_foreign(request.path, reading)):
             raise UserError(
                 f"--certificate needs a history in Fencepost's format; convert {history} with `fencepost export`"
             )
-        results, events = checking.check(request, events_wanted=report is not None)
-        document, code = results.to_dict(), Exit(results.exit_code)
+        events_wanted = report is not None or (request.recorded is not None and sub_history is not None)
+        results, events = checking.check(request, events_wanted)
+        outcome = Outcome.of(history, results, request.cut_short)
+        document, code = outcome.document, outcome.code
         lines = [] if quiet else [*verdicts.results_lines(results, request.options.coverage)]
         if request.cut_short is not None and code is not Exit.VIOLATED:
-            document, code = {**document, "verdict": "unknown"}, Exit.UNKNOWN
             lines.append(verdicts.no_verdict_line(results, "UNKNOWN: the run did not finish"))
         else:
             lines = [*([] if quiet else [verdicts.summary_line(results)]), *lines, verdicts.verdict_line(results)]
         if request.cut_short is not None:
-            document["cut_short"] = request.cut_short
             lines.append(indented(f"cut short   {request.cut_short}"))
         verdicts.show(lines, err=as_json)
         extras: list[Callable[[], Iterable[str]]] = []
@@ -221,10 +241,41 @@ def check(
             )
         if certificate is not None:
             extras.append(lambda: _write_certificate(request, results, certificate))
+        if junit is not None:
+            extras.append(partial(_write_junit, junit, [outcome]))
         code = worst([code, *(_write_extra(extra, err=as_json or quiet) for extra in extras)])
         if as_json:
             print_json(document)
         raise Finished(code)
+
+
+def _check_many(
+    found: discovery.Histories,
+    request_for: Callable[[Path], Request],
+    jobs: int,
+    junit: Path | None,
+    *,
+    quiet: bool,
+    as_json: bool,
+) -> Exit:
+    from fencepost.histories import many
+
+    if Path("-") in found.paths:
+        raise UserError("standard input (-) cannot be checked together with other histories")
+    outcomes = many.check(found, request_for, jobs, quiet=quiet, err=as_json)
+    written = (
+        Exit.VALID if junit is None else _write_extra(partial(_write_junit, junit, outcomes), err=as_json or quiet)
+    )
+    if as_json:
+        print_json(many.document(outcomes, found.ignored))
+    return worst([written, *(outcome.code for outcome in outcomes)])
+
+
+def _write_junit(path: Path, outcomes: Sequence[Outcome]) -> Iterator[str]:
+    from fencepost.histories import junit
+
+    write_file(path, lambda file: junit.write(file, outcomes))
+    yield f"junit       {path}"
 
 
 def _write_extra(extra: Callable[[], Iterable[str]], *, err: bool) -> Exit:
@@ -239,6 +290,8 @@ def _write_extra(extra: Callable[[], Iterable[str]], *, err: bool) -> Exit:
 
 
 def _write_certificate(request: Request, results: Results, path: Path) -> Iterator[str]:
+    from fencepost.histories import certificates
+
     written = certificates.write(request.path, path, results, request.options)
     yield f"certificate {path} ({', '.join(f'{claim}: {proof.verdict}' for claim, proof in written.proofs.items())})"
     for claim, why in written.unproved.items():
@@ -256,6 +309,8 @@ def verify(
     Exits with 0 if the certificate proves that the claims hold, 1 if it proves a violation, and 254 if it is rejected.
     Claims without a proof are listed, and do not change the exit code.
     """
+    from fencepost.histories import certificates
+
     with external_formats.opened(history) as path:
         proved = certificates.verify(path, certificate)
     if as_json:

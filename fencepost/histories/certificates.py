@@ -9,7 +9,6 @@ from typing import Any
 
 import checker
 from checker import verifier
-from checker.certificates import write as certificates
 from checker.verifier import Certificate
 from fencepost.exits import UserError
 from fencepost.run_folder import RunFolder
@@ -18,6 +17,8 @@ from fencepost.terminal_escaping import indented
 
 def write(history: Path, path: Path, results: checker.Results, options: checker.Options) -> Certificate:
     """Write proofs of the verdicts. Raises HistoryError, and UserError if none can be proved."""
+    from checker.certificates import write as certificates  # imports NumPy, which `verify` does not need
+
     certificate = certificates.certify(history, results, options)
     if not certificate.proofs:
         reasons = "; ".join(f"{claim}: {why}" for claim, why in certificate.unproved.items())

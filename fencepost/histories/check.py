@@ -12,7 +12,6 @@ import msgspec
 import checker
 from checker import minimal_counterexample
 from checker.check import COLUMN_CLAIMS, COLUMNS_BYTES_MIN
-from checker.explain import svg_drawing
 from checker.history import Event
 from fencepost.exits import UserError
 from fencepost.histories import check_recordings, external_formats
@@ -39,8 +38,7 @@ def request(
 
     With `settle` False, the nodes' logs are not used to resolve operations of unknown outcome.
     """
-    if claims is not None and not claims:
-        raise UserError(f"--claims is empty; expected some of {', '.join(checker.CLAIMS)}")
+    validate(claims, engine, jobs)
     if check_recordings.is_recording(path):
         return of_recording(check_recordings.recorded([path], clock_error), claims)
     path = RunFolder.context_of(path).path
@@ -48,10 +46,6 @@ def request(
     if path.is_dir() and not recorded.exists():
         _refuse_lock_test(path)
         raise UserError(f"{path}: found a directory without {recorded.name}; expected a history or a run directory")
-    if jobs < 0:
-        raise UserError(f"--jobs: found {jobs}; expected a number of processes, or 0 to choose automatically")
-    if engine not in set(checker.Engine):
-        raise UserError(f"--engine: found {engine!r}; expected one of {', '.join(checker.Engine)}")
     options = checker.Options(
         clock_error=0.0 if clock_error is None else parse_share(clock_error), tokens_span_keys=tokens_span_keys
     )
@@ -68,6 +62,16 @@ def request(
     from fencepost.histories import options_from_run
 
     return options_from_run.with_run_options(found, claims, own_error=clock_error is not None, settle=settle)
+
+
+def validate(claims: Sequence[str] | None, engine: str, jobs: int) -> None:
+    """Raise UserError for options that are wrong for any history."""
+    if claims is not None and not claims:
+        raise UserError(f"--claims is empty; expected some of {', '.join(checker.CLAIMS)}")
+    if jobs < 0:
+        raise UserError(f"--jobs: found {jobs}; expected a number of processes, or 0 to choose automatically")
+    if engine not in set(checker.Engine):
+        raise UserError(f"--engine: found {engine!r}; expected one of {', '.join(checker.Engine)}")
 
 
 def _refuse_lock_test(path: Path) -> None:
@@ -144,7 +148,7 @@ def write_parts(results: checker.Results, request: Request, events: Sequence[Eve
 
 def _check(request: Request, events_wanted: bool) -> tuple[checker.Results, Sequence[Event]]:
     if request.recorded is not None:
-        return request.recorded.check(request.claims)
+        return request.recorded.check(request.claims, events_wanted=events_wanted)
     if external_formats.is_foreign(request.path, request.reading):
         return external_formats.check(request.path, request.reading, request.claims, request.options)
     if not events_wanted:
@@ -188,6 +192,7 @@ def write_report(path: Path, events: Sequence[Event], results: dict[str, object]
 
 def draw(results: checker.Results, folder: Path) -> list[Path]:
     """Draw each finding that cites operations as `<claim>-<number>.svg`, and return the paths. Raises UserError."""
+    from checker.explain import svg_drawing
 
     written = []
     try:

@@ -10,9 +10,9 @@ import msgspec
 
 import checker
 from checker.formats import Format, Layout, Names
-from fencepost.histories.check_recordings import RecordingCheck
 
 if TYPE_CHECKING:
+    from fencepost.histories.check_recordings import RecordingCheck
     from fencepost.runs.results.stored_run import StoredRun
 
 

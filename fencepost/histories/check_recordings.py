@@ -4,19 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import msgspec
 
 from checker import Results
 from checker.events import Event
 from checker.history import paused_collector
-from checker.recordings import PATTERN, files, logs, watch_reader
-from checker.recordings import check as judging
-from checker.recordings.calls import Recording
-from checker.recordings.check import Assumptions
-from cluster import quantities
+from checker.recordings import PATTERN, files
+from fencepost.console.progress_line import ProgressLine
 from fencepost.exits import UserError
 from fencepost.run_folder import RunFolder
+
+# Every `check` asks this module whether its input is a recording, so the readers are imported only for one.
+if TYPE_CHECKING:
+    from checker.recordings.calls import Recording
+    from checker.recordings.check import Assumptions
 
 
 class RecordingCheck(msgspec.Struct, frozen=True):
@@ -28,19 +31,32 @@ class RecordingCheck(msgspec.Struct, frozen=True):
     paths: tuple[Path, ...]
     assumptions: Assumptions
     fields: Path | None = None
+    #: Show no progress.
+    quiet: bool = False
 
-    def check(self, claims: Sequence[str] | None) -> tuple[Results, Sequence[Event]]:
-        """Return the results and the merged events. Raises HistoryError, OptionsError, UserError."""
-        with paused_collector():
-            return judging.check(self._read(), claims, self.assumptions)
+    def check(self, claims: Sequence[str] | None, *, events_wanted: bool = True) -> tuple[Results, Sequence[Event]]:
+        """Return the results and, if wanted, the merged events. Raises HistoryError, OptionsError, UserError."""
+        from checker.recordings import check as judging
 
-    def _read(self) -> Recording:
+        with paused_collector(), ProgressLine(quiet=self.quiet) as progress:
+            recording = self._read(progress)
+            progress.show(f"checking {len(recording.calls):,} calls")
+            return judging.check(recording, claims, self.assumptions, events_wanted=events_wanted)
 
+    def _read(self, progress: ProgressLine) -> Recording:
         if self.fields is not None:
-            from fencepost.histories import field_map  # imports the scenario package, which is slow
+            from checker.recordings import logs
+            from fencepost.histories import field_map
 
             found = [file for path in self.paths for file in (_logs(path, self.fields) if path.is_dir() else [path])]
-            return logs.read(found, field_map.load(self.fields))
+            places = {file: f"file {number:,} of {len(found):,}" for number, file in enumerate(found, 1)}
+
+            def show(file: Path, lines: int) -> None:
+                progress.show(f"read {lines:,} lines of {places[file]}")
+
+            return logs.read(found, field_map.load(self.fields), show)
+        from checker.recordings import watch_reader
+
         return watch_reader.read([file for path in self.paths for file in _files(path)])
 
 
@@ -64,20 +80,30 @@ def is_recording(path: Path) -> bool:
 
 
 def recorded(
-    paths: Sequence[Path], clock_error: str | None, complete: bool = False, fields: Path | None = None
+    paths: Sequence[Path],
+    clock_error: str | None,
+    complete: bool = False,
+    fields: Path | None = None,
+    *,
+    quiet: bool = True,
 ) -> RecordingCheck:
     """Describe the recordings or logs to check, from the options of `fencepost check`. Raises UserError."""
+    from checker.recordings.check import Assumptions
+    from cluster import quantities
+
     share, apart_ns = 0.0, None
     if clock_error is not None:
         try:
             apart_ns = quantities.parse_duration_ns(clock_error)
         except ValueError:
             share = parse_share(clock_error)
-    return RecordingCheck(tuple(paths), Assumptions(apart_ns, share, complete), fields)
+    return RecordingCheck(tuple(paths), Assumptions(apart_ns, share, complete), fields, quiet)
 
 
 def parse_share(text: str) -> float:
     """Parse a fraction written as 1% or 0.01. Raises UserError."""
+    from cluster import quantities
+
     try:
         share = float(text)
     except ValueError:

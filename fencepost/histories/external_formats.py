@@ -15,8 +15,8 @@ from checker.formats.input_decoding import plain_text
 from checker.formats.mapping import own_events
 from checker.history import Event, History, HistoryError
 from fencepost.exits import UserError
-from fencepost.histories import model_search
 from fencepost.histories.check_options import Reading
+from fencepost.histories.discovery import IN_FOLDERS
 from fencepost.run_folder import RunFolder
 
 
@@ -47,6 +47,8 @@ def reading(
         if settings and model is None:
             raise UserError("--initial and --nil-unknown are for --model register and cas-register")
         if model is not None:
+            from fencepost.histories import model_search
+
             model_search.validate(model, settings, seconds, megabytes)
         return Reading(_format(format), names, model, independent, seconds, megabytes, settings, layout)
     except HistoryError as problem:
@@ -68,10 +70,6 @@ def _pairs(option: str, words: Sequence[str]) -> Mapping[str, str]:
             raise UserError(f"{option}: found {word!r}; expected THEIRS=OURS, such as lock=acquire")
         found[theirs.removeprefix(":")] = ours
     return found
-
-
-#: Histories in the folders of other tools, most informative first.
-IN_FOLDERS = ("history.jsonl.gz", "history.edn", "history.txt", "jepsen.log", "history.json")
 
 
 @contextmanager
@@ -112,6 +110,8 @@ def check(
     A linearizability check against a model (`--model`) returns no events.
     """
     if how.model is not None:
+        from fencepost.histories import model_search
+
         return model_search.check(path, how, options), ()
     records, odd = formats.read_file(path, how.format, how.layout)
     warnings = (*odd, *(suspicion.describe() for suspicion in formats.lint(records)))

@@ -38,6 +38,7 @@ FIELDS = (
     "late",
     "optional",
     "reentrant",
+    "silent_stop",
     "timezone",
     "time_format",
 )
@@ -76,6 +77,7 @@ def load(path: Path) -> FieldMap:
         optional=fields.get("optional", _one_or_more(one_of(EVENTS)), ()),
         time_format=fields.get("time_format", value_parsers.text("a strptime format"), None),
         reentrant=fields.get("reentrant", Item.boolean, False),
+        silent_stop=fields.get("silent_stop", Item.boolean, False),
         timezone=fields.get("timezone", _timezone, None),
     )
     root.document.finish()

@@ -5,18 +5,24 @@ from __future__ import annotations
 import csv
 import json
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import IO, Any
 
 from checker.events import HistoryError
 from checker.recordings.logs import timestamps
 from checker.recordings.logs.field_map import DATE, MESSAGE, TEXT
+from checker.recordings.logs.needles import COLOUR
 
 Fields = dict[str, Any]
 
 LINE_LENGTH_MAX = 1 << 20
 TITLE_LINES_MAX = 10
+#: The first lines of a file are never filtered, so that messages can quote lines that match no rule.
+UNFILTERED_LINES = 100
+#: The lines between two reports of progress.
+PROGRESS_LINES = 4096
 
 #: Where structured logs and exports keep the message and the time.
 _MESSAGE_FIELDS = (
@@ -34,7 +40,6 @@ _WRAPPERS = ("_source", "result", "jsonPayload")
 
 _PAIR = re.compile(r'(?<![\w.@/-])([\w.@/-]++)=("(?:[^"\\]|\\.)*+"|\S*)')
 _TIME_OF_DAY = re.compile(r"\s*\d\d?:\d\d:\d\d")
-_COLOUR = re.compile(r"\x1b\[[\d;]*m")
 _JSON_DOCUMENT = re.compile(r'\s*(\[\s*\{\s*"|\{[ \t]*\n\s*")')
 _REDIS_MONITOR = re.compile(r'(OK\s+)?\d+\.\d+ \[\d+ \S+\] "')
 _SEPARATORS = re.compile(r"[\s,\[\]]*")
@@ -44,10 +49,16 @@ class Fragment(Fields):
     """A line that may be only part of an entry: indented as in a stack trace, or cut off at an end of the file."""
 
 
-def entries(file: Path, named: Collection[str]) -> Iterator[tuple[int, Fields]]:
+def entries(
+    file: Path,
+    named: Collection[str],
+    passes: Callable[[str], bool] | None = None,
+    progress: Callable[[int], None] | None = None,
+) -> Iterator[tuple[int, Fields]]:
     """Yield (line number, fields) for each entry of a log file. Raises HistoryError.
 
-    `named` lists extra column names by which a CSV header is recognised.
+    `named` lists extra column names by which a CSV header is recognised. Entries whose text `passes` rejects may be
+    left out. `progress` is called now and then with the number of lines read.
     """
     try:
         with file.open(encoding="utf-8-sig", errors="replace") as text:
@@ -61,40 +72,57 @@ def entries(file: Path, named: Collection[str]) -> Iterator[tuple[int, Fields]]:
             if _JSON_DOCUMENT.match(head) or (re.match(r'\{\s*"[^\n]*\[\s*\{', head) and "\n" not in head.strip()):
                 yield from _json_export(text.read())
             elif header := _csv_header(head, named):
-                yield from _csv_export(text, *header)
+                yield from _csv_export(_lines(text, progress), *header, named, passes)
             else:
-                for number, line in enumerate(_lines(text), 1):
-                    if line.strip():
-                        partial = number == 1 or line[0] in " \t" or line[-1] != "\n"
-                        yield number, Fragment(fields_of(line)) if partial else fields_of(line)
+                for number, line in enumerate(_lines(text, progress), 1):
+                    if (passes is None or number <= UNFILTERED_LINES or passes(line)) and not line.isspace():
+                        cut = number == 1 or line[0] in " \t" or line[-1] != "\n"
+                        yield number, Fragment(fields_of(line)) if cut else fields_of(line)
     except OSError as problem:
         raise HistoryError(f"cannot be read: {problem.strerror or problem}") from None
 
 
-def _lines(text: IO[str]) -> Iterator[str]:
-    for number, line in enumerate(iter(lambda: text.readline(LINE_LENGTH_MAX + 1), ""), 1):
+def _lines(text: IO[str], progress: Callable[[int], None] | None) -> Iterator[str]:
+    for number, line in enumerate(iter(partial(text.readline, LINE_LENGTH_MAX + 1), ""), 1):
         if len(line) > LINE_LENGTH_MAX:
             raise HistoryError(f"the line is longer than {LINE_LENGTH_MAX:,} characters; remove it", line=number)
+        if not number % PROGRESS_LINES and progress is not None:
+            progress(number)
         yield line
 
 
 def _csv_header(head: str, named: Collection[str]) -> tuple[int, str] | None:
     """Return the number of lines above a CSV header, such as a title or `sep=;`, and its delimiter."""
+    known = {name.casefold() for name in (*named, *_MESSAGE_FIELDS, *_TIME_FIELDS)}
     for above, line in enumerate(head.split("\n")[: TITLE_LINES_MAX + 1]):
         for delimiter in ",;\t":
-            columns = {column.strip(' "') for column in line.split(delimiter)}
-            if len(columns & {*named, *_MESSAGE_FIELDS, *_TIME_FIELDS}) > 1 and "{" not in line:
+            columns = [column.strip(' "').casefold() for column in line.split(delimiter)]
+            if len(set(columns) & known) > 1 and "{" not in line:
                 return None if timestamps.find(line) else (above, delimiter)
     return None
 
 
-def _csv_export(text: IO[str], above: int, delimiter: str) -> Iterator[tuple[int, Fields]]:
-    lines = ("\n" if number < above else line for number, line in enumerate(_lines(text)))
-    rows = csv.reader(lines, delimiter=delimiter, skipinitialspace=True, strict=True)
+def _columns(header: Sequence[str], named: Collection[str]) -> dict[str, int]:
+    """Return each field's column. A column also supplies the known fields that differ from its name only in case."""
+    columns = {name.strip(): number for number, name in enumerate(header)}
+    folded = {name.casefold(): number for name, number in columns.items()}
+    wanted = [name for name in named if name not in (DATE, MESSAGE)]  # `_structured` derives these two
+    for group in (_MESSAGE_FIELDS, _TIME_FIELDS):
+        spelled = {name.casefold() for name in group if name in columns}
+        wanted += (name for name in group if name.casefold() not in spelled)
+    return {name: folded[name.casefold()] for name in wanted if name.casefold() in folded} | columns
+
+
+def _csv_export(
+    lines: Iterator[str], above: int, delimiter: str, named: Collection[str], passes: Callable[[str], bool] | None
+) -> Iterator[tuple[int, Fields]]:
+    below = ("\n" if number < above else line for number, line in enumerate(lines))
+    rows = csv.reader(below, delimiter=delimiter, skipinitialspace=True, strict=True)
     try:
-        header = [name.strip() for name in next(filter(any, rows))]
+        columns = _columns(next(filter(any, rows)), named).items()
         for row in filter(any, rows):
-            yield rows.line_num, _structured({name: cell for name, cell in zip(header, row, strict=False) if cell})
+            if passes is None or rows.line_num <= UNFILTERED_LINES or passes("\n".join(row)):
+                yield rows.line_num, _structured({name: row[at] for name, at in columns if at < len(row) and row[at]})
     except csv.Error as problem:
         raise HistoryError(f"not CSV: {problem}", line=rows.line_num) from None
 
@@ -141,7 +169,7 @@ def fields_of(line: str, *, nested: bool = False) -> Fields:
 
     The field `text` gets the free text before any JSON object or `key=value` pairs, minus a leading timestamp.
     """
-    line = (_COLOUR.sub("", line) if "\x1b" in line else line).strip()
+    line = (COLOUR.sub("", line) if "\x1b" in line else line).strip()
     found: Fields = {}
     before = line
     if line.endswith("}") and (start := line.find("{")) >= 0:
@@ -150,12 +178,15 @@ def fields_of(line: str, *, nested: bool = False) -> Fields:
         except (ValueError, RecursionError):
             found = {}
     structured = bool(found)
-    if not found and "=" in line and (pairs := list(_PAIR.finditer(line))):
-        found, before = {pair[1]: _unquoted(pair[2]) for pair in pairs}, line[: pairs[0].start()]
+    # A name has no spaces, so the first pair starts in or after the word with the first `=`.
+    if not found and (equals := line.find("=")) >= 0 and (pair := _PAIR.search(line, line.rfind(" ", 0, equals) + 1)):
+        before = line[: pair.start()]
+        pairs = _PAIR.findall(line, len(before))
+        found = {name: _unquoted(value) for name, value in pairs} if '"' in line else dict(pairs)
     if span := timestamps.find(before if structured else line):
         start, end = span
         found[DATE] = _best_time([line[start:end], found[DATE]]) if DATE in found else line[start:end]
-        if line[:start] in ("", "["):
+        if not start or line[:start] == "[":
             before = before[end:].removeprefix("]")
     if before:
         found.setdefault(TEXT, before.strip())
@@ -190,7 +221,7 @@ def _structured(fields: Fields) -> Fields:
     for name in _MESSAGE_FIELDS:
         if isinstance(message := fields.get(name), str):
             if "\x1b" in message:
-                fields[name] = _COLOUR.sub("", message)
+                fields[name] = COLOUR.sub("", message)
             inner = fields_of(message, nested=True)
             return fields | {field: value for field, value in inner.items() if field not in fields}
     return fields

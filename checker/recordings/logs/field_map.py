@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import tzinfo
 
 import regex
 
 from checker.events import HistoryError
+from checker.recordings.logs import needles
 from checker.timeline import NANOSECONDS
 
 EVENTS = ("asks", "granted", "refused", "holds", "releases", "released")
@@ -47,22 +48,35 @@ class Regex:
             self._compiled = regex.compile(text)
         except (regex.error, RecursionError, OverflowError) as problem:
             raise ValueError(str(problem)) from None
+        self.needles = needles.of_regex(text)
         self._budget_s = REGEX_BUDGET_S
+        self._clock: Callable[[], float] = time.perf_counter
 
     def match(self, text: str) -> Mapping[str, str] | None:
         """Return the named groups of the first match, or None. Raises HistoryError if the search takes too long."""
-        started = time.thread_time()
+        if self.needles is not None and not self.needles.occur_in(text):
+            return None
+        started = self._clock()
         try:
             found = self._compiled.search(text, timeout=REGEX_BUDGET_S)
-            balance = len(text) * REGEX_S_PER_CHARACTER - (time.thread_time() - started)
-            self._budget_s = min(REGEX_BUDGET_S, self._budget_s + balance)
-            if self._budget_s < 0:
-                raise TimeoutError
+            budget_s = self._budget_s + len(text) * REGEX_S_PER_CHARACTER - (self._clock() - started)
+            self._budget_s = REGEX_BUDGET_S if budget_s > REGEX_BUDGET_S else budget_s
+            if budget_s < 0:
+                self._overspent()
         except (TimeoutError, MemoryError):
             raise HistoryError(
                 f"the regular expression '{self.text}' takes too long; remove nested or overlapping repetitions"
             ) from None
-        return None if found is None else {name: part for name, part in found.groupdict().items() if part is not None}
+        if found is None:
+            return None
+        groups = found.groupdict()
+        return {name: part for name, part in groups.items() if part is not None} if None in groups.values() else groups
+
+    def _overspent(self) -> None:
+        """Raise TimeoutError, unless the machine's load may be the cause. Then measure CPU time, which costs more."""
+        if self._clock is time.thread_time:
+            raise TimeoutError
+        self._clock, self._budget_s = time.thread_time, REGEX_BUDGET_S / 2
 
 
 class Wildcard:
@@ -71,6 +85,7 @@ class Wildcard:
     def __init__(self, text: str) -> None:
         self.text = text
         self._parts = text.strip().split("*")
+        self.needles = needles.of_literals(self._parts)
 
     def match(self, text: str) -> Mapping[str, str] | None:
         parts = self._parts
@@ -106,3 +121,4 @@ class FieldMap:
     time_format: str | None = None
     timezone: tzinfo | None = None
     reentrant: bool = False
+    silent_stop: bool = False

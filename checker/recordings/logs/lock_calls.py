@@ -13,14 +13,18 @@ may have been misread; it turns a `valid` verdict into `unknown`.
 5. If a holder is refused the lock after another client's grant, the holder has lost the lock at an unknown time.
 6. A hold without a release ends with its lease, as after a crash. That is an assumption, so it gets a warning. It is a
    doubt if, after the next grant, the holder logged an unmatched line about the lock, such as a failed release.
+7. With `silent_stop`, a hold without a release or lease ends at its last line. The hand-over is counted as unproven. It
+   is a doubt if the holder logged anything after the next grant, unless it had already asked again or been refused. A
+   holder that does so later had restarted: its last `START_UP_NS` do not count, nor does any line if `holds` rules
+   would have shown its work.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
 import msgspec
@@ -38,10 +42,17 @@ from checker.recordings.logs.field_map import (
     Regex,
     Wildcard,
 )
+from checker.recordings.logs.timestamps import Timestamp
 from checker.timeline import NANOSECONDS
 
 #: The key of a line that does not name its lock.
 NO_KEY = "\0"
+
+#: How long a process that has restarted may log before it asks for the lock.
+START_UP_NS = 5 * NANOSECONDS
+
+#: A host and a process.
+Who = tuple[str, str]
 
 
 @dataclass(slots=True, eq=False)
@@ -56,40 +67,40 @@ class Rule:
 
 
 class Line(msgspec.Struct, gc=False):
-    """A log line that matched a rule of the field map. Times are in nanoseconds."""
+    """A log line that matched a rule of the field map. It was logged from `time` to `latest`, in nanoseconds.
 
+    While the files are being read, `time` counts from `base` and `latest` is not set.
+    """
+
+    base: Timestamp
     time: int
     resolution: int
     rule: Rule
     key: str
-    process: str
-    host: str
+    who: Who
     file: str
     lease_s: float | None
+    latest: int = 0
 
     @property
-    def latest(self) -> int:
-        return self.time + max(1, self.resolution - 1)
-
-    @property
-    def client(self) -> tuple[str, str, str]:
-        return self.host, self.process, self.key
+    def process(self) -> str:
+        return self.who[1]
 
 
 class Mention(NamedTuple):
-    """A line that matches no rule but may be about a lock. `where` is its file and line number."""
+    """A line that matches no rule. `where` is its file and line number."""
 
     time: int
     text: str
     where: str
+    about_locks: bool
 
 
-#: By host and process, in order of time.
-Mentions = Mapping[tuple[str, str], Sequence[Mention]]
+#: Returns the unmatched lines of these processes, in order of time, from the time given for each.
+Mentions = Callable[[Mapping[Who, int]], Mapping[Who, Sequence[Mention]]]
 
 
-@dataclass(slots=True)
-class _Hold:
+class _Hold(msgspec.Struct):
     granted: Line
     acquire: Call
     last_seen: int
@@ -97,11 +108,15 @@ class _Hold:
     #: The last line that repeated the rule of `granted`.
     regranted: Line | None = None
     release: Call | None = None
-    releases: list[Line] = field(default_factory=list)
+    releases: list[Line] = []  # msgspec copies it
     #: The first line by which another client was granted the lock during this hold.
     overtaken: Line | None = None
     #: When its client next logged an event of this lock, after being overtaken.
     resumed: int | None = None
+    #: Whether a `holds` line showed the client at work.
+    traced: bool = False
+    #: Whether the client asked for the lock or was refused it, after it was last seen and before it was overtaken.
+    stood_down: bool = False
 
 
 @dataclass(slots=True)
@@ -135,6 +150,8 @@ class _Log:
         hold = client.hold
         if hold is not None and hold.overtaken is not None and hold.resumed is None:
             hold.resumed = line.time
+        if hold is not None and hold.overtaken is None and event in (ASKS, REFUSED):
+            hold.stood_down = True
         if event == ASKS:
             client.asked = line
         elif event == REFUSED:
@@ -174,6 +191,7 @@ class _Log:
     def _saw(self, hold: _Hold, line: Line) -> None:
         # One nanosecond keeps the end of a hold after the invocation of its acquire.
         hold.acquire.last_seen = hold.last_seen = line.time + 1
+        hold.traced, hold.stood_down = hold.traced or line.rule.event == HOLDS, False
         if (lease_s := hold.granted.lease_s) is not None:
             hold.acquire.over = line.time - self._late_ns + round(lease_s * NANOSECONDS)
 
@@ -238,17 +256,17 @@ def _heartbeats(lines: Sequence[Line]) -> list[Rule]:
 
     Such lines show that the holder is working, not that it got a new grant.
     """
-    previous: dict[tuple[str, str, str], Rule] = {}
+    previous: dict[tuple[Who, str], Rule] = {}
     repeated: dict[Rule, None] = {}
     opening = set()
     for line in lines:
-        before = previous.get(line.client)
+        before = previous.get((line.who, line.key))
         if line.rule.event == GRANTED:
             if before is None or before.event not in (GRANTED, HOLDS):
                 opening.add(line.rule)
             elif before is line.rule:
                 repeated[line.rule] = None
-        previous[line.client] = line.rule
+        previous[line.who, line.key] = line.rule
     return [rule for rule in repeated if rule not in opening] if opening else []
 
 
@@ -261,9 +279,9 @@ def _with_keys(lines: Sequence[Line], doubts: dict[str, str]) -> Sequence[Line]:
     if NO_KEY not in keys:
         return lines
     keys.remove(NO_KEY)
-    held: dict[tuple[str, str], set[str]] = {}
+    held: dict[Who, set[str]] = {}
     for line in lines:
-        own = held.setdefault(line.client[:2], set())
+        own = held.setdefault(line.who, set())
         if line.key == NO_KEY and len(own or keys) == 1:
             (line.key,) = own or keys
         if line.key == NO_KEY:
@@ -288,19 +306,20 @@ def recording_of(
     """
     unnamed: dict[str, str] = {}
     lines = _with_keys(lines, unnamed)
-    log, heartbeats, passed = _Log(meaning, leases and not unnamed), _heartbeats(lines), 0
+    log, passed = _Log(meaning, leases and not unnamed), 0
+    heartbeats = _heartbeats(lines) if len(meaning.events.get(GRANTED, ())) > 1 else []
     log.doubts |= unnamed
-    clients: dict[tuple[str, str, str], _Client] = {}
-    numbers: dict[tuple[str, str], int] = {}
+    clients: dict[tuple[Who, str], _Client] = {}
+    numbers: dict[Who, int] = {}
     last: dict[int, int] = {}
     for line in lines:
         if passed < len(gaps) and gaps[passed] < line.time:
             passed = bisect_left(gaps, line.time)
             for one in clients.values():
                 one.hold = one.asked = None
-        if (client := clients.get(line.client)) is None:
-            client = clients[line.client] = _Client(numbers.setdefault(line.client[:2], len(numbers)), len(clients))
-        log.add(client, line, HOLDS if line.rule in heartbeats else line.rule.event)
+        if (client := clients.get((line.who, line.key))) is None:
+            client = clients[line.who, line.key] = _Client(numbers.setdefault(line.who, len(numbers)), len(clients))
+        log.add(client, line, HOLDS if heartbeats and line.rule in heartbeats else line.rule.event)
         last[client.writer] = line.time
     clocks = {host: Clock(host) for host, _ in numbers}
     writers = [
@@ -312,35 +331,58 @@ def recording_of(
     ]
     if count := log.unproven.total():
         warnings.append(f"apparent overlaps within `late` or the timestamps' resolution were not counted: {count:,}")
-    if expired := [hold for hold in log.overtaken if hold.release is None and hold.acquire.over is not None]:
-        warnings.append(
-            f"holds without a logged release were assumed to end with their lease: {len(expired):,}, first by"
-            f" {expired[0].granted.process} on key {expired[0].granted.key!r}"
-        )
-    doubts = (*_warnings(log, list(clients)), *_unmatched_releases(expired, mentions))
-    return Recording(writers, log.calls, clocks, tuple(warnings), doubts=doubts)
-
-
-def _unmatched_releases(expired: Sequence[_Hold], mentions: Mentions) -> Iterator[str]:
-    """Yield a doubt for each expired hold that may have ended with a release that no rule matches.
-
-    The sign is an unmatched line about locks that the holder logged after another client's grant, and before its own
-    next matched line.
-    """
-    for hold in expired:
-        assert hold.overtaken is not None
-        own = mentions.get(hold.granted.client[:2], ())
-        at = bisect_left(own, hold.overtaken.time, key=lambda mention: mention.time)
-        if at < len(own) and (hold.resumed is None or own[at].time < hold.resumed):
-            yield (
-                f"key {hold.granted.key!r}: {hold.granted.process} logged no release, but was still running after"
-                f" {hold.overtaken.process} acquired the lock: {own[at].text!r} ({own[at].where}). If that line ends a"
-                " hold, add it to `released`. If not, add `optional: [released]` to the field map"
+    unreleased = [hold for hold in log.overtaken if hold.release is None]
+    expired = [hold for hold in unreleased if hold.acquire.over is not None]
+    stopped = [hold for hold in unreleased if hold.acquire.over is None and meaning.silent_stop]
+    for hold in stopped:
+        hold.acquire.over = hold.last_seen
+    for holds, end in ((expired, "with their lease"), (stopped, "at their last line")):
+        if holds:
+            warnings.append(
+                f"holds without a logged release were assumed to end {end}: {len(holds):,}, first by"
+                f" {holds[0].granted.process} on key {holds[0].granted.key!r}"
             )
+    # Only if releases are expected can an expiry hide one that no rule matches.
+    releases = {RELEASES, RELEASED}
+    expects_releases = not releases.isdisjoint(meaning.events) and releases.isdisjoint(meaning.optional)
+    signs = _signs_of_life(expired if expects_releases else [], stopped, mentions)
+    doubts = (*_warnings(log, list(clients)), *signs)
+    return Recording(writers, log.calls, clocks, tuple(warnings), doubts=doubts, unproven=len(expired) + len(stopped))
 
 
-def _warnings(log: _Log, clients: Sequence[tuple[str, str, str]]) -> Iterator[str]:
-    if len({key for *_, key in clients}) == len(clients):
+def _signs_of_life(expired: Sequence[_Hold], stopped: Sequence[_Hold], mentions: Mentions) -> Iterator[str]:
+    """Yield a doubt for each hold whose client logged an unmatched line after the next grant (rules 6 and 7).
+
+    Lines after the client's own next matched line belong to another hold.
+    """
+    stopped = [hold for hold in stopped if not hold.stood_down and not (hold.traced and hold.resumed is not None)]
+    since: dict[Who, int] = {}
+    for hold in (*expired, *stopped):
+        assert hold.overtaken is not None
+        since[hold.granted.who] = min(hold.overtaken.time, since.get(hold.granted.who, hold.overtaken.time))
+    if not since:
+        return
+    everything = mentions(since)
+    about_locks = {who: [one for one in own if one.about_locks] for who, own in everything.items()}
+    release = "If that line ends a hold, add it to `released`. If not, add `optional: [released]` to the field map"
+    work = "If that line shows work under the lock, add it to `holds`. If it shows the contrary, add it to `refused`"
+    for holds, lines, spared_ns, remedy in (
+        (expired, about_locks, 0, release),
+        (stopped, everything, START_UP_NS, work),
+    ):
+        for hold in holds:
+            assert hold.overtaken is not None
+            own = lines.get(hold.granted.who, ())
+            at = bisect_left(own, hold.overtaken.time, key=lambda mention: mention.time)
+            if at < len(own) and (hold.resumed is None or own[at].time < hold.resumed - spared_ns):
+                yield (
+                    f"key {hold.granted.key!r}: {hold.granted.process} logged no release, but was still running after"
+                    f" {hold.overtaken.process} acquired the lock: {own[at].text!r} ({own[at].where}). {remedy}"
+                )
+
+
+def _warnings(log: _Log, clients: Sequence[tuple[Who, str]]) -> Iterator[str]:
+    if len({key for _, key in clients}) == len(clients):
         yield "no lock was used by two processes, so no overlap could show. Add logs, or check `process` and `key`"
     yield from log.doubts.values()
     for key in log.unproven:

@@ -9,6 +9,7 @@ import calendar
 import re
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from decimal import Decimal
+from functools import lru_cache
 from typing import Literal, NamedTuple
 
 from checker.events import HistoryError
@@ -51,6 +52,9 @@ _COMPACT = re.compile(
 )
 _NUMBER = re.compile(r"\d{1,20}(?:\.\d{1,20})?(?:[eE]\+?\d\d?)?", re.ASCII)
 
+#: Seconds, milli-, micro- or nanoseconds since 1970, from 2001 on.
+_PLAIN_NUMBER = re.compile(r"[1-9]\d{9}(?:\d{3}){0,3}(?:\.\d+)?", re.ASCII)
+
 #: Larger numbers since 1970 are milliseconds, and so on.
 _SECONDS_MAX = 100_000_000_000
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -68,6 +72,10 @@ class Timestamp(NamedTuple):
     fraction_ns: int
     resolution_ns: int
     missing: Literal["year", "date"] | None = None
+
+    def plus(self, nanoseconds: int) -> Timestamp:
+        seconds, fraction_ns = divmod(self.fraction_ns + nanoseconds, NANOSECONDS)
+        return self._replace(moment=self.moment + timedelta(seconds=seconds), fraction_ns=fraction_ns)
 
     def near(self, reference: datetime) -> Timestamp:
         """Fill in the missing year or date so that the result is closest to `reference`."""
@@ -94,13 +102,20 @@ class Timestamp(NamedTuple):
         return first is not None and second is not None and first > second
 
 
+_START_OF_1970 = Timestamp(_EPOCH, 0, 1)
+#: In nanoseconds, by the number of digits after the seconds.
+_RESOLUTIONS = [10 ** (9 - digits) for digits in range(10)]
+
+
 def find(line: str) -> tuple[int, int] | None:
     """Return the span of the first timestamp in a line."""
     start = int(line.startswith("["))
-    if number := _EPOCH_IN_TEXT.match(line, start) or _COMPACT.match(line, start):
+    if line[start : start + 8].replace(".", "0").isdigit() and (
+        number := _EPOCH_IN_TEXT.match(line, start) or _COMPACT.match(line, start)
+    ):
         return number.span()
-    if found := _parts(line):
-        return found[1:]
+    if time := _TIME.search(line):
+        return _extent(line, time)[1:]
     return number.span() if (number := _COMPACT.search(line) or _EPOCH_IN_TEXT.search(line)) else None
 
 
@@ -109,17 +124,57 @@ def is_date_only(value: object) -> bool:
     return isinstance(value, str) and _DATE_ONLY.fullmatch(value.strip()) is not None
 
 
-def _parts(text: str) -> tuple[dict[str, str], int, int] | None:
-    if (time := _TIME.search(text)) is None:
-        return None
-    parts, (start, end) = time.groupdict(""), time.span()
+def _parts(text: str) -> dict[str, str] | None:
+    time = _TIME.search(text)
+    return None if time is None else time.groupdict("") | _extent(text, time)[0]
+
+
+def _extent(text: str, time: re.Match[str]) -> tuple[dict[str, str], int, int]:
+    """Return the parts of the date that belongs to a time of day, and the span of both. Do not change the parts."""
+    start, end = time.span()
+    # One more character decides whether the date starts a word.
+    parts, length = _date_at_end(
+        text[start - _DATE_LENGTH_MAX - 1 : start] if start > _DATE_LENGTH_MAX else text[:start]
+    )
+    if parts.get("weekday") and not parts["year"] and (year := _CTIME_YEAR.match(text, end)):
+        return parts | {"year": year[1]}, start - length, year.end()
+    return parts, start - length, end
+
+
+@lru_cache(maxsize=1024)
+def _date_at_end(text: str) -> tuple[dict[str, str], int]:
     for form in _DATES:
-        if date := form.search(text, max(0, start - _DATE_LENGTH_MAX), start):
-            parts |= date.groupdict("")
-            if parts.get("weekday") and not parts["year"] and (year := _CTIME_YEAR.match(text, end)):
-                parts["year"], end = year[1], year.end()
-            return parts, date.start(), end
-    return parts, start, end
+        if date := form.search(text, max(0, len(text) - _DATE_LENGTH_MAX)):
+            return date.groupdict(""), len(date[0])
+    return {}, 0
+
+
+def split(text: str, time_format: str | None = None) -> tuple[Timestamp, int, int]:
+    """Parse a timestamp into a base, the nanoseconds after that base, and its resolution. Raises HistoryError.
+
+    The lines of one minute share their base, so the date and zone are parsed once for all of them.
+    """
+    if time_format is None:
+        if (time := _TIME.search(text)) and time["second"] < "60":
+            digits, (start, end) = time["fraction"] or "", time.span("second")
+            base = _minute(text[:start], text[end + len(digits) + 1 :] if digits else text[end:])
+            if base is not None:
+                resolution = _RESOLUTIONS[len(digits := digits[:9])]
+                return base, int(time["second"] + digits) * resolution, resolution
+        elif _PLAIN_NUMBER.fullmatch(text) and len(digits := text.removesuffix(".0").replace(".", "")) <= 19:
+            resolution = _RESOLUTIONS[len(digits) - 10]
+            return _START_OF_1970, int(digits) * resolution, resolution
+    stamp = parse(text, time_format)
+    return stamp, 0, stamp.resolution_ns
+
+
+@lru_cache(maxsize=1024)
+def _minute(before: str, after: str) -> Timestamp | None:
+    try:
+        # The fraction keeps what follows from being read as one.
+        return parse(f"{before}00.0{after}")
+    except HistoryError:
+        return None
 
 
 def parse(value: object, time_format: str | None = None) -> Timestamp:
@@ -135,7 +190,7 @@ def parse(value: object, time_format: str | None = None) -> Timestamp:
         if _NUMBER.fullmatch(number := text.replace(",", ".")):
             return _since_1970(Decimal(number.removesuffix(".0")))
         if found := _parts(text):
-            return _of_parts(found[0])
+            return _of_parts(found)
         return _of_datetime(datetime.fromisoformat(text), text, has_seconds=bool(re.search(r"T\d{6}", text)))
     except (ValueError, OverflowError, re.error):
         remedy = "set `time_format`, such as '%m/%d/%Y %H:%M:%S'"

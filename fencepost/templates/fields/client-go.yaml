@@ -7,5 +7,7 @@ events:
   holds: {regex: '[Ss]uccessfully renewed lease(?: (?P<lock>[\w./-]++)(?!=))?'}
   releases: {regex: '[Ff]ailed to renew lease(?: (?P<lock>[\w./-]++)(?!=))?'}
 optional: [asks, granted, holds, releases]
+# A leader that is cancelled between two renewals logs nothing.
+silent_stop: true
 key: lock
 process: log_file

@@ -14,5 +14,7 @@ events:
   released: {regex: 'Leader key released|removed leader lock'}
   refused: {regex: 'failing to obtain lock|a secondary, and following'}
 optional: [granted, holds, releases, released, refused]
+# A leader that shuts down logs no release.
+silent_stop: true
 key: {is: leader}
 process: log_file

@@ -91,6 +91,13 @@ FORMS = {
         'sep=;\n"Export\n\ntime;message;pid\n'
         + "".join(f"2026-06-11 08:00:{at:02};{what};{pid}\n" for at, what, pid in events)
     ),
+    "a header in upper case": lambda events: (
+        "TIME,MSG,PID\n" + "".join(f"2026-06-11 08:00:{at:02},{what},{pid}\n" for at, what, pid in events)
+    ),
+    "a header in mixed case": lambda events: (
+        "DATE\tTime\tmessage\tPid\n"
+        + "".join(f"2026-06-11\t08:00:{at:02}\t{what}\t{pid}\n" for at, what, pid in events)
+    ),
     "colours in a field": lambda events: json.dumps(objects(events)).replace(" it", "\\u001b[0m it"),
     "stack traces": lambda events: text(events).replace("\n", '\nTraceback:\n    log("got it")\n'),
     "cut at both ends": lambda events: f"ot it; got it pid=3\n{text(events)}got it",
@@ -180,6 +187,12 @@ def test_a_line_without_a_key_is_about_the_lock_that_its_process_holds(judge, sc
 def test_holds_in_two_files_that_start_and_end_in_the_same_ticks_are_not_valid(check):
     files = {f"{pid}.log": text([(0, "got it", pid), (1, "freed it", pid)]) for pid in (1, 2)}
     assert check("1.log 2.log --fields f.yaml", files | {"f.yaml": FIELDS})[0] == 2
+
+
+@pytest.mark.parametrize("header", ["AT,WHAT,NAME,WORKER,OTHER", "At,What,Name,worker,WORKER"])
+def test_columns_match_the_field_map_in_any_case_but_the_exact_name_wins(judge, header):
+    rows = "".join(f"2026-06-11 08:00:{at:02},{what},job,{pid},same\n" for at, what, pid in OVERLAP)
+    assert judge(f"{header}\n{rows}", time="at", event="what", key="name", process="worker")[0] == 1
 
 
 def test_a_date_without_a_time_of_day_is_refused(judge):
@@ -297,7 +310,7 @@ SHIPPED = [
 
 
 @pytest.mark.parametrize("form", SHIPPED, ids=lambda form: form[0])
-@pytest.mark.parametrize(("second_starts", "first_lines", "code"), [(20, 4, 0), (2, 4, 1), (20, 3, 2)])
+@pytest.mark.parametrize(("second_starts", "first_lines", "code"), [(20, 4, 0), (2, 4, 1)])
 def test_shipped_field_maps(check, form, second_starts, first_lines, code):
     name, layout, *messages = form
 
