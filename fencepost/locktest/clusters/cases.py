@@ -64,11 +64,14 @@ class Planned:
 
     fault: ClusterFault
     target: str | None
-    again: bool = False
+    #: If not 0, the number of the fault's pass through the nodes.
+    repeat: int = 0
 
     @property
     def name(self) -> str:
-        return ".".join(filter(None, ("cluster", self.fault.name, self.target, "again" * self.again)))
+        return ".".join(
+            filter(None, ("cluster", self.fault.name, self.target, f"pass{self.repeat}" if self.repeat else None))
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,14 +128,16 @@ class Plan:
         title = fault.title.format(f"the {roles[aim.node]} {aim.node}" if aim.node in roles else aim.node)
         return ClusterCase(Case(fault.row, title, script.scenario(planned.name), requires=tuple(requires)), script)
 
-    def alone(self, planned: Planned, placement: Placement | None, roles: Roles) -> Case:
+    def alone(self, planned: Planned, placement: Placement | None, roles: Roles, copies: int = 1) -> Case:
         """Return the case that repeats a failure on a fresh cluster, whose nodes start with these `roles`.
 
-        It has one lock state, or all of them if `placement` is None. A fresh cluster may elect any leader, so each node
-        gets its turn.
+        It has one lock state on `copies` keys, or all states if `placement` is None. A fresh cluster may elect any
+        leader, so each node gets its turn.
         """
         fault = planned.fault
-        placements = self.placements if placement is None else [one for one in self.placements if one == placement]
+        placements = self.placements
+        if placement is not None:  # a sharded service has several copies already
+            placements = [placement] * max(self.placements.count(placement), 1 if placement.state.symmetric else copies)
         if fault.untargeted:
             aims, who = [self.aim(None, roles)], ""
         elif planned.target in fault_plan.roles(self.base):

@@ -51,7 +51,7 @@ def _released(key: Key) -> None:
 def _waited_for(key: Key) -> None:
     round, lease_s = key.round, key.subject.lease_s
     own = key.set_up(2 * lease_s)
-    waiter = key.acquire("waiter", key.rival, (own,), 2 * lease_s, wait_s=lease_s + 2)
+    waiter = key.acquire("waiter", key.rival, (own,), wait_s=lease_s + 2)
     round.prepared.append(waiter + STARTED)
     key.release(own, round.struck, at_s=QUEUE_S)
     witness = key.compete("witness", key.witness, at_s=2 * QUEUE_S)
@@ -61,14 +61,14 @@ def _waited_for(key: Key) -> None:
 
 def _expiring(key: Key) -> None:
     key.set_up()
-    rival = key.compete("rival", key.rival)
+    rival = key.compete("rival", key.rival, at_s=key.phase_s)
     key.await_in_fault(rival, key.rival)
     key.release(rival, (key.ask("witness", key.witness, (rival,)),))
 
 
 def _released_late(key: Key) -> None:
     own = key.set_up()
-    rival = key.compete("rival", key.rival, FAILOVER_S)
+    rival = key.compete("rival", key.rival, FAILOVER_S, at_s=key.phase_s)
     _end(key, rival, after=(key.release(own, (rival,)),))
 
 
@@ -84,7 +84,7 @@ def _gone(key: Key) -> None:
     own, lane = key.set_up(2 * lease_s), round.lane(1, process=True)
     waiter = key.acquire("waiter", lane, (own,), wait_s=2 * lease_s)
     round.prepared.append(key.turns("queued", key.witness, (waiter + STARTED,), at_s=QUEUE_S))
-    key.release(own, (key.kill(lane),))
+    key.release(own, (key.kill(lane),), at_s=QUEUE_S)  # a node that forwards the wait must have noticed
     key.release(waiter, round.healed)  # in case it was granted before the kill, which may be skipped
 
 

@@ -213,6 +213,8 @@ class Key:
         self.round, self.placement = round, placement
         self.subject = round.script.subject
         self.name = round.script.new_key(placement)
+        #: A delay that differs between keys, so that their pollers meet an expiry at different moments.
+        self.phase_s = len(round.script.keys) * 0.618 % 1
         self._grants: dict[str, Lane] = {}
         self._fillers: list[str] = []
         self._last = ""

@@ -36,9 +36,13 @@ from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
 
 #: Runs to confirm one cause, over all the cases that show it.
-CONFIRMATIONS_MAX = 5
+CONFIRMATIONS_MAX = 6
 #: If more cases than this have no clear result, repeating them is unlikely to help.
 REPEATS_MAX = 4
+#: How often a fault goes through the nodes to hit the leader. Of three nodes, the leader evades one pass in six.
+PASSES_MAX = 3
+#: A race that one key misses is repeated on this many.
+RACE_COPIES = 4
 
 
 async def run(subject: LockUnderTest, executor: Executor, findings: Findings, wanted: Callable[[Case], bool]) -> None:
@@ -72,11 +76,12 @@ class _Schedule:
                     findings.skipped += not self._wanted(case)
                 elif not await self._run(planned):
                     return
-            for planned, case in self._selected.items() if self._interrupting and not self._plan.roles else ():
+            passes = range(2, PASSES_MAX + 1) if self._interrupting and not self._plan.roles else ()
+            for number, (planned, case) in itertools.product(passes, self._selected.items()):
                 missed = planned.fault.deposes and planned.fault not in self._interrupting | self._violated
                 if missed and self._wanted(case):
                     findings.planned += 1
-                    if not await self._run(replace(planned, again=True)):
+                    if not await self._run(replace(planned, repeat=number)):
                         return
 
     async def _run(self, planned: Planned) -> bool:
@@ -130,12 +135,14 @@ class _Schedule:
         return cluster
 
     async def _confirm(self, cause: Cause, planned: Planned, placement: Placement | None) -> None:
-        """Try to repeat a violation with its lock state alone, and failing that with all of them."""
-        for tried in (placement, placement, None):
+        """Try to repeat a violation with its lock state on one key, then on several, and then with all states."""
+        alone = [(placement, 1)] * (2 if planned.fault.deposes else 1)  # the leader may evade every turn
+        for tried, copies in (*alone, (placement, RACE_COPIES), (None, 1)):
             if self._findings.root_of(cause) or self._confirmations[cause] >= CONFIRMATIONS_MAX:
                 return
             self._confirmations[cause] += 1
-            attempt = await self._executor.run(self._plan.alone(planned, tried, self._first_roles), _on_own_cluster)
+            case = self._plan.alone(planned, tried, self._first_roles, copies)
+            attempt = await self._executor.run(case, _on_own_cluster)
             if cause.claim in attempt.violated:
                 self._findings.confirmed[cause] = attempt
 

@@ -18,11 +18,14 @@ from pathlib import Path
 from subprocess import DEVNULL
 from typing import Any
 
+from checker.history import Event
+from checker.severity import is_safety
 from cluster.errors import PlaceError
 from fencepost.locktest.clusters.cases import FOLLOWER, LEADER, Roles
 from fencepost.run_folder import RunFolder
 from fencepost.runs import child_process, event_loop, phases, userns_fork
 from fencepost.runs.interrupts import Interrupts
+from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError
 from fencepost.scenario import Scenario, fault_plan
@@ -132,7 +135,18 @@ class _Cluster:
         return {}
 
     async def record(self, scenario: Scenario, folder: RunFolder) -> None:
-        await phases.Run(scenario, folder, Interrupts(), lambda _: None, lambda _: None, owner=self.service).run()
+        """Run a case. A violation skips the final phase, and a safety violation also the remaining rounds."""
+        interrupts = Interrupts()
+
+        def observe(event: Event) -> None:
+            value = event.value or {}
+            steps_over = event.f == "phase" and value.get("name") == "recovery"
+            if steps_over or (self.service is None and value.get("action") == "healed"):
+                violated = StoredRun(folder).judge().violated
+                if any(steps_over or is_safety(claim) for claim in violated):
+                    interrupts.stop_early("the steps showed a violation")
+
+        await phases.Run(scenario, folder, interrupts, observe, lambda _: None, owner=self.service).run()
 
 
 async def _serve(base: Scenario, descriptor: int) -> None:

@@ -66,7 +66,7 @@ async def test_cases_share_a_cluster_until_one_fails_and_is_confirmed_alone(run)
 
 async def test_a_violation_that_no_fresh_cluster_repeats_is_not_confirmed(run):
     happened, findings = await run(("cluster.kill.n1",), {"kill.n1": TWO_HOLDERS})
-    assert happened[2:] == ["kill.held.alone", "kill.held.alone", "kill.all.alone"]
+    assert happened[2:] == [*["kill.held.alone"] * 3, "kill.all.alone"]
     assert (len(findings.by_cause), findings.confirmed) == (1, {})
 
 
@@ -80,7 +80,7 @@ async def test_two_holders_after_a_clock_jump_are_another_failure(run):
     [
         ((), []),  # there is no leader
         (("kill.n3", "isolate.n1"), []),
-        (("kill.n3", "isolate.n2.again"), ["isolate.n1.again", "isolate.n2.again"]),
+        (("kill.n3", "isolate.n2.pass2"), ["isolate.n1.pass2", "isolate.n2.pass2"]),
     ],
 )
 async def test_a_fault_that_the_leader_evaded_is_repeated(run, interrupting, repeated):
