@@ -178,7 +178,8 @@ def _fault_rows(seen: _Recording) -> Iterator[Row]:
 
 def _folded(rows: Sequence[Row]) -> list[Row]:
     """Replace the repetitions of a block of rows, as in a polling loop, by their count."""
-    shapes = [(row.lane, row.text, row.arrow) for row in rows]
+    # A poll's reply may be a number that changes each time, such as the rest of a lease.
+    shapes = [(row.lane, "" if row.text.isdigit() and int(row.text) > 1 else row.text, row.arrow) for row in rows]
     folded: list[Row] = []
     start = 0
     while start < len(rows):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from pathlib import Path
 from typing import Any
 
@@ -10,13 +11,14 @@ import checker
 from cluster.wire import log
 from fencepost import command_hints, report
 from fencepost.atomic_files import document
-from fencepost.locktest.results.result import Failure, LockTestResult, State
+from fencepost.locktest.results.result import Failure, LockTestResult, Mistake, State
 from fencepost.locktest.results.terminal import facts
 from fencepost.report import explanation, request_diagram
 from fencepost.report.glossary import CLAIMS, VERDICTS
 from fencepost.run_folder import RunFolder
 
 _CHIPS = {State.HELD: "valid", State.BROKEN: "invalid", State.UNKNOWN: "unknown", State.ERROR: "unknown"}
+_MISTAKES = Path(__file__).parents[2] / "docs/guides/mistakes.md"
 
 
 def render(result: LockTestResult, directory: Path) -> str:
@@ -43,7 +45,15 @@ def _evidence(failure: Failure, folder: Path, directory: Path) -> dict[str, Any]
     found = explanation.first_violation(document(run.results), failure.claim)
     return {
         "diagram": found and request_diagram.diagram(found[1], checker.read(run.history).events, log.read(run.wire)),
+        "fix": failure.mistake and _section(failure.mistake),
         "report": os.path.relpath(run.report, directory),
         "command": command_hints.command(["repro", str(run.repro)]),
         "repro": run.repro.read_text("utf-8"),
     }
+
+
+def _section(mistake: Mistake) -> list[str]:
+    """Return the manual's section on a mistake, as prose and code in turn. The page must work without the manual."""
+    sections = _MISTAKES.read_text("utf-8").split("\n## ")
+    text = next((one.partition("\n")[2] for one in sections if one.lower().startswith(mistake.name)), "")
+    return [part.strip("\n") for part in re.split("```(?:python)?", text)]

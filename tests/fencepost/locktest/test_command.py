@@ -49,6 +49,7 @@ def test_a_race_is_named_reported_explained_and_reproduced(tmp_path):
         *((one / "report.html").read_text() for one in (run, run.parents[1])),
     ):
         assert "DEL arrives late" in text
+    assert "redis.delete(key)" in (run.parents[1] / "report.html").read_text()  # from the manual
     assert f"such as store/latest/{failure['folder']}" in call(tmp_path, "check", "store/latest").stderr
     (tmp_path / "mine.py").unlink()
     assert call(run, "repro", "repro.yaml").returncode == 1
