@@ -9,8 +9,11 @@ import pytest
 from fencepost.findings import storage
 from fencepost.findings.finding import Finding, Size, State, SuiteRunCounts
 from fencepost.findings.signature import Signature
+from fencepost.scenario.adapters import SHIPPED
+from tests.compatibility import commands
 from tests.fencepost.suites.made_up_runs import Story, night
 from tests.fencepost.typed import fencepost
+from tests.needed import needs_program
 
 BUGS = {
     "without a fault": lambda: Story().overlap(1),
@@ -148,3 +151,27 @@ def test_a_finding_with_causes_survives_its_file(tmp_path):
     [finding] = night(tmp_path, BUGS["without a fault"]().run(tmp_path))[1].known
     assert finding.narrower == (replace(old(), situation="no fault"),)
     assert storage.load(tmp_path / "findings") == [finding]
+
+
+ROUNDS_LEASES = """
+class MyLock(GetThenDelete):
+    def take(self, key, owner, ms):
+        return super().take(key, owner, max(1000, ms - ms % 1000))
+"""
+
+
+@pytest.mark.slow
+@needs_program("redis-server")
+def test_an_accepted_rounded_lease_does_not_hide_a_new_race(tmp_path):
+    """40f672ab gave the rounded lease this ID, and filed the race under it."""
+    (tmp_path / "mylock.py").write_text((SHIPPED / "planted.py").read_text() + ROUNDS_LEASES)
+    (tmp_path / "test.yaml").write_text("library: mylock:MyLock\ntest: {only: [fractional, release.DEL.hold-request]}")
+    (tmp_path / "accepted.yaml").write_text("accepted: [{signature: f6db85b9, reason: whole seconds only}]")
+
+    def states(*words):
+        done = commands.fencepost("suite", *words, "--accepted=accepted.yaml", "--json", cwd=tmp_path)
+        assert done.returncode == 1, done.stderr
+        return sorted((one["signature"]["request"], one["state"]) for one in json.loads(done.stdout)["findings"])
+
+    assert states("test.yaml") == [("", "accepted"), ("DEL", "new")]
+    assert states("store/findings") == [("", "accepted"), ("DEL", "ongoing")]
