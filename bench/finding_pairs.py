@@ -29,8 +29,10 @@ def night(folder: Path, name: str, number: int) -> dict[str, str]:
         (summary.parent / "mine.yaml").write_text("library: mine:Mine\ntest: {}\n")
         command = ["suite", "mine.yaml", "--quiet", "--fail-on=new", f"--summary={summary.name}"]
         subprocess.run([sys.executable, "-m", "fencepost", *command], cwd=summary.parent, check=False)
-    findings = json.loads(summary.read_text())["findings"]
-    return {one["id"]: one["state"] for one in findings if one["state"] in ("new", "ongoing")}
+    result = json.loads(summary.read_text())
+    if not result["complete"]:
+        print(f"{name}, night {number}: {'; '.join(result['gaps'])}")
+    return {one["id"]: one["state"] for one in result["findings"] if one["state"] in ("new", "ongoing")}
 
 
 def compare(folder: Path, names: list[str], nights: int) -> None:

@@ -16,9 +16,10 @@ from fencepost.findings import accepted, storage
 from fencepost.findings.accepted import Accepted
 from fencepost.findings.finding import Finding, State
 from fencepost.findings.signature import Signature
+from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.suites import sanity_checks, tolerance
-from fencepost.suites.summary import Summary
+from fencepost.suites.summary import Summary, violated
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,9 +96,11 @@ def conclude(
             marked[place] = replace(entries[place], known=", ".join(names))
     if only_safety:
         marked = [tolerance.safety_only(entry) for entry in marked]
-    problems = tuple(claim for _, claim in {one for shown in update.shown.values() for one in shown})
+    problems = [claim for _, claim in {one for shown in update.shown.values() for one in shown}]
+    unfiled = (one for place, one in enumerate(entries) if one.status is Status.VIOLATION and place not in update.shown)
+    problems += [claim for entry in unfiled for claim in violated(entry)]
     distrust = (*sanity_checks.problems(entries), *tolerance.doubts(marked))
-    return Summary(name, tuple(marked), distrust, problems, interrupted), found
+    return Summary(name, tuple(marked), distrust, tuple(problems), interrupted), found
 
 
 def _notes(findings: Sequence[Finding], entries: Mapping[str, Accepted]) -> Iterator[str]:

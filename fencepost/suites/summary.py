@@ -33,7 +33,7 @@ _GAPS = {
 class Summary:
     """The results of a suite. `distrust` lists its failed sanity checks (`fencepost.suites.sanity_checks`).
 
-    `problems` has the claim of each finding that the suite showed, if it tracks findings.
+    `problems` has the claim of each finding that the suite showed. If it is empty, the runs' claims are used.
     """
 
     name: str
@@ -61,7 +61,7 @@ class Summary:
     def headline(self) -> str:
         """One line on severity. Unless a safety violation was found, it opens with whether the suite is incomplete."""
         unexpected = [entry for entry in self.entries if entry.status is Status.VIOLATION]
-        problems = [*self.problems, *{claim for entry in unexpected for claim in violated(entry)} - {*self.problems}]
+        problems = self.problems or [*{claim for entry in unexpected for claim in violated(entry)}]
         unsafe = any(map(severity.is_safety, problems))
         parts = severity.headline(problems).split("; ")
         if not unsafe and not any(claims_with(self.entries, Verdict.VALID, Verdict.INVALID)):

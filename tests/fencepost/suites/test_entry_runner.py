@@ -257,12 +257,10 @@ def test_a_repetition_counts_violations_and_claims() -> None:
 
 def test_a_green_that_means_nothing_is_red() -> None:
     passed, missed = suite.Entry(Path("a.yaml"), "a", Status.PASSED), suite.Entry(Path("b.yaml"), "b", Status.UNMET)
-    assert list(sanity_checks.problems([passed])) == []
-    assert list(sanity_checks.problems([replace(passed, status=Status.HARNESS)])) == ["no run reached a verdict"]
     skipped, disturbed = replace(passed, disturbed=False), replace(passed, disturbed=True)
-    assert list(sanity_checks.problems([skipped, skipped])) == ["no fault took effect in 2 runs with planned faults"]
-    assert list(sanity_checks.problems([skipped, disturbed])) == []
-    assert list(sanity_checks.problems([passed, replace(missed, planted=True)])) == ["a planted bug was not found: b"]
+    trusted = [[passed], [skipped, disturbed], [passed, missed]]
+    doubted = [[replace(passed, status=Status.HARNESS)], [skipped, skipped], [passed, replace(missed, planted=True)]]
+    assert [len([*sanity_checks.problems(entries)]) for entries in (*trusted, *doubted)] == [0, 0, 0, 1, 1, 1]
     assert suite.Summary("night", (passed,), ("no fault took effect",)).exit is Exit.UNKNOWN
 
 

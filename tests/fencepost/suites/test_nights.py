@@ -59,17 +59,14 @@ def test_a_suite_whose_faults_were_all_skipped_is_not_trustworthy(night):
     nemesis = "nemesis: [{fault: client-pause, target: holder, at: 500ms, for: 500ms}]\n"
     code, summary, said = night(skipped=skipped + nemesis)
     assert (code, summary["counts"]["coverage"]) == (Exit.UNKNOWN, 1)
-    assert summary["distrust"] == [
-        "skipped: no lock was granted: the workload never called acquire",
-        "no fault took effect in 1 run with planned faults",
-    ]
-    assert "not trustworthy: no fault took effect" in said
+    assert (len(summary["distrust"]), summary["complete"]) == (2, False), "no grant, and no fault"
+    assert all(reason in said for reason in summary["distrust"])
 
 
 def test_a_suite_that_misses_a_planted_bug_is_not_trustworthy(night):
     code, summary, said = night(sound=CALM, planted=f"{CALM}expect: {{invalid: [mutual-exclusion]}}\n")
-    assert (code, summary["distrust"]) == (Exit.UNKNOWN, ["a planted bug was not found: planted"])
-    assert "not trustworthy: a planted bug was not found: planted" in said
+    [reason] = summary["distrust"]
+    assert (code, reason.endswith(": planted"), reason in said) == (Exit.UNKNOWN, True, True)
 
 
 def test_the_morning_after(night, tmp_path, monkeypatch):

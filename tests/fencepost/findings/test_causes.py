@@ -81,7 +81,9 @@ def test_faults_that_happen_to_be_active_make_no_bug_new_again(base, tmp_path):
 
 def test_a_consequence_is_listed_with_its_cause(tmp_path):
     twice = Story().grant(1, 1, "k", 7).grant(1.5, 2, "k", 7).run(tmp_path)
-    [finding] = night(tmp_path, twice)[1].known
+    summary, found = night(tmp_path, twice)
+    [finding] = found.known
+    assert summary.problems == ("mutual-exclusion",)
     assert (finding.signature.claim, finding.also) == ("mutual-exclusion", ("fencing",))
 
 
