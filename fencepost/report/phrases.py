@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from checker.error_reasons import Reason, reason_of
 from checker.faults.traits import traits
-from checker.operations import GAVE_UP, LOST
+from checker.operations import LOST
 from checker.timeline import Timeline
 from fencepost.report.call_pairing import Call, Ending
 
@@ -44,7 +45,7 @@ def asked_and_answered(call: Call) -> str:
         return f"is told that it still holds {key}"
     if call.ending is Ending.OPEN:
         return f"{asked} and never gets a reply"
-    if call.completion is not None and error in GAVE_UP:
+    if call.completion is not None and reason_of(error, call.completion.value) is Reason.GAVE_UP:
         return f"{asked} and gives up after {format_seconds(call.completion.time - call.invoke.time)}"
     if call.ending is Ending.INFO:
         return f"{asked}; the outcome is unknown" + (f" ({error})" if error else "")

@@ -49,7 +49,7 @@ def test_the_python_example_runs(
     (tmp_path / "history.jsonl").write_text(history.text)
     monkeypatch.chdir(tmp_path)
     exec(compile(example.text, str(example), "exec"), {})
-    assert capsys.readouterr().out.startswith("invalid 1\nkey 'a': token 2 was held")
+    assert capsys.readouterr().out.startswith("invalid 1\nprocess 1 (token 2) acquired a")
 
 
 def test_the_example_without_tokens_is_one_of_a_lost_lock(tmp_path: Path) -> None:
