@@ -6,7 +6,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from checker.bounds import DETECTION_NS
 from checker.faults.fault_scope import FOREVER, nanoseconds
 from checker.operations import Operation, refused
 from cluster import systems
@@ -25,6 +24,9 @@ from nemesis import kinds
 from nemesis.spec import CLIENTS_WITH_LINKS
 
 LEADER, FOLLOWER, PRIMARY, REPLICA = "leader", "follower", "primary", "replica"
+
+#: What is left of a short election timeout once a fault has been verified and the next call starts.
+INTERRUPTED_NS = 300_000_000
 
 #: The role of each node that reports one.
 Roles = Mapping[str, str]
@@ -87,7 +89,8 @@ class ClusterCase:
 
     def interrupted(self, evidence: Evidence) -> bool:
         """Return whether the fault interrupted the service of the other nodes, as the loss of a leader does."""
-        return _interrupted(evidence.calls(self.script.rounds[0].served))
+        round = self.script.rounds[0]
+        return _interrupted(evidence.calls(round.served), evidence.calls(round.settled))
 
 
 class Plan:
@@ -159,13 +162,13 @@ class Plan:
             return
         if round.fault.fails_over:
             asks = [key.id(lock_states.ASK_DURING) for key in held]
-            yield partial(_failed_over, asks, _is_sharded(self.base) and role == PRIMARY)
+            yield partial(_failed_over, asks, round.settled, _is_sharded(self.base) and role == PRIMARY)
         # The fault may rightly end a lock that its client must keep alive.
         ended = requirements.answered if self.subject.kept_alive else requirements.refused
         yield ended(held[0].id(lock_states.ASK_AFTER), "after the fault, the competing client")
 
 
-def _failed_over(asks: Sequence[str], sharded: bool, evidence: Evidence) -> str | None:
+def _failed_over(asks: Sequence[str], settled: str, sharded: bool, evidence: Evidence) -> str | None:
     """Require that other nodes answered for each held key during the fault, and for a shard, that it had such a key."""
     fault = [one for one in evidence.timeline.faults if one.kind != kinds.CLIENT_KILL][-1:]
     healing_ns = min((nanoseconds(one.healing_s) for one in fault if one.healing_s is not None), default=FOREVER)
@@ -174,11 +177,16 @@ def _failed_over(asks: Sequence[str], sharded: bool, evidence: Evidence) -> str 
         answered = last is not None and (last.outcome == "ok" or refused(last))
         if not answered or last is None or last.completion is None or last.completion.time > healing_ns:
             return "the other nodes did not answer for a held lock while the fault lasted"
-    if sharded and not any(map(_interrupted, calls)):
+    if sharded and not any(_interrupted(each, evidence.calls(settled)) for each in calls):
         return "none of the held locks was on the target's shard"
     return None
 
 
-def _interrupted(calls: Sequence[Operation]) -> bool:
-    took_ns = (one.completion.time - one.invoke.time if one.completion else FOREVER for one in calls)
-    return len(calls) > 1 or any(ns >= DETECTION_NS for ns in took_ns)
+def _interrupted(calls: Sequence[Operation], settled: Sequence[Operation]) -> bool:
+    """Return whether a step that began with the fault needed a retry, or took much longer than a `settled` one."""
+    usual_ns = min(map(_took_ns, settled), default=0)
+    return len(calls) > 1 or any(_took_ns(one) >= max(INTERRUPTED_NS, 3 * usual_ns) for one in calls)
+
+
+def _took_ns(call: Operation) -> int:
+    return FOREVER if call.completion is None else call.completion.time - call.invoke.time

@@ -116,7 +116,7 @@ class ClusterScript:
 
 
 class Round:
-    """One fault and the steps around it. The attributes that end in a signal are for steps to wait for."""
+    """One fault and the steps around it."""
 
     def __init__(self, script: ClusterScript, fault: ClusterFault, aim: Aim, previous: tuple[str, ...]) -> None:
         self.script, self.fault, self.aim = script, fault, aim
@@ -139,6 +139,8 @@ class Round:
         self.healed: tuple[str, ...] = ()
         #: The step in which a client of another node is first served after the fault has started.
         self.served = f"served{self.suffix}"
+        #: The same client's next step, a lease later.
+        self.settled = f"lease-passed{self.suffix}"
         self.fault_ids = [f"fault{'-b' * place}{self.suffix}" for place in range(len(fault.specs(aim)))]
 
     def lane(self, offset: int, *, process: bool = False) -> Lane:
