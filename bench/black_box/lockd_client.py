@@ -20,6 +20,7 @@ class UnknownOutcomeError(Exception):
 
 class Lockd:
     compose = "compose.yaml"
+    packages = ("installed",)
     promises = {"tokens": "all-keys"}  # noqa: RUF012
     certain = (NotGrantedError,)
 
