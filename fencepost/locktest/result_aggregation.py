@@ -75,7 +75,8 @@ def _case(attempt: Attempt, subject: LockUnderTest, findings: Findings, folder: 
     guarantees = guarantee_states.guarantees(attempt)
     if findings.contradiction is not None and (state is not State.HELD or attempt.case.row != baseline_cases.NO_FAULT):
         state, reason, guarantees = State.NOT_EXERCISED, _MISJUDGED, dict.fromkeys(guarantees, State.NOT_EXERCISED)
-    if state is State.BROKEN and not findings.is_confirmed(attempt):
+    unconfirmed = attempt.violated if state is State.BROKEN and not findings.is_confirmed(attempt) else ()
+    if unconfirmed:
         state, reason = State.UNKNOWN, f"{reason}; {_UNCONFIRMED}"
         guarantees = {name: State.UNKNOWN if one is State.BROKEN else one for name, one in guarantees.items()}
     case, where = attempt.case, failure_entries.relative(attempt, folder)
@@ -95,6 +96,7 @@ def _case(attempt: Attempt, subject: LockUnderTest, findings: Findings, folder: 
         notes,
         overlap,
         case.optional,
+        unconfirmed,
     )
 
 

@@ -50,7 +50,8 @@ class CaseResult(msgspec.Struct, frozen=True):
 
     `folder` is the case's run directory, relative to the test's directory. It is None for the checks of `fencepost
     try`, which have no run. `overlap` marks too many holders outside the lock's promises, unless most locks show them.
-    An `optional` case tries something that an adapter need not offer.
+    An `optional` case tries something that an adapter need not offer. `unconfirmed` has the claims that the case
+    violated once, but not again.
     """
 
     name: str
@@ -64,6 +65,7 @@ class CaseResult(msgspec.Struct, frozen=True):
     caveats: tuple[str, ...] = ()
     overlap: bool = False
     optional: bool = False
+    unconfirmed: tuple[str, ...] = ()
 
 
 class Frame(msgspec.Struct, frozen=True):
@@ -180,18 +182,24 @@ class LockTestResult(msgspec.Struct, frozen=True):
             yield severity.headline(violated) if any(one.safety for one in self.failures) else "no verdict on safety"
             yield self.failures[0].headline
             return
-        if any(map(severity.is_safety, violated)) or any(one in EXCLUSION and s is State.HELD for one, s in states):
+        unsafe = any(map(severity.is_safety, violated))
+        once = [claim for case in self.cases for claim in case.unconfirmed if severity.is_safety(claim)]
+        minor = [counted(len(violated), "availability problem")] if violated else []
+        if once and not unsafe:
+            yield f"possibly unsafe: {severity.harm_of(min(once, key=severity.worst_first))}, but not in a second run"
+            yield from minor
+        elif unsafe or any(claim in EXCLUSION and state is State.HELD for claim, state in states):
             judged = sum(case.state not in (State.NOT_EXERCISED, State.ERROR) for case in self.cases)
             undecided = (claim for claim, state in states if state is State.UNKNOWN)
             yield severity.headline(violated, cases=judged, undecided=undecided)
         else:
             yield "no verdict on safety"
-            yield from [counted(len(violated), "availability problem")] if violated else []
+            yield from minor
         if self.overlaps:
             yield f"too many holders in {counted(len(self.overlaps), 'case')} outside the lock's promises"
         if self.unexercised:
             yield f"not exercised: {', '.join(self.unexercised)}"
-        if self.problems and not any(one.safety for one in self.failures):
+        if self.problems and not unsafe:
             yield "incomplete"
 
     @property

@@ -75,6 +75,7 @@ def test_a_contradicted_promise_does_not_hide_two_holders_in_the_basic_checks(tm
 def test_a_violation_that_does_not_recur_is_unknown_and_ends_nothing(tmp_path):
     result = result_of(tmp_path, {"overrun": [TWO_HOLDERS]})
     assert (result.exit_code, result.failures) == (2, [])
+    assert result.summary.startswith("possibly unsafe")
     assert RACE in ran(result)
 
 
