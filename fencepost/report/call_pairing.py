@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 
+from checker.error_reasons import Reason
 from checker.history import Event
 from checker.operations import Operation, readable_operations
 from checker.timeline import Timeline
@@ -31,6 +32,7 @@ class Call:
     client: int
     completion: Event | None
     ending: Ending
+    reason: Reason | None
 
     def asked(self, name: str) -> int | None:
         """Return an integer field of the invocation, or None."""
@@ -53,6 +55,7 @@ def calls_of(operations: Iterable[Operation], timeline: Timeline) -> list[Call]:
             timeline.client(one.process),
             one.completion,
             Ending.OPEN if one.completion is None else _ENDINGS[one.outcome],
+            one.reason,
         )
         for one in operations
     ]

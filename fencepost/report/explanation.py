@@ -233,11 +233,17 @@ def explain(claim: str, finding: Mapping[str, Any], view: HistoryView, wire: Seq
         max(0, start - margin),
         min(max(last, end), end + margin),
         both,
-        MEANING_WITHOUT_LEASE if data.get("endless") and claim == "mutual-exclusion" else MEANINGS.get(claim, ()),
+        _meaning(claim, data),
         sorted(cited),
         diagram(finding, view.events, wire),
         has_cause=cause is not None,
     )
+
+
+def _meaning(claim: str, data: Mapping[str, Any]) -> Sequence[str]:
+    if data.get("stale_token"):  # the holders never met
+        return MEANINGS["fencing"]
+    return MEANING_WITHOUT_LEASE if data.get("endless") and claim == "mutual-exclusion" else MEANINGS.get(claim, ())
 
 
 def _end_as_found(scene: _ExplanationBuilder, data: Mapping[str, Any]) -> None:

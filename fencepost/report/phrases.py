@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from checker.error_reasons import Reason, reason_of
+from checker.error_reasons import Reason
 from checker.faults.traits import traits
 from checker.operations import LOST
 from checker.timeline import Timeline
@@ -41,11 +41,11 @@ def asked_and_answered(call: Call) -> str:
     }.get(f, f"calls {f} on {key}{of_token}")
     if f == LOST and call.ending is Ending.OK:
         return f"is told that it has lost {key}"
-    if f == LOST and error == "held":
+    if f == LOST and call.reason is Reason.HELD:
         return f"is told that it still holds {key}"
     if call.ending is Ending.OPEN:
         return f"{asked} and never gets a reply"
-    if call.completion is not None and reason_of(error, call.completion.value) is Reason.GAVE_UP:
+    if call.completion is not None and call.reason is Reason.GAVE_UP:
         return f"{asked} and gives up after {format_seconds(call.completion.time - call.invoke.time)}"
     if call.ending is Ending.INFO:
         return f"{asked}; the outcome is unknown" + (f" ({error})" if error else "")

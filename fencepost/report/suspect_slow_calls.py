@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from checker.error_reasons import Reason, reason_of
+from checker.error_reasons import Reason
 from fencepost.report.call_pairing import Call, Ending
 from fencepost.report.hold_intervals import Grant
 from fencepost.report.phrases import asked_and_answered, format_seconds
@@ -76,8 +76,7 @@ def of_a_lock_without_holder(refused: Call, calls: Sequence[Call]) -> Cause | No
     granted = max((call.invoke.time + _took(call) for call in earlier if call.ending is Ending.OK), default=0)
     for call in earlier:
         end = call.completion
-        refused = end is not None and (end.type == "fail" or reason_of(end.error, end.value) is Reason.GAVE_UP)
-        if end and end.time > granted and refused and _is_delayed(call):
+        if end and end.time > granted and (end.type == "fail" or call.reason is Reason.GAVE_UP) and _is_delayed(call):
             more = ". The call was delayed."
             return Cause(call, call.invoke.time, f"Client {call.client} {asked_and_answered(call)}", more)
     return None

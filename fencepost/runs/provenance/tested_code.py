@@ -86,6 +86,8 @@ class Provenance:
         identity = prepare(client, lambda _: None)
         local = [file for file in client.sources() if file.is_relative_to(adapter.root)]
         declared, named = bool(client.source_patterns), client.named_files()
+        if not declared and self.scenario.path is not None:  # the run has its own copy of the scenario
+            local = [file for file in local if file in named or file != self.scenario.path.resolve()]
         kept = self._copy.add(LIBRARY, adapter.root, adapter.file, local, declared=declared, named=named)
         stored_sha256 = code_identity.combined(
             (file.relative_to(adapter.root).as_posix(), code_identity.digest(file)) for file in kept

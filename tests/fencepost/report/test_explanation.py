@@ -15,6 +15,7 @@ from fencepost.report import RunInfo, explanation, operation_diagram, render, ti
 from fencepost.report.call_pairing import pair
 from fencepost.report.phrases import format_seconds
 from tests.fencepost.pages import HOSTILE, Page
+from tests.fencepost.report import wording
 from tests.fencepost.synthetic import Script
 from tests.fencepost.typed import fencepost, written
 from tests.fencepost.violations import TWO_HOLDERS, two_holders
@@ -28,6 +29,10 @@ def told(script: Script, *claims: str) -> explanation.Explanation:
     return explanation.explain_finding(*found, events)
 
 
+def test_explanations_are_worded_as_recorded():
+    assert wording.text() == wording.FILE.read_text("utf-8"), "see tests/fencepost/report/wording.py"
+
+
 def test_two_holders_are_told_as_what_a_client_suffers():
     tale = told(two_holders())
     assert tale.claim == "mutual-exclusion"
@@ -39,10 +44,6 @@ def test_two_holders_are_told_as_what_a_client_suffers():
         "Client 8 gets k1 as well",
         "Client 3's lease expires",
     ]
-    assert (
-        tale.steps[3].more
-        == " from n2, for 1 s. It is token 42. Client 3 still holds it, with 0.836 s of its lease left."
-    )
     assert [row.name for row in tale.rows] == ["fault", "leader", "client 3", "client 8"]
     assert tale.both == (9_126_000_000, 9_962_000_000)
 
@@ -62,13 +63,9 @@ def test_a_lock_without_expiry_has_no_lease_and_short_times_are_not_nothing(rele
     found = explanation.first_violation(checker.check(events, ("mutual-exclusion",), options).to_dict())
     tale = explanation.explain_finding(*found, events)
     assert "lease" not in found[1]["message"]
-    assert tale.headline == "Client 1 acquired k1 while client 0 held it"
     assert format_seconds(tale.both[1] - tale.both[0]) == lasts
-    assert [step.what + step.more for step in tale.steps] == [
-        "Client 0 gets k1 from n1.",
-        "Client 1 gets k1 as well from n1. Client 0 still holds it.",
-        *["Client 0 releases k1."] * released,
-    ]
+    assert len(tale.steps) == 2 + released
+    assert "lease" not in repr((tale.headline, tale.steps, tale.meaning)).replace("release", "")
 
 
 @pytest.mark.parametrize(
