@@ -33,6 +33,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs import event_loop, userns_fork
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable
 from fencepost.runs.provenance import code_copy
+from fencepost.runs.provenance.tested_code import withheld
 from fencepost.runs.results import record, tables
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.service_under_test import Service
@@ -164,6 +165,7 @@ class _Test:
         write_json(folder.path / result.FILE, msgspec.to_builtins(done))
         write_text(folder.report, html_report.render(done, folder.path))
         results = merged(done, [one.outcome.results for one in findings.attempts if one.outcome.results is not None])
+        results = replace(results, warnings=(*results.warnings, *withheld(folder)))
         errors = [*(case.reason for case in done.cases if case.state is State.ERROR), *done.problems]
         failure = errors[0] if done.exit_code == Exit.HARNESS else None
         outcome = Outcome(scenario, folder, results, failure, self._interrupts.first)
