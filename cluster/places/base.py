@@ -336,6 +336,9 @@ class SupportsLeaderProbe(Protocol):
     async def probe_leader(self, node: str, timeout: float) -> NodeStatus | None:
         """Return the node's answer to the user's `leader` probe; None if there is no probe. Raises NodeUnreachable."""
 
+    def leader_probe_problem(self) -> str | None:
+        """Describe why the probe seems to be wrong, or return None."""
+
 
 @runtime_checkable
 class SupportsClockSkew(Protocol):

@@ -162,6 +162,7 @@ class _Test:
             self._subject, findings, folder.path, server, seconds, self._ended, self._tolerance
         )
         source_lines.discard(folder)
+        done.notes.extend(self._server.notices if self._server else ())
         write_json(folder.path / result.FILE, msgspec.to_builtins(done))
         write_text(folder.report, html_report.render(done, folder.path))
         results = merged(done, [one.outcome.results for one in findings.attempts if one.outcome.results is not None])

@@ -8,7 +8,15 @@ from collections.abc import Mapping
 from cluster import places, systems
 from cluster.errors import PlaceError
 from cluster.libraries import client_network
-from cluster.places.base import CutsClients, Directory, Equippable, KnowsVersion, Place, SupportsDiscovery
+from cluster.places.base import (
+    CutsClients,
+    Directory,
+    Equippable,
+    KnowsVersion,
+    Place,
+    SupportsDiscovery,
+    SupportsLeaderProbe,
+)
 from cluster.places.proxies.client_proxies import ClientProxies
 from cluster.places.simulation_options import SupportsSimulationOptions
 from cluster.systems.base import Address, LockClient, TakesSnapshots, client_nodes
@@ -57,7 +65,7 @@ class Service:
         self.doors: ClientProxies | None = None
         self.wiretap = recording_proxies.RecordingProxies()
         self._others: Mapping[str, Address] = {}
-        #: Limitations of this machine that may explain the run's result.
+        #: Limitations of this machine or of the set-up that may explain the run's result.
         self.notices: list[str] = []
 
     def version(self) -> str:
@@ -121,6 +129,8 @@ class Service:
     async def close(self) -> list[str]:
         """Stop the proxies, clients and nodes. Return the error messages."""
         problems: list[str] = []
+        if isinstance(self.place, SupportsLeaderProbe) and (doubt := self.place.leader_probe_problem()):
+            self.notices.append(doubt)
         self.wiretap.close()
         if self.doors is not None:
             self.doors.close()

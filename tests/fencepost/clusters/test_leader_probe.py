@@ -36,7 +36,7 @@ async def test_an_http_probe_needs_success_and_a_match_in_the_body(reply, leads)
     async with await asyncio.start_server(answer, "127.0.0.1") as server:
         tracker = LeaderTracker(LeaderProbe("/status", match="leader={node}"), Tcp(), None)
         status = await tracker.status("a.1", Address(*server.sockets[0].getsockname()), PATIENCE_S)
-    assert status.leads == leads
+    assert (status.leads, tracker.problem() is None) == (leads, leads)
 
 
 async def test_the_latest_claim_has_the_highest_term(monkeypatch):

@@ -12,11 +12,13 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 
 from cluster.container_spec import LeaderProbe
+from cluster.redaction import redact_bytes
 from cluster.systems.base import Address, NodeStatus, NodeUnreachable, System
 from cluster.systems.server import Server, ask
 
 #: Starting a process in a container is expensive, so a command's answer is reused for this long.
 COMMAND_FRESH_S = 1.0
+ANSWER_BYTES_SHOWN = 200
 
 #: Runs a command in a node's container, and returns its exit code and output. Raises NodeUnreachable.
 Execute = Callable[[str, Sequence[str]], Awaitable[tuple[int, bytes]]]
@@ -32,6 +34,7 @@ class LeaderTracker:
         #: The term of each node whose latest answer was that it leads.
         self._claims: dict[str, int] = {}
         self._silent: set[str] = set()
+        self._last_answer: str | None = None
 
     async def status(self, node: str, address: Address, timeout: float) -> NodeStatus:
         """Probe the node, over HTTP at `address` or with the command. Raises NodeUnreachable."""
@@ -42,14 +45,23 @@ class LeaderTracker:
                 succeeded, output = await self._run(node, timeout)
         except NodeUnreachable:
             self._silent.add(node)
+            self._last_answer = self._last_answer or f"{node} did not answer"
             raise
         self._silent.discard(node)
+        outcome = "succeeded" if succeeded else "failed"
+        self._last_answer = f"on {node} it {outcome} with {redact_bytes(output)[:ANSWER_BYTES_SHOWN]!r}"
         pattern = self.probe.match.replace("{node}", re.escape(node))
         if not succeeded or re.search(pattern, output.decode(errors="replace")) is None:
             self._claims.pop(node, None)
         elif node not in self._claims or self._has_outlasted_successor(node):
             self._claims[node] = self._term = self._term + 1
         return NodeStatus(node, 0, self._claims.get(node, 0), node in self._claims, None)
+
+    def problem(self) -> str | None:
+        """Describe a probe that was used but never found a leader, which suggests a mistake in it; else None."""
+        if self._term or self._last_answer is None:
+            return None
+        return f"the `leader` probe never found a leader: {self._last_answer}"
 
     def _has_outlasted_successor(self, node: str) -> bool:
         """Return whether the node was replaced, but its successor no longer claims to lead."""

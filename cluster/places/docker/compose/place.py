@@ -158,6 +158,9 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         address = self.address(node) if port in (None, own.port) else Address(own.host, port or own.port)
         return await self._leader.status(node, address, timeout)
 
+    def leader_probe_problem(self) -> str | None:
+        return None if self._leader is None else self._leader.problem()
+
     async def _execute(self, node: str, command: Sequence[str]) -> tuple[int, bytes]:
         try:
             return await self._node(node).execute(command)
