@@ -99,7 +99,8 @@ def _unproved(history: Path, certificate: Certificate) -> dict[str, str]:
             stored.planned_rules.claims if stored.results is None else [*stored.results.claims],
             stored.violated,
         )
-    reasons = dict.fromkeys(claims, "the certificate does not mention this claim") | certificate.unproved
+    unmentioned = (claim for claim in claims if claim not in certificate.unproved)
+    reasons = certificate.unproved | dict.fromkeys(unmentioned, "the certificate does not mention this claim")
     return {
         claim: f"{why}; the run's own verdict is INVALID" if claim in violated else why
         for claim, why in reasons.items()

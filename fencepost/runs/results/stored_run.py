@@ -212,7 +212,7 @@ class StoredRun:
 
     @cached_property
     def _harness(self) -> Harness | None:
-        return Harness.parse(str(document(self.folder.record).get("harness") or self.folder.recorded().get("harness")))
+        return Harness.parse(str(self.folder.recorded().get("harness") or document(self.folder.record).get("harness")))
 
     def _history_ends(self) -> bool:
         """Return whether the history ends with the `end` phase of an uninterrupted run."""
