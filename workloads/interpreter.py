@@ -234,6 +234,8 @@ class Interpreter:
                     worker.call.cancel()
                 self._complete(_Completion(thread, Outcome("info", error=KILLED)))
             self._give_up_grants(thread)
+            if isinstance(worker.client, ProcessBackedClient):  # or its next call would go to the dead process
+                self._disconnect(worker)
         self._inbox.wakeup.set()
 
     def _give_up_grants(self, thread: int, why: str = KILLED) -> None:

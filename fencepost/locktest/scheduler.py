@@ -202,6 +202,8 @@ class Scheduler:
                 case = case.fallback
                 attempt = await self._executor.run(case)
             if self._needs_repeat(attempt):
+                if attempt.unmet is not None and self._subject.promises.lease == "ends" and not case.own_server:
+                    case = case.slowed()
                 attempt = await self._executor.run(case)
         self._findings.attempts.append(attempt)
         if attempt.violated:

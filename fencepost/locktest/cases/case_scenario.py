@@ -51,7 +51,7 @@ class Case:
     is whether the lock promises to survive the case; if not, a violation is reported but is not a failure. Cases with
     the same `event` label are variations of one test, and their violations are reported as one failure.
 
-    `requires` states the situation that a run must reach. If it does not, `fallback` runs next, or else the same case.
+    `requires` states the situation that a run must reach. If it does not, `fallback` runs next, or else it is repeated.
     The cases in `then` run only after this one has held. An `optional` case tries something that an adapter need not
     support, and is not repeated.
     """
@@ -80,6 +80,25 @@ class Case:
         """Return the case without the claims that its unusual call would break in a correct lock."""
         checks = tuple(name for name in self.scenario.checks if name in (*EXCLUSION, "fencing", "told"))
         return replace(self, scenario=replace(self.scenario, checks=checks))
+
+    def slowed(self) -> Case:
+        """Return the case with its leases, waits and delays doubled, so that a slow step fits into a lease.
+
+        A case about a lease of a particular fraction of a second stays as it is.
+        """
+        scenario, workload = self.scenario, self.scenario.workload
+        if any(dict(step.value).get("lease_ms", 0) % 1000 for step in workload.steps or ()):
+            return self
+
+        def slow(step: Step) -> Step:
+            value = tuple((name, max(2 * part, UNLIMITED) if "_ms" in name else part) for name, part in step.value)
+            return replace(step, value=value, at_ns=2 * step.at_ns, retry_ns=2 * step.retry_ns)
+
+        steps = tuple(map(slow, workload.steps or ()))
+        workload = replace(workload, steps=steps, lease_ms=2 * workload.lease_ms, timeout_ms=2 * workload.timeout_ms)
+        faults = tuple(replace(one, at_ns=2 * (one.at_ns or 0), for_ns=2 * one.for_ns) for one in scenario.nemesis)
+        limit_ns = 2 * scenario.time_limit_ns
+        return replace(self, scenario=replace(scenario, workload=workload, nemesis=faults, time_limit_ns=limit_ns))
 
     def prefixed(self, prefix: str) -> Case:
         """Return the case with `prefix` prepended to the name of each lock."""

@@ -131,7 +131,7 @@ def _threads(subject: LockUnderTest) -> Iterator[Case]:
         script.acquire(grant, VICTIM, key=f"k{number}", thread=number)
     script.require(requirements.granted(grants[-1], "the last thread"))
     title = f"{THREADS_HOLDING} threads of one client each hold another lock"
-    yield script.case("threads-holding", CONTENTION, title, event="many threads")
+    yield script.case("threads-holding", CONTENTION, title, event="threads")
 
     script = Script(subject, LEASE_S)
     script.acquire(OWN, VICTIM)
@@ -144,4 +144,4 @@ def _threads(subject: LockUnderTest) -> Iterator[Case]:
             script.release(OWN)
     script.require(requirements.contended(steps))
     title = f"{THREADS_WAITING} threads wait for a lock that another thread of their client holds"
-    yield script.case("threads-waiting", CONTENTION, title, event="many threads")
+    yield script.case("threads-waiting", CONTENTION, title, event="threads")

@@ -94,6 +94,7 @@ def _waits(subject: LockUnderTest) -> Iterator[Case]:
     script.join(CALL)
     script.require(requirements.blocked(CALL, "the waiter"))
     if fixed:
+        script.refill()
         script.take_over()
         script.give_back(CALL)
     yield script.case("wait-past-lease", NO_FAULT, "a client waits for most or all of its own lease, and then holds")
@@ -238,6 +239,16 @@ def _sharing(subject: LockUnderTest) -> Iterator[Case]:
         script.release(name)
         (script.holder,) = script.unreleased()
         yield script.case(f"readers-{name}-leaves", NO_FAULT, f"{title}, and the other stays", event="readers")
+    if promises.lease == "ends":
+        script = Script(subject)
+        script.acquire(OWN, VICTIM, shared=True)
+        script.take_over()
+        script.release("takeover")
+        script.acquire("second", RIVAL, shared=True)
+        script.holder = "second"
+        script.give_back(OWN)
+        title = "a reader releases after its lease, when another client reads"
+        yield script.case("readers-late-release", NO_FAULT, title, event="readers")
     if promises.lease != "never":
         script = Script(subject, 2 * subject.lease_s)
         script.acquire("first", VICTIM, shared=True)
@@ -394,7 +405,8 @@ def _usage(subject: LockUnderTest) -> Iterator[Case]:
         script.release("second")
         script.give_back(OWN)
         title = f"{'another thread waits' if thread else 'the holder reacquires'}, and the lock is held past its lease"
-        yield script.case(f"{promise}-renewal", USAGE, title, promised=promise in adapter.safe_for)
+        event = promise if thread else None
+        yield script.case(f"{promise}-renewal", USAGE, title, promised=promise in adapter.safe_for, event=event)
     if subject.can("held"):
         script = holding(subject)
         script.fault("pause", CLIENT_PAUSE)

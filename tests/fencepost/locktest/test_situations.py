@@ -18,6 +18,7 @@ from fencepost.locktest.guarantee_states import guarantees, state_of
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
+from fencepost.scenario.rules.validation import rule_violations
 from tests.checker import script
 from tests.fencepost.locktest import scripted_lock
 
@@ -98,6 +99,8 @@ def test_a_case_that_misses_its_situation_is_adapted_or_repeated(name, runs, tmp
     asyncio.run(scheduler.Scheduler(subject, Executor(tmp_path, {}, ()), scheduler.Findings(), 1).run())
     titles = [case.title for case in ran if case.name == name]
     assert (len(titles), len(set(titles))) == (runs, (runs + 1) // 2)
+    first, *_, last = [case.scenario for case in ran if case.name == name] * 2 or [None] * 2
+    assert runs < 2 or (last.workload.lease_ms, list(rule_violations(last))) == (2 * first.workload.lease_ms, [])
 
 
 @pytest.mark.parametrize("library", ["planted:CorrectRenew", "planted:CorrectWatchdog", "kazoo-semaphore"])
