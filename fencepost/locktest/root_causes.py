@@ -75,7 +75,8 @@ def missed_fault(attempt: Attempt) -> bool:
 
 
 def cause_of(attempt: Attempt) -> Cause:
-    request, case = suspect(attempt), attempt.case
+    case = attempt.case
+    request = None if case.event == CONTENTION else suspect(attempt)  # any of the contenders' requests may have raced
     event = NO_FAULT if missed_fault(attempt) else case.event or _ALIKE.get(case.row, case.name)
     origin, late = (event, None) if request is None else (request.call, request.late)
     return Cause(min(attempt.violated, key=worst_first), origin, late, case.promised, NO_FAULT in (case.row, event))

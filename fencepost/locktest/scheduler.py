@@ -12,6 +12,7 @@ not hide an unsafe lock. A contradicted promise ends the test in any case: every
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections import Counter, defaultdict
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from dataclasses import dataclass, field
@@ -196,7 +197,7 @@ class Scheduler:
         return {one: await self._requests(one) for one in situations}
 
     async def _run(self, case: Case) -> Attempt:
-        async with self._slots:
+        async with self._slots, contextlib.nullcontext() if case.forks else shared_launcher(fork=False):
             attempt = await self._executor.run(case)
             while case.fallback is not None and attempt.unmet is not None:
                 case = case.fallback

@@ -67,6 +67,8 @@ class Case:
     fallback: Case | None = None
     then: tuple[Case, ...] = ()
     optional: bool = False
+    #: Whether its Python clients may be forks of one process.
+    forks: bool = True
 
     @property
     def name(self) -> str:

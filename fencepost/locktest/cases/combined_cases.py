@@ -180,7 +180,10 @@ def build(subject: LockUnderTest, one: Combination) -> Case:
     parts += {RETRY: ["the call is retried"], ABANDON: ["the call is not retried"], None: []}[one.reaction]
     suspect = request_cases.suspect(situation, request, fault) if request and fault else None
     title = f"{situation.title}: {', '.join(parts)}"
-    return script.case(one.name, row, title, request=suspect, event=None if fault else "threads" if threads else row)
+    event = None if fault else "threads" if threads else row
+    if one.meanwhile == contention_cases.CONTENTION:
+        row, event = row if fault else one.meanwhile, one.meanwhile
+    return script.case(one.name, row, title, request=suspect, event=event)
 
 
 def _disturb(script: Script, one: Combination, fault: RequestFault | None) -> tuple[str, ...]:

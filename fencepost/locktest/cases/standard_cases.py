@@ -49,6 +49,7 @@ def cases(subject: LockUnderTest) -> Iterator[Case]:
         yield from _waits(subject)
         yield from _names(subject)
         yield _callback(subject) if subject.adapter.form == "election" else _unlimited_waits(subject)
+    yield from _several_locks(subject)
     yield from _leases(subject)
     yield from _sharing(subject)
     yield from _holder_faults(subject)
@@ -178,6 +179,27 @@ def _names(subject: LockUnderTest) -> Iterator[Case]:
         yield script.case(f"names-{name}", NO_FAULT, title, event="names").prefixed(prefix)
 
 
+def _several_locks(subject: LockUnderTest) -> Iterator[Case]:
+    """Yield cases about state that a lock wrongly shares between keys, or wrongly takes to be shared by processes."""
+    script = holding(subject, 0 if subject.kept_alive else LATE_S)
+    script.holder = OWN
+    title = "clients that were started separately compete"  # forks have the same `hash()` of a name, for example
+    yield script.case("separate-processes", NO_FAULT, title, forks=False)
+    if subject.adapter.form == "election" or subject.adapter.makes_locks:
+        return
+    for name, grants in (("inner", (OWN, "other")), ("outer", ("other", OWN))):
+        script = Script(subject, 0 if subject.kept_alive else LATE_S)
+        script.acquire(BLOCKER, RIVAL, key="k3")
+        for grant in grants:
+            script.acquire(grant, VICTIM, key=KEY if grant == OWN else OTHER_KEY)
+        script.probe("third", VICTIM, key="k3")
+        script.release("other")
+        script.holder = OWN
+        script.require(*(requirements.granted(grant, "the holder of two locks") for grant in grants))
+        title = f"a client holds two locks, tries a third, and releases the {name} one"
+        yield script.case(f"two-locks-{name}", USAGE, title, event="two locks")
+
+
 def _leases(subject: LockUnderTest) -> Iterator[Case]:
     for hold_s in (0, *(THOROUGH_LONG_S if subject.thorough and subject.promises.lease != "ends" else ())):
         script = holding(subject)
@@ -261,7 +283,10 @@ def _sharing(subject: LockUnderTest) -> Iterator[Case]:
 
 
 def _holder_faults(subject: LockUnderTest) -> Iterator[Case]:
-    script = _blocked(subject)
+    script = holding(subject)
+    script.release(OWN)  # renewals that go on after this would keep the next holder's lease alive
+    script.acquire(BLOCKER, RIVAL, retry_s=script.expiry_s + EXPIRY_SLACK_S)
+    script.require(requirements.granted(BLOCKER, "the holder"))
     script.acquire(CALL, VICTIM, wait_s=script.expiry_s + LATE_S + 2)
     script.detach()
     script.sleep(QUEUE_S)

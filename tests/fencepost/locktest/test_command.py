@@ -122,6 +122,18 @@ class Open(Correct):
     def take(self, key, owner, ms):
         return self.redis.set(key, owner, px=ms)
 
+class Salted(Correct):
+    def acquire(self, key, *limits):
+        return super().acquire(str(hash(key)), *limits)
+
+class ReleasesLast(Correct):
+    def acquire(self, *arguments):
+        lock = super().acquire(*arguments)
+        self.last = lock or self.last
+        return lock
+    def release(self, lock):
+        return super().release(self.last)
+
 class Lock:
     held = False
     def __init__(self, *arguments):
@@ -154,6 +166,9 @@ class Remembers(Forgets):
     ("name", "only", "broken"),
     [
         ("Stem", "names-", ["names-dot"]),
+        ("Salted", "separate-", ["separate-processes"]),
+        ("ReleasesLast", "two-locks-outer", ["two-locks-outer"]),
+        ("Correct", "two-locks", []),
         ("Remembers", "reuse-after", ["reuse-after-loss"]),
         ("Forgets", "reuse-after", []),
         ("WholeSeconds", "release.*.timeout", []),
