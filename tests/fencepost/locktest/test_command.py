@@ -68,7 +68,7 @@ def test_a_fix_that_changes_the_requests_is_judged_by_the_whole_test(tmp_path):
 def test_a_correct_release_survives_every_fault(tmp_path):
     result = result_of(tmp_path, "planted:Correct", "-k", "release.EVAL")
     assert result["exit_code"] == 0, result
-    assert [case["state"] for case in result["cases"] if case["name"].startswith("release.")] == ["held"] * 7
+    assert [case["state"] for case in result["cases"] if case["name"].startswith("release.")] == ["held"] * 8
 
 
 @pytest.mark.slow
