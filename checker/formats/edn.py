@@ -1,8 +1,7 @@
 """Reads and writes the subset of EDN, Clojure's data notation, that Jepsen's histories use.
 
 Keywords become `Keyword`, a subclass of str. Vectors and lists become lists, and a tagged value becomes the value
-without its tag (`#jepsen.history.Op{...}` is a map). The reader tracks line numbers, and no depth of nesting overflows
-the stack.
+without its tag (`#jepsen.history.Op{...}` is a map). The reader tracks line numbers.
 """
 
 from __future__ import annotations
@@ -31,10 +30,11 @@ class Symbol(str):
 #: One token, with the space before it. Compiled only when EDN is read: each `check` loads this module.
 _TOKEN = r"""(?xs)
     [\s,]*+(?:
-    (?P<space>;[^\n]*|\Z)
+    (?P<keyword>:[^\s,;"()\[\]{}\\]+)
+  | (?P<space>;[^\n]*|\Z)
   | (?P<open>\#\{|[\[({])
   | (?P<close>[\])}])
-  | (?P<string>"(?:[^"\\]|\\.)*")
+  | (?P<string>"(?:[^"\\]++|\\.)*+")
   | (?P<discard>\#_)
   | (?P<special>\#\#(?:-?Inf|NaN))
   | (?P<regex>\#"(?:[^"\\]|\\.)*")
@@ -44,7 +44,6 @@ _TOKEN = r"""(?xs)
   | (?P<tag>\#[A-Za-z][\w.*+!?<>=/$&%-]*)
   | (?P<char>\\(?:newline|return|space|tab|formfeed|backspace|u[0-9A-Fa-f]{4}|.))
   | (?P<number>[+-]?\d[\w.+/-]*)
-  | (?P<keyword>:[^\s,;"()\[\]{}\\]+)
   | (?P<symbol>[^\s,;"()\[\]{}\\#:\d][^\s,;"()\[\]{}\\]*)
     )
     """
@@ -56,6 +55,10 @@ _CHARS = {"newline": "\n", "return": "\r", "space": " ", "tab": "\t", "formfeed"
 _CLOSES = {"[": "]", "(": ")", "{": "}", "#{": "}"}
 _SPECIAL = {"##Inf": float("inf"), "##-Inf": float("-inf"), "##NaN": float("nan")}
 _NAMES = {"nil": None, "true": True, "false": False}
+
+#: The levels of nesting in a value of any format. Models and messages process values recursively.
+DEPTH_MAX = 200
+TOO_DEEP = "values are nested too deeply"
 
 #: Marks that the next value is discarded (`#_`).
 _DISCARD = object()
@@ -93,7 +96,12 @@ def read_all(text: str, *, unwrap: bool = False) -> Iterator[tuple[int, Any]]:
             raise HistoryError(f"not EDN: {what}", line=lines.at(position))
         kind = match.lastgroup
         assert kind is not None
-        token, here, position = match[kind], match.start(kind), match.end()
+        token, position = match[kind], match.end()
+        # Most tokens are known keywords within a map.
+        if stack and token in keywords and (items := stack[-1][2])[-1:] != [_DISCARD]:
+            items.append(keywords[token])
+            continue
+        here = match.start(kind)
         if kind in ("space", "tag", "namespace", "quote"):
             continue
         if not stack and not pending:
@@ -112,6 +120,8 @@ def read_all(text: str, *, unwrap: bool = False) -> Iterator[tuple[int, Any]]:
             continue
         if kind == "open":
             stack.append((token, here, []))
+            if len(stack) > DEPTH_MAX:
+                raise HistoryError(TOO_DEEP, line=lines.at(here))
             continue
         if kind == "close":
             if not stack:
@@ -150,7 +160,8 @@ def _collection(opened: str, items: list[Any], line: int) -> Any:
         return sorted(items, key=str)
     if len(items) % 2:
         raise HistoryError("not EDN: a map with a key that has no value", line=line)
-    return {_key(name): value for name, value in zip(items[0::2], items[1::2], strict=True)}
+    pairs = zip(items[0::2], items[1::2], strict=True)
+    return {name if type(name) is Keyword else _key(name): value for name, value in pairs}
 
 
 def _key(value: Any) -> Any:
@@ -163,7 +174,7 @@ def _scalar(kind: str, token: str, line: int) -> Any:
     if kind in ("regex", "opaque"):
         return token
     if kind == "string":
-        return _ESCAPE.sub(_unescaped, token[1:-1])
+        return _ESCAPE.sub(_unescaped, token[1:-1]) if "\\" in token else token[1:-1]
     if kind == "char":
         name = token[1:]
         return _CHARS.get(name) or (chr(int(name[1:], 16)) if len(name) == 5 else name)

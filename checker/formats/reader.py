@@ -6,6 +6,7 @@ import json
 import os
 import re
 from collections.abc import Iterator
+from functools import lru_cache
 from itertools import islice
 from typing import Any
 
@@ -55,6 +56,8 @@ def read_file(
 
 def _of_events(path: str | os.PathLike[str]) -> tuple[list[Record], list[str]]:
     events, warnings = read_events(path)
+    for event in events:
+        _require_shallow(event.value, event.index + 1)
     records = [
         Record(
             line=event.index + 1,
@@ -70,6 +73,16 @@ def _of_events(path: str | os.PathLike[str]) -> tuple[list[Record], list[str]]:
         for event in events
     ]
     return records, warnings
+
+
+def _require_shallow(value: Any, line: int) -> None:
+    level = [value]
+    for _ in range(edn.DEPTH_MAX + 1):
+        containers = [one.values() if isinstance(one, dict) else one for one in level if isinstance(one, (dict, list))]
+        if not containers:
+            return
+        level = [part for one in containers for part in one]
+    raise HistoryError(edn.TOO_DEEP, line=line)
 
 
 _BETWEEN_VALUES = re.compile(r"[\s,]*")
@@ -91,7 +104,7 @@ def _json(text: str, warnings: list[str]) -> Iterator[tuple[int, Any]]:
             if text[at + 1 :].strip():
                 raise HistoryError("not JSON: there is more after the end of the array", line=lines.at(at))
             return
-        line = lines.at(at)
+        line, start = lines.at(at), at
         try:
             value, at = decode(text, at)
         except json.JSONDecodeError as problem:
@@ -100,7 +113,9 @@ def _json(text: str, warnings: list[str]) -> Iterator[tuple[int, Any]]:
             warnings.append(cut_warning(line, len(text[at:].encode())))
             return
         except RecursionError:
-            raise HistoryError("values are nested too deeply", line=line) from None
+            raise HistoryError(edn.TOO_DEEP, line=line) from None
+        if at - start > 2 * edn.DEPTH_MAX:
+            _require_shallow(value, line)
         yield line, value
         at = _BETWEEN_VALUES.match(text, at).end()  # type: ignore[union-attr]
     if opened:
@@ -115,7 +130,7 @@ def _of_log(text: str) -> Iterator[tuple[int, Any]]:
         process, type, rest = found
         try:
             f, value, error = _parts(rest)
-            who = next((value for _, value in edn.read_all(process)), None)
+            who = _first(process)
         except HistoryError as problem:
             raise HistoryError(problem.problem, line=number) from None
         if type in ("info", "fail") and error is None and isinstance(value, edn.Keyword):
@@ -123,6 +138,13 @@ def _of_log(text: str) -> Iterator[tuple[int, Any]]:
         yield number, {"process": who, "type": type, "f": str(f), "value": value, "error": error}
 
 
+# Logs repeat a few processes and operations. Their values are shared, and never changed.
+@lru_cache(maxsize=1024)
+def _first(text: str) -> Any:
+    return next((value for _, value in edn.read_all(text)), None)
+
+
+@lru_cache(maxsize=1024)
 def _parts(rest: str) -> tuple[Any, Any, str | None]:
     """Split the rest of a Jepsen log line into function, value and error.
 
@@ -131,8 +153,7 @@ def _parts(rest: str) -> tuple[Any, Any, str | None]:
     f, tab, after = rest.partition("\t")
     text, _, error = after.partition("\t")
     if tab:
-        values = [next((value for _, value in edn.read_all(part)), None) for part in (f, text)]
-        return values[0], values[1], error.strip().removeprefix(":") or None
+        return _first(f), _first(text), error.strip().removeprefix(":") or None
     found = edn.read_all(rest)
     pair = [value for _, value in islice(found, 2)]
     try:

@@ -27,7 +27,7 @@ from checker.search.round_robin import ProgressReport, search_all
 from checker.search.wgl import SearchResult
 from checker.verdict import ClaimResult, Finding, Verdict
 
-#: How long all keys are searched in this process first. Starting a subprocess takes longer.
+#: The CPU time for which all keys are searched in this process first. Starting a subprocess takes longer.
 IN_PROCESS_S = 0.2
 
 #: The most findings that are reported. `numbers` counts them all.
@@ -65,7 +65,7 @@ def check(
     state.decide_by_rule(known)
     # A user's model may never return from a step. But one defined in `__main__` can run only in this process.
     if model in MODELS or all(len(state.keys[number]) <= SMALL_KEY_CALLS_MAX for number in state.open):
-        state.try_in_process(known)
+        state.try_in_process(known, deadline)
     if not state.violations and state.open:
         numbers = list(state.open)
         task = [state.keys[number] for number in numbers], model, settings
@@ -113,14 +113,14 @@ class _State:
                 self.violations += 1
                 self.findings.append(of_contradiction(self.names[number], calls, fits))
 
-    def try_in_process(self, model: Model) -> None:
+    def try_in_process(self, model: Model, deadline: float) -> None:
         """Decide the easy keys by searching round-robin in this process for up to `IN_PROCESS_S` seconds."""
-        end = time.monotonic() + IN_PROCESS_S
+        end, deadline = time.thread_time() + IN_PROCESS_S, max(deadline, time.monotonic() + IN_PROCESS_S)
         numbers = list(self.open)
         for report in search_all([self.keys[number] for number in numbers], model):
             if report.found is not None and report.found.fits is not None:
                 self.take(ProgressReport(numbers[report.number], report.found), "")
-            if self.violations or time.monotonic() > end:
+            if self.violations or time.thread_time() > end or time.monotonic() > deadline:
                 return
 
     def take(self, report: ProgressReport, reason: str) -> None:

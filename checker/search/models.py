@@ -483,6 +483,8 @@ def create(name: str, settings: Mapping[str, Any] | None = None) -> Model:
 
 
 def hashable(value: Any) -> Hashable:
+    if value is None or type(value) is int:
+        return value
     if isinstance(value, list | tuple):
         return tuple(map(hashable, value))
     if isinstance(value, set | frozenset):

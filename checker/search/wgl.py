@@ -4,7 +4,7 @@ The calls and returns of one key form a linked list in history order. Any call b
 next. The search takes one, removes it and its return from the list, continues from the new state, and backtracks at a
 dead end. It caches every configuration (calls taken, state) and never explores one twice.
 
-Five optimisations keep it small without losing completeness:
+Six optimisations keep it small without losing completeness:
 
 1. A read-only call that matches the current state is taken immediately. It affects no other call, so any order that
    takes it later could take it now.
@@ -14,6 +14,8 @@ Five optimisations keep it small without losing completeness:
    a short one.
 5. A state is not left if a call needs it and ends before any call could restore it. Discovering this only at that
    call's return would first try all orders of the other calls.
+6. A configuration is skipped if a cached one differs only in having used fewer of its calls of unknown outcome. Those
+   calls are optional, so the cached one has all of its continuations.
 
 Calls of unknown outcome have no return. They remain candidates forever, which is what makes the problem hard, and need
 not be taken at all. So one that would change nothing is not taken.
@@ -34,6 +36,9 @@ STEPS = 1 << 16
 
 #: How many list entries to look ahead for a call that can restore a state.
 AHEAD_MAX = 256
+
+#: How many cached configurations are compared with a new one, for rule 6.
+RIVALS_MAX = 64
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +124,8 @@ class Search:
         self._demands = preconditions(calls, model)
         self._order: list[int] = []
         self._seen: set[tuple[_Taken, Hashable]] = set()
+        #: The `open` sets of the first cached configurations, by all their other parts.
+        self._rivals: dict[tuple[int, int, Hashable], list[int]] | None = {} if unended else None
         self._choices: list[_Choice] = []
         self._known = 0
         self._best = SearchResult(None, (), None, model.initial, 0)
@@ -164,13 +171,25 @@ class Search:
             entry = following
         if entry == head:
             self._best = SearchResult(True, tuple(self._order), None, state, 0)
-        elif (taken, state) in self._seen:
+        elif (taken, state) in self._seen or self._is_dominated(taken, state):
             self._drop_to(before)
         else:
             self._seen.add((taken, state))
             order = sorted(candidates.values(), key=lambda number: (calls[number].end, number))
             at = _Arrival(state, taken, before)
             self._choices.append(_Choice(at, self._ways(state, order), entry - self._count))
+
+    def _is_dominated(self, taken: _Taken, state: Hashable) -> bool:
+        """Apply rule 6. A configuration that is not dominated is remembered as a rival of later ones."""
+        if self._rivals is None:
+            return False
+        rivals, unused = self._rivals.setdefault((taken.upto, taken.beyond, state), []), ~taken.open
+        for rival in rivals:
+            if not rival & unused:
+                return True
+        if len(rivals) < RIVALS_MAX:
+            rivals.append(taken.open)
+        return False
 
     def _choose(self) -> None:
         """Try the next untried call at the latest backtracking point, or backtrack if none is left."""

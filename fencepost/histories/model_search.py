@@ -15,7 +15,7 @@ from checker.formats.call_pairing import calls, named_for
 from checker.history import HistoryError, Operation
 from checker.search import REENTRANT, Budget, Call, ModelError, create
 from checker.search import check as search
-from checker.search.models import MODELS
+from checker.search.models import BLANK, MODELS
 from checker.unknown_outcomes import settle
 from cluster import registry
 from fencepost.exits import UserError
@@ -108,12 +108,29 @@ def _searched(found: Sequence[Call], how: Reading, warnings: tuple[str, ...], st
     return checker.Results({"linearizable": result}, outcomes, {}, seconds, (*warnings, *_advice(found, result, how)))
 
 
+def _may_see_initial_zero(found: Sequence[Call]) -> bool:
+    """Return whether a call that starts before its register's first write has ended expects 0 or an empty value."""
+    written: dict[Any, int] = {}
+    for call in sorted(found, key=lambda call: call.start):
+        if call.outcome == "fail" or call.start > written.get(call.key, call.start):
+            continue
+        if (
+            call.f != "write"
+            and (seen := call.value[0] if call.f == "cas" else call.result) is not None
+            and seen in BLANK
+        ):
+            return True
+        if call.f == "write" and call.outcome == "ok":
+            written[call.key] = min(call.end, written.get(call.key, call.end))
+    return False
+
+
 def _advice(found: Sequence[Call], result: checker.ClaimResult, how: Reading) -> Iterator[str]:
     """Yield warnings where another initial value or model would change the verdict."""
     assert how.model is not None
     budget = Budget(min(ADVICE_S, how.seconds), how.megabytes)
     guessed = how.model in ("register", "cas-register") and "first" not in how.settings
-    if guessed and result.verdict is checker.Verdict.VALID:
+    if guessed and result.verdict is checker.Verdict.VALID and _may_see_initial_zero(found):
         from_nil = search(found, how.model, budget, {**how.settings, "first": None}).verdict
         if from_nil is not checker.Verdict.VALID:
             effect = "is" if from_nil is checker.Verdict.INVALID else "may be"

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import tzinfo
+from typing import Any
 
 import regex
 
@@ -27,6 +29,8 @@ FILE_NAME = "log_file"
 #: The CPU time that a regular expression may use at once, and what each character searched adds back to that.
 REGEX_BUDGET_S = 1.0
 REGEX_S_PER_CHARACTER = 20e-6
+#: A search that cannot take more steps than this needs no timeout.
+REGEX_STEPS = 1e8
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +53,7 @@ class Regex:
         except (regex.error, RecursionError, OverflowError) as problem:
             raise ValueError(str(problem)) from None
         self.needles = needles.of_regex(text)
+        self._harmless_length = int(REGEX_STEPS ** (1 / (1 + _choices(needles.parse(text)))))
         self._budget_s = REGEX_BUDGET_S
         self._clock: Callable[[], float] = time.perf_counter
 
@@ -58,7 +63,11 @@ class Regex:
             return None
         started = self._clock()
         try:
-            found = self._compiled.search(text, timeout=REGEX_BUDGET_S)
+            # A timeout costs a system call, which takes longer than most searches.
+            if len(text) < self._harmless_length:
+                found = self._compiled.search(text)
+            else:
+                found = self._compiled.search(text, timeout=REGEX_BUDGET_S)
             budget_s = self._budget_s + len(text) * REGEX_S_PER_CHARACTER - (self._clock() - started)
             self._budget_s = REGEX_BUDGET_S if budget_s > REGEX_BUDGET_S else budget_s
             if budget_s < 0:
@@ -77,6 +86,22 @@ class Regex:
         if self._clock is time.thread_time:
             raise TimeoutError
         self._clock, self._budget_s = time.thread_time, REGEX_BUDGET_S / 2
+
+
+def _choices(items: Any) -> float:
+    """Count the repetitions of fixed patterns in a syntax tree; infinite if anything else can backtrack.
+
+    A search of n characters then takes about n ** (1 + choices) steps at most.
+    """
+    count = 0.0 if items is not None else math.inf
+    for code, argument in items or ():
+        if code.name == "SUBPATTERN":
+            count += _choices(argument[3])
+        elif code.name in needles.REPEATS:
+            count += math.inf if _choices(argument[2]) else 1
+        elif code.name not in ("LITERAL", "NOT_LITERAL", "ANY", "IN", "AT"):
+            return math.inf
+    return count
 
 
 class Wildcard:

@@ -51,6 +51,8 @@ NO_KEY = "\0"
 #: How long a process that has restarted may log before it asks for the lock.
 START_UP_NS = 5 * NANOSECONDS
 
+_NOT_HOLDING, _RELEASING = (ASKS, REFUSED), (RELEASES, RELEASED)
+
 #: A host and a process.
 Who = tuple[str, str]
 
@@ -148,17 +150,18 @@ class _Log:
 
     def add(self, client: _Client, line: Line, event: str) -> None:
         hold = client.hold
-        if hold is not None and hold.overtaken is not None and hold.resumed is None:
-            hold.resumed = line.time
-        if hold is not None and hold.overtaken is None and event in (ASKS, REFUSED):
-            hold.stood_down = True
+        if hold is not None and hold.release is None:
+            if hold.overtaken is None:
+                hold.stood_down |= event in _NOT_HOLDING
+            elif hold.resumed is None:
+                hold.resumed = line.time
         if event == ASKS:
             client.asked = line
         elif event == REFUSED:
             self._acquire(client, line).outcome = "fail"
             if hold is not None and hold.release is None and hold.overtaken is not None:
                 client.hold = None
-        elif event in (RELEASES, RELEASED):
+        elif event in _RELEASING:
             self._release(client, line)
         elif hold is None or hold.release is not None or (event == GRANTED and _has_lapsed(hold, line)):
             self._grant(client, line)

@@ -25,7 +25,7 @@ _WORDS = re.compile(r"[^\W\d]+(?: [^\W\d]+)*")
 _PRINTED = ("true", "false", "none", "nan", "inf")
 #: POSIX classes and fuzzy matches, which `re` accepts with another meaning.
 _READ_AS_LITERALS = re.compile(r"\[:\^?[a-zA-Z]|(?<!\\)\{[\d\s<=,+]*[dies]")
-_REPEATS = ("MAX_REPEAT", "MIN_REPEAT", "POSSESSIVE_REPEAT")
+REPEATS = ("MAX_REPEAT", "MIN_REPEAT", "POSSESSIVE_REPEAT")
 
 
 class Needles(NamedTuple):
@@ -65,13 +65,18 @@ def of_literals(texts: Iterable[str]) -> Needles | None:
 
 
 def of_regex(text: str) -> Needles | None:
-    """Return the needles of a regular expression, or None if it has none or uses syntax that only `regex` knows."""
+    """Return the needles of a regular expression, or None if none are known."""
+    parsed = parse(text)
+    return None if parsed is None else _of_sequence(parsed, bool(parsed.state.flags & re.IGNORECASE))
+
+
+def parse(text: str) -> Any:
+    """Return the syntax tree of a regular expression, or None if it uses syntax that only `regex` knows."""
     if _READ_AS_LITERALS.search(text):
         return None
     try:
         with warnings.catch_warnings(action="error"):
-            parsed = _parser.parse(text)
-        return _of_sequence(parsed, bool(parsed.state.flags & re.IGNORECASE))
+            return _parser.parse(text)
     except (re.error, Warning, RecursionError, OverflowError, ValueError):
         return None
 
@@ -84,7 +89,7 @@ def _of_sequence(items: Iterable[tuple[Any, Any]], any_case: bool) -> Needles | 
             found.append(_of_sequence(argument[3], any_case or bool(argument[1] & re.IGNORECASE)))
         elif code.name == "ATOMIC_GROUP":
             found.append(_of_sequence(argument, any_case))
-        elif code.name in _REPEATS and argument[0] > 0:
+        elif code.name in REPEATS and argument[0] > 0:
             found.append(_of_sequence(argument[2], any_case))
         elif code.name == "BRANCH":
             found.append(either([_of_sequence(branch, any_case) for branch in argument[1]]))

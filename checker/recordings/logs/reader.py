@@ -150,7 +150,7 @@ class _Matcher:
         self._fragments: list[str] = []
         self._number: int | None = None
         self._names = [source for source in (*meaning.process, meaning.host) if isinstance(source, str)]
-        self._writers: dict[tuple[str | None, ...], Who] = {}
+        self._writers: dict[tuple[object, ...], Who] = {}
 
     @contextlib.contextmanager
     def opened(self, path: Path, *, filtered: bool) -> Iterator[Iterator[tuple[int, Fields, Rule | None]]]:
@@ -186,58 +186,61 @@ class _Matcher:
         return found
 
     def _matches(self, found: Iterable[tuple[int, Fields]], file: str) -> Iterator[tuple[int, Fields, Rule | None]]:
-        for self._number, fields in found:
+        """Pair each entry with the first rule that matches it, and add the named groups to its fields."""
+        patterns, event, unmatched = self.meaning.patterns, self.meaning.event, self._unmatched
+        rules = [(rule, rule.pattern.match) for rule in self.rules]
+        for number, fields in found:
+            self._number, self._last = number, fields
             fields[FILE_NAME] = file
             fields.setdefault(FILE, file)
-            yield self._number, fields, self._match(fields)
-
-    def _match(self, fields: Fields) -> Rule | None:
-        """Return the first rule that matches, and add the named groups to `fields`."""
-        self._last = fields
-        for pattern in self.meaning.patterns:
-            if (groups := pattern.match(str(fields.get(MESSAGE, "")))) is not None:
-                fields.update(groups)
-                break
-        if (value := lookup(fields, self.meaning.event)) is None:
-            return None
-        text = str(value).strip()
-        for rule in self.rules:
-            if (groups := rule.pattern.match(text)) is not None:
-                fields.update(groups)
-                return rule
-        if len(self._unmatched) < EXAMPLES_MAX:
-            self._unmatched[text[:120]] = None
-        return None
+            for pattern in patterns:
+                if (groups := pattern.match(str(fields.get(MESSAGE, "")))) is not None:
+                    fields.update(groups)
+                    break
+            if (value := fields[event] if event in fields else lookup(fields, event)) is None:
+                yield number, fields, None
+                continue
+            text = str(value).strip()
+            for rule, match in rules:
+                if (groups := match(text)) is not None:
+                    fields.update(groups)
+                    yield number, fields, rule
+                    break
+            else:
+                if len(unmatched) < EXAMPLES_MAX:
+                    unmatched[text[:120]] = None
+                yield number, fields, None
 
     def _line(self, fields: Fields, rule: Rule) -> Line:
         meaning = self.meaning
         time = _value(fields, meaning.time) or _needed(fields, meaning.time, rule)
         base, offset, resolution = timestamps.split(time, meaning.time_format)
         who = self.writer(fields, rule)
-        lease = None
-        if meaning.lease is not None and rule.event in (ASKS, GRANTED):
-            lease = _lease(_needed(fields, meaning.lease, rule))
         if (key := _value(fields, meaning.key)) is None:
             key = NO_KEY if rule.event in (HOLDS, RELEASES, RELEASED) else _needed(fields, meaning.key, rule)
         line = Line(base, offset, resolution, rule, sys.intern(key), who, fields[FILE_NAME], None)
-        if isinstance(lease, float):
-            line.lease_s = lease
-        elif lease is not None:
-            self.expiries.append((line, lease))
+        if meaning.lease is not None and rule.event in (ASKS, GRANTED):
+            if isinstance(lease := _lease(_needed(fields, meaning.lease, rule)), float):
+                line.lease_s = lease
+            else:
+                self.expiries.append((line, lease))
         return line
 
     def writer(self, fields: Fields, rule: Rule | None = None) -> Who:
         """Return the host and the process of a line. Raises HistoryError if it matches a `rule` and lacks a field."""
-        values = tuple([_value(fields, name) for name in self._names])
-        if rule is not None and None in values:
-            _needed(fields, self._names[values.index(None)], rule)
-        if (who := self._writers.get(values)) is None:
-            meaning = self.meaning
-            process = " ".join(f"{_label(source)}{_value(fields, source)}" for source in meaning.process)
-            who = self._writers[values] = (
-                process if meaning.host is None else str(_value(fields, meaning.host)),
-                process,
-            )
+        values = tuple(map(fields.get, self._names))
+        try:
+            return self._writers[values]
+        except (KeyError, TypeError):
+            pass
+        if rule is not None:
+            for name in self._names:
+                _needed(fields, name, rule)
+        meaning = self.meaning
+        process = " ".join(f"{_label(source)}{_value(fields, source)}" for source in meaning.process)
+        who = sys.intern(process if meaning.host is None else str(_value(fields, meaning.host))), sys.intern(process)
+        if all(type(value) in (str, int) for value in values):
+            self._writers[values] = who
         return who
 
     def warnings(self) -> Iterator[str]:
@@ -272,7 +275,7 @@ class _Matcher:
 
 
 def _value(fields: Fields, source: Source) -> str | None:
-    if isinstance(source, Constant):
+    if not isinstance(source, str):
         return source.value.strip()
     if type(found := fields.get(source)) is str:
         return found.strip()

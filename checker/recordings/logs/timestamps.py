@@ -52,6 +52,8 @@ _COMPACT = re.compile(
 )
 _NUMBER = re.compile(r"\d{1,20}(?:\.\d{1,20})?(?:[eE]\+?\d\d?)?", re.ASCII)
 
+#: A timestamp whose first colons are those of its time of day.
+_AROUND_SECONDS = re.compile(r"([^:]*\d:\d\d:)([0-5]\d)(?:[.,](\d{1,9}))?+(?![\d:])(.*)", re.ASCII)
 #: Seconds, milli-, micro- or nanoseconds since 1970, from 2001 on.
 _PLAIN_NUMBER = re.compile(r"[1-9]\d{9}(?:\d{3}){0,3}(?:\.\d+)?", re.ASCII)
 
@@ -109,12 +111,11 @@ _RESOLUTIONS = [10 ** (9 - digits) for digits in range(10)]
 
 def find(line: str) -> tuple[int, int] | None:
     """Return the span of the first timestamp in a line."""
-    start = int(line.startswith("["))
-    if line[start : start + 8].replace(".", "0").isdigit() and (
-        number := _EPOCH_IN_TEXT.match(line, start) or _COMPACT.match(line, start)
-    ):
-        return number.span()
-    if time := _TIME.search(line):
+    if line[2:7].replace(".", "0", 1).isdigit():
+        start = int(line.startswith("["))
+        if number := _EPOCH_IN_TEXT.match(line, start) or _COMPACT.match(line, start):
+            return number.span()
+    if time := _TIME.search(line, line.find(":") - 2):
         return _extent(line, time)[1:]
     return number.span() if (number := _COMPACT.search(line) or _EPOCH_IN_TEXT.search(line)) else None
 
@@ -155,12 +156,11 @@ def split(text: str, time_format: str | None = None) -> tuple[Timestamp, int, in
     The lines of one minute share their base, so the date and zone are parsed once for all of them.
     """
     if time_format is None:
-        if (time := _TIME.search(text)) and time["second"] < "60":
-            digits, (start, end) = time["fraction"] or "", time.span("second")
-            base = _minute(text[:start], text[end + len(digits) + 1 :] if digits else text[end:])
-            if base is not None:
-                resolution = _RESOLUTIONS[len(digits := digits[:9])]
-                return base, int(time["second"] + digits) * resolution, resolution
+        if time := _AROUND_SECONDS.fullmatch(text):
+            before, second, digits, after = time.groups("")
+            if (base := _minute(before, after)) is not None:
+                resolution = _RESOLUTIONS[len(digits)]
+                return base, int(second + digits) * resolution, resolution
         elif _PLAIN_NUMBER.fullmatch(text) and len(digits := text.removesuffix(".0").replace(".", "")) <= 19:
             resolution = _RESOLUTIONS[len(digits) - 10]
             return _START_OF_1970, int(digits) * resolution, resolution

@@ -71,12 +71,10 @@ class TestEdn:
             list(edn.read_all(text))
         assert raised.value.line == line
 
-    def test_depth_is_no_matter(self) -> None:
-        depth = 100_000
-        ((_, value),) = edn.read_all("[" * depth + "]" * depth)
-        while value:
-            (value,) = value
-        assert value == []
+    def test_depth_is_limited(self) -> None:
+        assert len(list(edn.read_all("[" * edn.DEPTH_MAX + "]" * edn.DEPTH_MAX))) == 1
+        with pytest.raises(HistoryError, match="nested too deeply"):
+            list(edn.read_all("[" * 100_000 + "]" * 100_000))
 
 
 def write(tmp_path: Path, text: str) -> Path:

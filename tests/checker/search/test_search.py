@@ -108,6 +108,23 @@ def _replay(calls: Sequence[Call], order: Sequence[int], model: Model) -> None:
         assert all(calls[later].end > calls[number].start for later in order[place + 1 :])
 
 
+@pytest.mark.parametrize("name", ["cas-register", "mutex", "fifo-queue", "set"])
+def test_the_search_agrees_when_half_of_the_outcomes_are_unknown(name: str) -> None:
+    rng, model = random.Random(name), create(name)
+    for _ in range(PER_MODEL):
+        calls = [
+            replace(call, outcome="info", end=OPEN, result=None, error=None) if rng.random() < 0.4 else call
+            for call in random_calls(rng, name, rng.randint(4, 8))
+        ]
+        assert wgl.search(calls, model).fits is try_everything(calls, model), [call.describe() for call in calls]
+
+
+def test_the_subsets_of_unknown_writes_are_not_tried() -> None:
+    writes = [Call(n, "write", n, None, "info", n, OPEN) for n in range(1, 21)]
+    found = wgl.Search([*writes, Call(0, "read", None, 99, "ok", 30, 31)], create("register")).resume(20_000)
+    assert found.fits is False
+
+
 def crowd() -> list[Call]:
     """Who reads nothing comes before all writes, and ends after them."""
     writes = [Call(n, "write", n % 5, None, "ok", n, 200 + n) for n in range(1, 60)]

@@ -198,3 +198,39 @@ def test_the_advice_for_lin_kv_gives_right_verdicts(check, seed):
     assert check(f"h {advice}")[0] == 0
     stale = edn((999, "write", "[0 7]"), (999, "write", "[0 8]"), (999, "read", "[0 7]"))
     assert check(f"h {advice}", {"h": lin_kv(seed) + stale})[0] == 1
+
+
+@pytest.mark.parametrize(("depth", "code"), [(190, 0), (600, 254), (2000, 254)])
+@pytest.mark.parametrize(
+    ("layout", "opening", "closing"),
+    [
+        ("{:process 0 :type :TYPE :f :write :value VALUE}", "[", "]"),
+        ("{:process 0 :type :TYPE :f :write :value VALUE}", "{:a ", "}"),
+        ("{:process 0 :type :TYPE :f :write :value 1 :error VALUE}", "#{", "}"),
+        ("0\t:TYPE\t:write\tVALUE", "[", "]"),
+        ('{"process": 0, "type": "TYPE", "f": "write", "value": VALUE}', '{"a":', "}"),
+        ('{"index": 0, "time": 0, "process": 0, "type": "TYPE", "f": "write", "value": VALUE}', '{"a":', "}"),
+    ],
+)
+def test_deep_values_are_checked_or_refused_in_every_format(check, layout, opening, closing, depth, code):
+    line = layout.replace("VALUE", f"{opening * depth}1{closing * depth}") + "\n"
+    found, output = check("h --model register", {"h": line.replace("TYPE", "invoke") + line.replace("TYPE", "ok")})
+    assert (found, "nested too deeply" in output) == (code, code == 254), output
+
+
+@pytest.mark.parametrize(
+    ("script", "warns"),
+    [
+        ("0i:read 0o:read", True),
+        ("1i:write 0i:read 1o:write 0o:read", True),
+        ("1i:write 1o:write 0i:read 0o:read", False),
+    ],
+)
+def test_a_register_that_must_have_started_at_zero_gets_a_warning(check, script, warns):
+    written = 1 if warns else 0
+    lines = [
+        f"{word[0]}\t:{'invoke' if word[1] == 'i' else 'ok'}\t:{word[3:]}\t{written if 'write' in word else 0}\n"
+        for word in script.split()
+    ]
+    found, output = check("h --model register", {"h": "".join(lines)})
+    assert (found, "--initial nil" in output) == (0, warns), output
