@@ -4,7 +4,7 @@ The calls and returns of one key form a linked list in history order. Any call b
 next. The search takes one, removes it and its return from the list, continues from the new state, and backtracks at a
 dead end. It caches every configuration (calls taken, state) and never explores one twice.
 
-Six optimisations keep it small without losing completeness:
+Seven optimisations keep it small without losing completeness:
 
 1. A read-only call that matches the current state is taken immediately. It affects no other call, so any order that
    takes it later could take it now.
@@ -16,6 +16,8 @@ Six optimisations keep it small without losing completeness:
    call's return would first try all orders of the other calls.
 6. A configuration is skipped if a cached one differs only in having used fewer of its calls of unknown outcome. Those
    calls are optional, so the cached one has all of its continuations.
+7. A call does not directly follow one of unknown outcome if it leads to the same state without it. Rule 6 would skip
+   that configuration too, but only if the shorter way had been tried first.
 
 Calls of unknown outcome have no return. They remain candidates forever, which is what makes the problem hard, and need
 not be taken at all. So one that would change nothing is not taken.
@@ -177,7 +179,9 @@ class Search:
             self._seen.add((taken, state))
             order = sorted(candidates.values(), key=lambda number: (calls[number].end, number))
             at = _Arrival(state, taken, before)
-            self._choices.append(_Choice(at, self._ways(state, order), entry - self._count))
+            detour = len(self._order) == before + 1 and calls[self._order[-1]].end == OPEN and self._choices
+            ways = self._ways(state, order, self._choices[-1].at if detour else None)
+            self._choices.append(_Choice(at, ways, entry - self._count))
 
     def _is_dominated(self, taken: _Taken, state: Hashable) -> bool:
         """Apply rule 6. A configuration that is not dominated is remembered as a rival of later ones."""
@@ -209,10 +213,15 @@ class Search:
         self._choices.pop()
         self._drop_to(at.before)
 
-    def _ways(self, state: Hashable, candidates: Sequence[int]) -> Iterator[tuple[int, Hashable]]:
+    def _ways(
+        self, state: Hashable, candidates: Sequence[int], shortcut: _Arrival | None
+    ) -> Iterator[tuple[int, Hashable]]:
+        """Yield each step from `state`. `shortcut` is the point before the last call, if its outcome is unknown."""
         for number in candidates:
             call = self._calls[number]
             for after in self._model.step(state, call):
+                if shortcut is not None and after in self._model.step(shortcut.state, call):
+                    continue
                 if after == state:
                     if call.end < OPEN:
                         yield number, after
