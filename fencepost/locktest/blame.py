@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from functools import cached_property
 
 from checker import Finding
+from checker.claims.catalog import OF_SEVERAL
 from checker.history import OPEN, History, Operation
 from checker.timeline import Timeline
 from cluster.wire.log import Record
@@ -83,8 +84,27 @@ class Blame:
             for request in self.requests(call)
             if request.label not in _AFTERMATH
             if (arrival := self.arrival(request)) is not None and first <= arrival <= last
+            if self.finding.claim not in OF_SEVERAL or self._is_stale(call, request, arrival)
         ]
         return max(between)[-1] if between else None
+
+    def _is_stale(self, release: Operation, request: Record, arrival: int) -> bool:
+        """Return whether a release request is repeated or outlived its lease. Other holders may release at any time."""
+        own = [one for one in self.history.by_key[release.key] if self.client(one) == self.client(release)]
+        earlier = [one for one in own if one.index < release.index and one.f in ("acquire", "release")]
+        if not earlier or earlier[-1].f == "release":
+            return True
+        retried = any(one.label == request.label and one.index < request.index for one in self.requests(release))
+        return retried or arrival > start_of(earlier[-1]) + (earlier[-1].lease_ns or 0)
+
+    @property
+    def shape(self) -> str | None:
+        """How overlapping grants came about, if that is telling: all in one client, or by concurrent acquires."""
+        if len(self.grants) < 2 or self.foreign_release is not None:
+            return None
+        if len(set(map(self.client, self.grants))) == 1:
+            return "one client"
+        return "race" if start_of(self.grants[-1]) < end_of(self.grants[-2]) else None
 
     @property
     def request(self) -> Record | None:

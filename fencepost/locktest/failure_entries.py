@@ -25,6 +25,7 @@ class _Entry:
     """A failure, and the evidence by which it is matched with others.
 
     `call` and `labels` name the call and the requests at fault. `violated` has all claims that its run violated.
+    `shape` is `Blame.shape`.
     """
 
     failure: Failure
@@ -32,6 +33,7 @@ class _Entry:
     call: str | None = None
     labels: frozenset[str] = frozenset()
     violated: tuple[str, ...] = ()
+    shape: str | None = None
 
 
 def entries(findings: Findings, folder: Path, root: Path) -> list[Failure]:
@@ -72,9 +74,11 @@ def _same_bug(first: _Entry, other: _Entry) -> bool:
         # Two fault-free cases seldom have the same lesser problem for one reason.
         return other.cause.claim != first.cause.claim or other.cause.claim in EXCLUSION or not other.cause.faultless
     mistakes = [one.failure.mistake.name for one in (first, other) if one.failure.mistake is not None]
-    if first.call != other.call or len(set(mistakes)) > 1:
+    if len(set(mistakes)) > 1:
         return False
-    return len(mistakes) > 1 or not first.labels.isdisjoint(other.labels)
+    if first.shape is not None and (first.shape, first.cause.claim) == (other.shape, other.cause.claim):
+        return True
+    return first.call == other.call and (len(mistakes) > 1 or not first.labels.isdisjoint(other.labels))
 
 
 def _of_check(name: str, check: CheckResult) -> Failure:
@@ -103,7 +107,8 @@ def _of_cause(cause: Cause, attempts: Sequence[Attempt], findings: Findings, fol
     )
     if blame.request is not None:
         labels.add(blame.request.label)
-    return _Entry(failure, cause, None if blame.call is None else blame.call.f, frozenset(labels), attempt.violated)
+    call = None if blame.call is None else blame.call.f
+    return _Entry(failure, cause, call, frozenset(labels), attempt.violated, blame.shape)
 
 
 def _trigger(cause: Cause, requests: str) -> Trigger:

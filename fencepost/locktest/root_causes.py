@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from checker import Finding, Verdict
+from checker.claims.catalog import EXCLUSION
 from checker.severity import worst_first
 from cluster.wire import log
 from fencepost.locktest.blame import Blame
@@ -86,7 +87,8 @@ def repeats(cause: Cause, root: Cause, *, cautious: bool) -> bool:
     """Return whether `cause` is the fault-free failure `root` again: what breaks without a fault breaks with one too.
 
     The same violation in another situation may also be a second bug, which accepting the first must not hide. A
-    `cautious` caller keeps it apart, unless the lock fails even in plain use and no request is to blame.
+    `cautious` caller keeps it apart, unless the lock fails even in plain use and no request is to blame. Any caller
+    keeps a lesser problem at a request apart from one that takes a special case, such as a fractional lease.
 
     A race that free contention hit is also the one that a delayed request shows, and that case names the request.
     """
@@ -94,6 +96,8 @@ def repeats(cause: Cause, root: Cause, *, cautious: bool) -> bool:
         return False
     if not root.faultless:
         return cause.origin == CONTENTION and bool(root.late)
-    if not cautious or (cause.origin, cause.late) == (root.origin, root.late):
+    if (cause.origin, cause.late) == (root.origin, root.late):
         return True
-    return cause.late is None and root.origin == NO_FAULT
+    if cautious:
+        return cause.late is None and root.origin == NO_FAULT
+    return cause.late is None or root.origin == NO_FAULT or root.claim in EXCLUSION

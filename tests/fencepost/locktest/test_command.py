@@ -249,6 +249,7 @@ def test_every_planted_lock_gets_its_verdict(name, tmp_path):
     result = result_of(tmp_path, f"planted:{name}")
     assert result["exit_code"] == int(name in BROKEN), result
     if name in BROKEN:
-        (failure,) = result["failures"]
+        *others, failure = result["failures"]
+        assert len(others) == (name == "LostWakeup")  # it has two bugs
         assert BROKEN[name] in failure["request"]
         assert failure["source"]["frames"][0]["file"] == "planted.py"

@@ -39,7 +39,7 @@ def blame(claim, text, **promises):
     history = History.of(script.events("\n".join(events)))
     results = checker.check(history, [claim], Options(promises=Promises(**promises)))
     assert results.violated == (claim,)
-    return Blame(results.claims[claim].findings[0], history, wire, 3)
+    return Blame(results.claims[claim].findings[0], history, wire, 4)
 
 
 def grant(client, lease_ms=9000):
@@ -115,3 +115,9 @@ def test_every_mistake_has_a_section_in_the_manual():
     assert {f"mistakes#{one.lower().replace(' ', '-')}" for one in headings} == {
         Mistake(name, "").page for name in mistakes.RULES
     }
+
+
+@pytest.mark.parametrize(("lease_ms", "blamed"), [(9000, False), (100, True)])
+def test_only_a_late_release_of_a_permit_is_blamed(lease_ms, blamed):
+    text = f"{grant(0, lease_ms)}; {grant(1)}; 0 release k; > 0 DEL; 0 ok; {grant(2)}; {grant(3)}"
+    assert (blame("permits", text, permits=2).foreign_release is not None) is blamed

@@ -8,6 +8,8 @@ from fencepost.locktest.tolerance import Tolerance
 from tests.fencepost.locktest.scripted_lock import LATE_RELEASE, SLOW, TWO_HOLDERS, result_of
 
 RACE = "release.DEL.hold-request"
+TWO_THREADS = "0 acquire k1\n0 ok\n0 acquire k1 thread=1\n0 ok"
+CONCURRENT = "0 acquire k1\n1 acquire k1\n0 ok\n1 ok"
 PROMISE = CheckResult("an unreleased lock", "stays", CheckStatus.WRONG, "available", "lease")
 EARLY = CheckResult("a second release", "frees the lock", CheckStatus.WRONG, "mutual-exclusion")
 
@@ -39,16 +41,16 @@ def test_a_failure_without_a_fault_absorbs_its_repeats(tmp_path, keep_going):
 
 
 def test_a_failure_without_a_fault_hides_no_race_from_a_suite(tmp_path):
-    result = result_of(tmp_path, {"overrun": TWO_HOLDERS, RACE: LATE_RELEASE}, keep_going=True)
+    result = result_of(tmp_path, {"overrun": TWO_HOLDERS, RACE: LATE_RELEASE}, only=("overrun", RACE), keep_going=True)
     assert entries(result) == [("mutual-exclusion", None), ("mutual-exclusion", "DEL in release")]
 
 
 @pytest.mark.parametrize("second", ["overrun", "holder-paused", "server-restart"])
 def test_an_accepted_failure_without_a_fault_accepts_none_in_another_situation(tmp_path, second):
-    rounded = {"fractional-lease": TWO_HOLDERS}
-    (known,) = result_of(tmp_path / "before", rounded, keep_going=True).parts
+    rounded, options = {"fractional-lease": TWO_HOLDERS}, {"keep_going": True, "only": ("fractional-lease", second)}
+    (known,) = result_of(tmp_path / "before", rounded, **options).parts
     tolerance = Tolerance(accepted={known.id: Accepted(known.id, "whole seconds only")})
-    result = result_of(tmp_path / "after", rounded | {second: TWO_HOLDERS}, (), tolerance, keep_going=True)
+    result = result_of(tmp_path / "after", rounded | {second: TWO_HOLDERS}, (), tolerance, **options)
     assert [part.cases for part in result.parts if part.tolerated is None] == [(second,)]
 
 
@@ -57,6 +59,26 @@ def test_an_availability_problem_ends_the_test_early_but_hides_no_race(tmp_path)
     assert entries(result) == [("mutual-exclusion", "DEL in release"), ("timely", None)]
     assert "acquire.SET.kill" not in ran(result)
     assert result.problems
+
+
+def test_a_problem_in_a_special_case_does_not_absorb_one_at_a_request(tmp_path):
+    result = result_of(tmp_path, {"wait-11s": SLOW, RACE: SLOW}, only=("wait-11s", RACE))
+    assert entries(result) == [("timely", None), ("timely", "DEL in release")]
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "count"),
+    [
+        (TWO_THREADS, TWO_THREADS, 1),
+        (CONCURRENT, CONCURRENT, 1),
+        (TWO_THREADS, CONCURRENT, 2),
+        (TWO_HOLDERS,) * 2 + (2,),
+    ],
+    ids=["threads", "races", "both", "no evidence"],
+)
+def test_overlaps_of_one_shape_are_one_bug(tmp_path, first, second, count):
+    histories = {"reuse": first, "holder-killed": second}
+    assert len(result_of(tmp_path, histories, only=("reuse", "holder-killed")).failures) == count
 
 
 def test_a_contradicted_promise_stands_alone(tmp_path):

@@ -1,4 +1,4 @@
-"""Typical hand-written Redis locks: three correct ones, and ten with one classic bug each."""
+"""Typical hand-written Redis locks: three correct ones, and ten with classic bugs."""
 
 import contextlib
 import threading
@@ -139,7 +139,7 @@ class GetThenRenew(Correct):
 
 
 class LostWakeup(Correct):
-    """Broken: a waiter is not woken if the holder releases just before the waiter's SUBSCRIBE."""
+    """Broken: a waiter misses a release just before its SUBSCRIBE. As a second bug, it sleeps through an expiry."""
 
     def sleep(self, key, seconds):
         with self.redis.pubsub() as channel:
