@@ -130,7 +130,7 @@ sentinel failover-timeout main {self.failover_timeout_ms}
         return shell(keep, node.data / "sentinel.conf", config, self.program)
 
     async def ready(self, address: Address, timeout: float) -> bool:
-        """Return whether the node is ready: a replica must be synchronized, and a sentinel able to fail over."""
+        """Return whether the node is ready: it must replicate, or as a sentinel be able to fail over."""
         try:
             says = await self.read_info(address, timeout)
         except NodeUnreachable:
@@ -139,7 +139,10 @@ sentinel failover-timeout main {self.failover_timeout_ms}
             primary = dict(re.findall(r"(\w+)=([^,]*)", says.get("master0", "")))
             knows_all = all(int(primary.get(kind, 0)) >= count for kind, count in self._expected.items())
             return primary.get("status") == "ok" and knows_all
-        return says.get("master_link_status") == "up" if role(says) == "replica" else says.get("loading") == "0"
+        if role(says) == "replica":
+            return says.get("master_link_status") == "up"
+        # After a partition, the former primary serves its old data until a sentinel demotes it.
+        return says.get("loading") == "0" and int(says.get("connected_slaves", 0)) >= self._expected.get("slaves", 0)
 
 
 def _quoted(path: Path) -> str:

@@ -55,7 +55,8 @@ Specs = Callable[[Aim], list[FaultSpec]]
 class ClusterFault:
     """One fault of the cluster cases. `title` has a placeholder for the target, unless the fault has none.
 
-    `specs` start once the locks are in their states. `before` are in effect while they get there.
+    `specs` start once the locks are in their states. `before` are in effect while they get there, and `throughout`
+    from then until the end.
     """
 
     name: str
@@ -63,6 +64,7 @@ class ClusterFault:
     title: str
     specs: Specs
     before: Specs = lambda _: []
+    throughout: Specs = lambda _: []
     #: Whether the target is lost to the other nodes, so that they must elect another leader if it leads.
     deposes: bool = False
     #: Whether a pass shows nothing unless the other nodes served while the fault lasted.
@@ -77,7 +79,8 @@ class ClusterFault:
 
 
 def _cut(links: Iterable[tuple[str, str]]) -> list[FaultSpec]:
-    return [FaultSpec(PARTITION, cuts=tuple(sorted(set(links))))]
+    cuts = tuple(sorted(set(links)))
+    return [FaultSpec(PARTITION, cuts=cuts)] if cuts else []
 
 
 def _links(aim: Aim, group: Sequence[str]) -> list[tuple[str, str]]:
@@ -155,7 +158,9 @@ LAGGING = replace(
     KILLED,
     name="lagging",
     title="{} is killed while another node lags",
-    before=lambda aim: _cut(_links(aim, aim.lagging)),
+    before=lambda aim: _cut(link for link in _links(aim, aim.lagging) if aim.node not in link),
+    # The kernel of a killed node would still deliver what it had sent.
+    throughout=lambda aim: _cut(link for link in _links(aim, aim.lagging) if aim.node in link),
 )
 STOPPED = ClusterFault("pause", PAUSED, "{} is paused", lambda aim: [FaultSpec(PAUSE, (aim.node,))], deposes=True)
 SLOWED = ClusterFault(

@@ -141,7 +141,7 @@ class Round:
         self.served = f"served{self.suffix}"
         #: The same client's next step, a lease later.
         self.settled = f"lease-passed{self.suffix}"
-        self.fault_ids = [f"fault{'-b' * place}{self.suffix}" for place in range(len(fault.specs(aim)))]
+        self.fault_ids = [f"fault{'-b' * place}{self.suffix}" for place in range(len(fault.specs(self._aimed(ROLES))))]
 
     def lane(self, offset: int, *, process: bool = False) -> Lane:
         """Return a new lane `offset` seats after the target's. With `process`, it is a process of its own."""
@@ -170,17 +170,21 @@ class Round:
             self.keys.append(Key(self, placement, copies[placement]))
         spare = Key(self, None, 1)
         self.warm = tuple(key.warm_up(self._previous) for key in (*self.keys, spare))
-        lag = f"lag{self.suffix}"
-        for spec in fault.before(self.aim):
-            script.faults.append(
-                replace(spec, id=lag, after=self.warm, until=(self.fault_ids[-1],), for_ns=_ns(RECOVERY_S), at_ns=0)
-            )
-            self.warm = (lag,)
+        early = []
+        for name, specs, until in (
+            ("cut", fault.throughout, (self.over,)),
+            ("lag", fault.before, tuple(self.fault_ids[-1:])),
+        ):
+            for spec in specs(self.aim):
+                lasts_ns = _ns(RECOVERY_S + script.fault_s)
+                early.append(id := name + self.suffix)
+                script.faults.append(replace(spec, id=id, after=self.warm, until=until, for_ns=lasts_ns, at_ns=0))
+                self.warm = (id,)
         if fault.restarts:
             self.warm = (spare.turns("writes", spare.rival, self.warm, SNAPSHOT_TURNS, retry_s=RECOVERY_S),)
         begin = f"begin{self.suffix}"
         self.struck = tuple(self.fault_ids[-1:]) or (begin,)
-        self.healed = (self.over, *(id + HEALED for id in self.fault_ids))
+        self.healed = (self.over, *(id + HEALED for id in (*early, *self.fault_ids)))
         for key in self.keys:
             assert key.placement is not None
             key.placement.state.script(key)
@@ -194,18 +198,20 @@ class Round:
         self._strike(prepared, delay_s)
 
     def _strike(self, after: tuple[str, ...], delay_s: float) -> None:
-        script, seats = self.script, self.script.seats
-        numbers = range(script.clients)
-        aim = self.aim._replace(
-            clients=tuple((client_name(number), seats[number % len(seats)]) for number in numbers),
-            inside=tuple(client_name(number) for number in numbers if number % len(seats) == self.seat),
-        )
-        for id, spec in zip(self.fault_ids, self.fault.specs(aim), strict=True):
+        script = self.script
+        for id, spec in zip(self.fault_ids, self.fault.specs(self._aimed(script.clients)), strict=True):
             lasts_ns = _ns(self.fault.for_s or script.fault_s)
             script.faults.append(
                 replace(spec, id=id, after=after, at_ns=_ns(delay_s), until=(self.over,), for_ns=lasts_ns)
             )
             after, delay_s = (id,), 0
+
+    def _aimed(self, clients: int) -> Aim:
+        numbers, seats = range(clients), self.script.seats
+        return self.aim._replace(
+            clients=tuple((client_name(number), seats[number % len(seats)]) for number in numbers),
+            inside=tuple(client_name(number) for number in numbers if number % len(seats) == self.seat),
+        )
 
 
 class Key:

@@ -65,11 +65,10 @@ def test_without_a_leader_each_node_gets_its_turn():
 )
 def test_a_fault_follows_the_roles_of_the_moment(library, target, roles, killed, lagging):
     plan = plan_of(library)
-    lag, *_, kill = plan.shared(Planned(faults.LAGGING, target), roles).case.scenario.nemesis
+    cut, *_, kill = plan.shared(Planned(faults.LAGGING, target), roles).case.scenario.nemesis
     assert kill.target == (killed,)
-    assert {
-        node for node in plan.nodes if sum(node == source for source, _ in lag.cuts) >= len(plan.nodes) - len(lagging)
-    } == lagging
+    assert {receiver for sender, receiver in cut.cuts if sender == killed} == lagging
+    assert cut.until == kill.until, "queued writes would reach the lagging nodes after the kill"
 
 
 def test_holders_and_rivals_are_on_both_sides_of_a_split():
