@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 
+from checker import run_warnings
 from checker.faults.fault_scope import FOREVER, nanoseconds
 from checker.operations import Operation, refused
 from cluster import systems
@@ -156,6 +157,7 @@ class Plan:
 
     def _requirements(self, round: Round, role: str | None) -> Iterator[Requirement]:
         held = [key for key in round.keys if key.placement == Placement(lock_states.HELD, inside=True)]
+        yield _all_faults_took_effect
         yield requirements.granted(held[0].id("own"), "the holder")
         if self.subject.adapter.makes_locks:
             yield requirements.blocked(held[0].id("rival"), "the competing client")
@@ -166,6 +168,12 @@ class Plan:
         # The fault may rightly end a lock that its client must keep alive.
         ended = requirements.answered if self.subject.kept_alive else requirements.refused
         yield ended(held[0].id(lock_states.ASK_AFTER), "after the fault, the competing client")
+
+
+def _all_faults_took_effect(evidence: Evidence) -> str | None:
+    """Require every fault of a case. Its minimum coverage is content with one of each kind."""
+    skipped = run_warnings.skipped_faults(evidence.history.events)
+    return next((f"a {kind} fault did not take effect: {reason}" for _, kind, reason in skipped), None)
 
 
 def _failed_over(asks: Sequence[str], settled: str, sharded: bool, evidence: Evidence) -> str | None:

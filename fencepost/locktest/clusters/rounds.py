@@ -172,8 +172,8 @@ class Round:
         self.warm = tuple(key.warm_up(self._previous) for key in (*self.keys, spare))
         early = []
         for name, specs, until in (
-            ("cut", fault.throughout, (self.over,)),
             ("lag", fault.before, tuple(self.fault_ids[-1:])),
+            ("cut", fault.throughout, (self.over,)),
         ):
             for spec in specs(self.aim):
                 lasts_ns = _ns(RECOVERY_S + script.fault_s)

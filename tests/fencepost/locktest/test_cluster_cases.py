@@ -65,7 +65,7 @@ def test_without_a_leader_each_node_gets_its_turn():
 )
 def test_a_fault_follows_the_roles_of_the_moment(library, target, roles, killed, lagging):
     plan = plan_of(library)
-    cut, *_, kill = plan.shared(Planned(faults.LAGGING, target), roles).case.scenario.nemesis
+    _, cut, *_, kill = plan.shared(Planned(faults.LAGGING, target), roles).case.scenario.nemesis
     assert kill.target == (killed,)
     assert {receiver for sender, receiver in cut.cuts if sender == killed} == lagging
     assert cut.until == kill.until, "queued writes would reach the lagging nodes after the kill"
