@@ -31,7 +31,7 @@ from nemesis.injector import Fault, FaultInjector, NeedsLookahead, Skipped, Supp
 from nemesis.kinds import FAILURES, MESSAGE_FAULTS
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FOR_NS_MIN, FaultSpec, Trigger
-from nemesis.step_signals import HEALED, TIMEOUT, Signals
+from nemesis.step_signals import HEALED, STARTED, TIMEOUT, Signals, on_applied
 from nemesis.triggers import await_trigger
 
 #: Undoing faults takes milliseconds, including node restarts. A place that takes this long is stuck.
@@ -147,6 +147,7 @@ class Nemesis:
     # ---- running one fault
 
     async def _perform(self, planned: PlannedFault) -> None:
+        on_applied.set(lambda: self._signal(planned, STARTED))
         if not planned.spec.waits_for or await self._signalled(planned):
             await self._inject_and_heal(planned)
         self._signal(planned)
@@ -154,6 +155,7 @@ class Nemesis:
 
     def _signal(self, planned: PlannedFault, suffix: str = "") -> None:
         if planned.spec.id is not None:
+            self._signals.from_fault(planned.spec.id + STARTED)  # the other signals imply it
             self._signals.from_fault(planned.spec.id + suffix)
 
     async def _signalled(self, planned: PlannedFault) -> bool:

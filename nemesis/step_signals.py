@@ -1,7 +1,8 @@
 """Named signals that let a scripted step or a fault wait for another one, rather than for a fixed time.
 
-A step with the id X signals `X.started` and, when it has finished, `X`. A fault with the id F signals `F` when it has
-taken effect and `F.healed` when it is over. A skipped step or fault emits both signals, so nothing waits forever.
+A step with the id X signals `X.started` and, when it has finished, `X`. A fault with the id F signals `F.started` when
+it has been applied, `F` when its effect is verified, and `F.healed` when it is over. A skipped step or fault emits all
+its signals, so nothing waits forever.
 """
 
 from __future__ import annotations
@@ -9,10 +10,19 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Iterable
+from contextvars import ContextVar
 
 STARTED, HEALED = ".started", ".healed"
 #: In `until` of a held message: the client has closed the connection, or its step has finished.
 TIMEOUT = "timeout"
+
+#: Emits `F.started` for the fault that the current task applies.
+on_applied: ContextVar[Callable[[], object]] = ContextVar("on_applied", default=lambda: None)
+
+
+def applied() -> None:
+    """Report that the current fault is in place. An injector calls this before a verification that takes time."""
+    on_applied.get()()
 
 
 class Signals:

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from cluster.places.base import Link, Place
 from cluster.plurals import counted
 from cluster.systems.base import MAIN_PORT
+from nemesis import step_signals
 from nemesis.faults.cut_tracker import CutLinks
 from nemesis.faults.link_probes import Probes, listing
 from nemesis.faults.link_selection import links_of, select_links
@@ -49,6 +50,7 @@ class Partitions:
         provable = self._provable.pop(fault.id)
         links, port = links_of(fault.detail["cuts"]), _port(fault.explicit)
         await self._cuts.add(fault.id, links, port)
+        step_signals.applied()
         slowest_s = max(provable.values())
         timeout_s = CUT_TIMEOUT_S if slowest_s < SLOW_S else SLOW_FACTOR * slowest_s
         leaks = await self._probes.passing(provable, timeout_s, port)

@@ -18,6 +18,7 @@ from cluster.places.base import Place, ProcessState
 from cluster.plurals import counted
 from cluster.systems.base import NodeUnreachable
 from cluster.systems.server import answers_probes
+from nemesis import step_signals
 from nemesis.faults.task_registry import BackgroundTasks, sleep_random
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CRASH_LOOP, KILL, PAUSE, STOP
@@ -106,6 +107,7 @@ class ProcessFaults(ABC):
         for node in fault.targets:
             self._holds.take(node, fault)
         await all_of(map(step, fault.targets))
+        step_signals.applied()
         states = await self._states(fault.targets)
         if others := {node: found for node, found in states.items() if found is not state}:
             raise Skipped(f"the targets should be {state}, but {self._describe(others)}")

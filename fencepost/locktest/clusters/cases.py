@@ -26,7 +26,7 @@ from nemesis.spec import CLIENTS_WITH_LINKS
 
 LEADER, FOLLOWER, PRIMARY, REPLICA = "leader", "follower", "primary", "replica"
 
-#: What is left of a short election timeout once a fault has been verified and the next call starts.
+#: The shortest election that is told apart from a slow call.
 INTERRUPTED_NS = 300_000_000
 
 #: The role of each node that reports one.

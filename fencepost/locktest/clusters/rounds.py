@@ -183,7 +183,8 @@ class Round:
         if fault.restarts:
             self.warm = (spare.turns("writes", spare.rival, self.warm, SNAPSHOT_TURNS, retry_s=RECOVERY_S),)
         begin = f"begin{self.suffix}"
-        self.struck = tuple(self.fault_ids[-1:]) or (begin,)
+        # A leader that has lost its majority may step down sooner than a partition can be verified.
+        self.struck = tuple(id + STARTED for id in self.fault_ids[-1:]) or (begin,)
         self.healed = (self.over, *(id + HEALED for id in (*early, *self.fault_ids)))
         for key in self.keys:
             assert key.placement is not None

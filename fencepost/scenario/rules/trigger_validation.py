@@ -23,7 +23,7 @@ def problems(scenario: Scenario) -> Iterator[Problem]:
             continue
         if name in signals or name == TIMEOUT or "." in name:
             yield Problem(f"{path}.id", repr(name), f"a unique name without a dot, other than {TIMEOUT!r}")
-        signals += [name, name + (STARTED if path in steps else HEALED)]
+        signals += [name, name + STARTED, *([] if path in steps else [name + HEALED])]
     waits = {f"{path}.after": step.after for path, step in steps.items()}
     for path, step in steps.items():
         waits[f"{path}.until"] = tuple(name for name in step.until if name != ANSWER)
@@ -64,7 +64,8 @@ def _cycles(scenario: Scenario) -> Iterator[Problem]:
             graph.add(step.id, step.id + STARTED)
     for fault in scenario.nemesis:
         if fault.id is not None:
-            graph.add(fault.id, *fault.waits_for)
+            graph.add(fault.id + STARTED, *fault.waits_for)
+            graph.add(fault.id, fault.id + STARTED)
             graph.add(fault.id + HEALED, fault.id)
     try:
         graph.prepare()

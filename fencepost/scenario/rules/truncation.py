@@ -56,7 +56,7 @@ def _without_events_of(dropped: Collection[str | None], scenario: Scenario) -> S
     """Remove all waits for the `dropped` faults from the scenario's steps and other faults."""
 
     def kept(events: tuple[str, ...]) -> tuple[str, ...]:
-        return tuple(event for event in events if event.removesuffix(".healed") not in dropped)
+        return tuple(event for event in events if event.partition(".")[0] not in dropped)
 
     steps = scenario.workload.steps and tuple(
         replace(one, after=kept(one.after), until=kept(one.until)) for one in scenario.workload.steps
