@@ -42,7 +42,7 @@ def image(client: docker.DockerClient, mutant: str) -> Iterator[str]:
     try:
         yield name
     finally:
-        client.images.remove(name, noprune=True)
+        client.images.remove(name, force=True, noprune=True)  # an interrupted test may still be stopping
 
 
 def _bytes(client: docker.DockerClient, root: psutil.Process, store: Path) -> int:

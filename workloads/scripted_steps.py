@@ -3,7 +3,7 @@
 Each client takes its steps in the order of the list. A step starts when its client is free, the signals in `after` have
 been given, its `when` trigger has fired and its time has come. A step that uses a grant also waits for the acquire of
 that name. It is skipped if that acquire got no grant, if its trigger was missed, or if a signal in
-`until` has been given.
+`until` has been given and it is not a release.
 """
 
 from __future__ import annotations
@@ -28,6 +28,8 @@ MOMENT = "moment"
 #: The event that passes a fault's signal to the script; see `nemesis.step_signals`.
 SIGNAL = "signal"
 RETRY_INTERVAL_NS = 300_000_000
+#: `until` never skips a release, which would leave its lock held. It cuts the remaining retries to this time.
+LAST_RETRIES_NS = 2_000_000_000
 
 #: Receives each signal of a step. It must be idempotent, since a generator may be asked twice.
 Notify = Callable[[str], object]
@@ -63,7 +65,7 @@ class _Script(msgspec.Struct, frozen=True):
             if step.client in busy:
                 continue
             due = all(name in script.signals for name in step.after) and script._due(step)
-            if due is None or (due and any(name in script.signals for name in step.until)):
+            if due is None or (due and step.do != "release" and script._is_over(step)):
                 script = script._skip(step, ctx.time)
                 continue
             busy.add(step.client)
@@ -100,12 +102,17 @@ class _Script(msgspec.Struct, frozen=True):
         step = running.pop(thread)
         if event.type == "invoke":
             return self._signal(step.id and f"{step.id}.started", ctx.time)
+        if step.do == "release" and self._is_over(step):
+            step = replace_fields(step, until=(), retry_ns=min(step.retry_ns, ctx.time - step.at_ns + LAST_RETRIES_NS))
         if (attempt := _next_attempt(step, event, ctx.time)) is not None:
             return replace(self, running=running, left=(attempt, *self.left))
         if step.turns and (rest := _rest_of_turns(step, event, ctx.time)):
             return replace(self, running=running, left=(*rest, *self.left))
         granted = {step.grant: names(event)} if step.do == "acquire" and step.grant is not None else {}
         return replace(self, running=running, grants={**self.grants, **granted})._signal(step.id, ctx.time)
+
+    def _is_over(self, step: Step) -> bool:
+        return any(name in self.signals for name in step.until)
 
     def _without(self, step: Step) -> _Script:
         return replace(self, left=tuple(one for one in self.left if one is not step))

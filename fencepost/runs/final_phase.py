@@ -211,7 +211,13 @@ class FinalPhase:
         if not released and attempt == 0 and key in self._orphans:
             # A library that ignores the limit must not be killed while it rightly waits for an expiry.
             wait_ms = self._orphans[key] + PATIENCE_MS
-        return Step("acquire", key, {"lease_ms": self._lease_ms, "wait_ms": wait_ms})
+        return Step("acquire", key, {"lease_ms": max(self._lease_ms, self._scripted_lease_ms(key)), "wait_ms": wait_ms})
+
+    def _scripted_lease_ms(self, key: str) -> int:
+        """Return the lease of all scripted acquires of a key, since some locks allow no other; 0 if they differ."""
+        steps = self._spec.steps or () if self._processes is not None else ()
+        leases = [dict(step.value)["lease_ms"] for step in steps if (step.do, step.key) == ("acquire", key)]
+        return leases[0] if len(leases) > 1 and len(set(leases)) == 1 else 0
 
     def _limit_s(self, key: str) -> float:
         patience_s = _patience_s(self._promises if key in self._orphans else Promises(), self._orphans.get(key, 0))

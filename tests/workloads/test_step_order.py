@@ -70,3 +70,10 @@ def test_each_turn_releases_its_grant():
     ]
     assert events[1].value == {"token": 1}
     assert starts(steps, REFUSED) == [(0, 0), (0, 310), (1, 320)]
+
+
+def test_a_signal_shortens_the_retries_of_a_release_but_does_not_skip_it():
+    value = (("token", 1),)
+    failing = replace(release(0, 0, None), value=value, after=("b",), until=("b",), retry_ns=60_000 * MS)
+    times = starts([failing, replace(acquire(0, 1), id="b")], constant(10 * MS, Outcome("info", error="raised")))
+    assert (times[1], times[-1]) == ((0, 10), (times[-1][0], 1870))

@@ -130,7 +130,10 @@ class Plan:
         if planned.target in self.roles and roles.get(aim.node) != planned.target:
             requires.insert(0, lambda _: f"no node reported the role {planned.target}")
         title = fault.title.format(f"the {roles[aim.node]} {aim.node}" if aim.node in roles else aim.node)
-        return ClusterCase(Case(fault.row, title, script.scenario(planned.name), requires=tuple(requires)), script)
+        # A lock that may be lost with a node may also lose a release, and then stays held.
+        promised = not fault.deposes or not {"failover", "minority"}.isdisjoint(self.subject.promises.survives)
+        case = Case(fault.row, title, script.scenario(planned.name), promised=promised, requires=tuple(requires))
+        return ClusterCase(case, script)
 
     def alone(self, planned: Planned, placement: Placement | None, roles: Roles, copies: int = 1) -> Case:
         """Return the case that repeats a failure on a fresh cluster, whose nodes start with these `roles`.

@@ -135,7 +135,7 @@ DEAF = replace(
     specs=lambda aim: _cut((other, aim.node) for other in aim.others),
 )
 SPLIT = ClusterFault(
-    "split", CLIENTS_SPLIT, "{} and its clients are cut off from the rest", _split, deposes=True, fails_over=True
+    "split", CLIENTS_SPLIT, "{} is cut off together with its clients", _split, deposes=True, fails_over=True
 )
 APART = ClusterFault(
     "clients-apart",

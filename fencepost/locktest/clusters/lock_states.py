@@ -18,7 +18,7 @@ SHARDED_COPIES = 8
 
 def _held(key: Key) -> None:
     round = key.round
-    own = key.set_up(round.script.fault_s + FAILOVER_S)
+    own = key.set_up()
     rival = key.compete("rival", key.rival)
     if key.subject.adapter.makes_locks:  # the rival's acquire blocks until the lock is released
         key.release(own, round.healed, at_s=1)
@@ -39,18 +39,18 @@ def _renewed(key: Key) -> None:
 
 
 def _granted(key: Key) -> None:
-    own = key.acquire("own", key.holder, key.round.struck, FAILOVER_S)
-    _end(key, own, key.compete("rival", key.rival, FAILOVER_S, at_s=QUEUE_S))
+    own = key.acquire("own", key.holder, key.round.struck)
+    _end(key, own, key.compete("rival", key.rival, at_s=QUEUE_S))
 
 
 def _released(key: Key) -> None:
-    released = key.release(key.set_up(2 * key.subject.lease_s), key.round.struck)
-    _end(key, key.compete("rival", key.rival, FAILOVER_S), after=(released,))
+    released = key.release(key.set_up(), key.round.struck)
+    _end(key, key.compete("rival", key.rival), after=(released,))
 
 
 def _waited_for(key: Key) -> None:
     round, lease_s = key.round, key.subject.lease_s
-    own = key.set_up(2 * lease_s)
+    own = key.set_up()
     waiter = key.acquire("waiter", key.rival, (own,), wait_s=lease_s + 2)
     round.prepared.append(waiter + STARTED)
     key.release(own, round.struck, at_s=QUEUE_S)
@@ -68,8 +68,8 @@ def _expiring(key: Key) -> None:
 
 def _released_late(key: Key) -> None:
     own = key.set_up()
-    rival = key.compete("rival", key.rival, FAILOVER_S, at_s=key.phase_s)
-    _end(key, rival, after=(key.release(own, (rival,)),))
+    rival = key.compete("rival", key.rival, at_s=key.phase_s)
+    key.release(rival, (key.ask("witness", key.witness, (key.release(own, (rival,)),)),))
 
 
 def _contended(key: Key) -> None:
@@ -81,7 +81,7 @@ def _contended(key: Key) -> None:
 
 def _gone(key: Key) -> None:
     round, lease_s = key.round, key.subject.lease_s
-    own, lane = key.set_up(2 * lease_s), round.lane(1, process=True)
+    own, lane = key.set_up(), round.lane(1, process=True)
     waiter = key.acquire("waiter", lane, (own,), wait_s=2 * lease_s)
     round.prepared.append(key.turns("queued", key.witness, (waiter + STARTED,), at_s=QUEUE_S))
     key.release(own, (key.kill(lane),), at_s=QUEUE_S)  # a node that forwards the wait must have noticed
@@ -103,12 +103,12 @@ def _expires(subject: LockUnderTest) -> bool:
     return _can_refuse(subject) and subject.promises.lease == "ends"
 
 
-HELD = LockState("held", "a lock is held", _held)
-GRANTED = LockState("granted", "a lock is being granted", _granted, _can_refuse)
+HELD = LockState("held", "a lock is held", _held, lease_s=lambda script: script.fault_s + FAILOVER_S)
+GRANTED = LockState("granted", "a lock is being granted", _granted, _can_refuse, lease_s=lambda _: FAILOVER_S)
 RENEWED = LockState("renewed", "a lock is renewed", _renewed, lambda lock: _expires(lock) and lock.can("renew"))
 EXPIRING = LockState("expiring", "a lock expires", _expiring, _expires)
 LATE = LockState("late", "a lock is released after its lease", _released_late, _expires)
-RELEASED = LockState("released", "a lock is being released", _released, _can_refuse)
+RELEASED = LockState("released", "a lock is being released", _released, _can_refuse, lease_s=lambda _: FAILOVER_S)
 WAITED_FOR = LockState("waited", "a client waits for a lock", _waited_for, _can_refuse)
 GONE = LockState(
     "gone",
@@ -127,6 +127,7 @@ def placements(subject: LockUnderTest, *, short: bool = False, sharded: bool = F
     """Return the keys of a case: every state that the lock can have, with its holder on either side of the fault.
 
     Without threads each key takes three processes, and a semaphore's takes a caller per permit, so those get fewer.
+    So does a `short` test.
     """
     states = [state for state in STATES if state.applies(subject)]
     threads = "thread" in subject.adapter.usages()
@@ -136,7 +137,8 @@ def placements(subject: LockUnderTest, *, short: bool = False, sharded: bool = F
         states = [state for state in states if state not in (LATE, RELEASED, WAITED_FOR)]
     found = [Placement(state, inside=state is not GONE) for state in states]
     if threads:
-        found += [Placement(state, inside=False) for state in states if not state.symmetric]
+        both_sides = [state for state in states if not state.symmetric and (not short or state in (HELD, GRANTED))]
+        found += [Placement(state, inside=False) for state in both_sides]
     if threads and sharded and subject.promises.permits == 1:
         found += [Placement(state, inside=True) for state in states if state in (HELD, GRANTED)] * (SHARDED_COPIES - 1)
     return found

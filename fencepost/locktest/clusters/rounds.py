@@ -66,6 +66,8 @@ class LockState:
     applies: Callable[[LockUnderTest], bool] = lambda _: True
     #: Whether it treats all its clients alike, so that one key covers both sides.
     symmetric: bool = False
+    #: Returns the lease in seconds; 0 means the test's short one. Some locks have only one lease per key.
+    lease_s: Callable[[ClusterScript], float] = lambda _: 0
 
 
 class ClusterScript:
@@ -137,6 +139,8 @@ class Round:
         self.struck: tuple[str, ...] = ()
         self.over = f"over{self.suffix}{STARTED}"
         self.healed: tuple[str, ...] = ()
+        #: The step in which the target's client is served after the fault. A release that still fails then is given up.
+        self.recovered = f"recovered{self.suffix}"
         #: The step in which a client of another node is first served after the fault has started.
         self.served = f"served{self.suffix}"
         #: The same client's next step, a lease later.
@@ -195,7 +199,8 @@ class Round:
             spare.turns("begin", spare.rival, prepared)
         spare.turns("served", spare.rival, self.struck, retry_s=RECOVERY_S if fault.for_s else FAILOVER_S)
         waited = spare.turns("lease-passed", spare.rival, (self.served,), at_s=script.expiry_s + MARGIN_S)
-        spare.turns("over", spare.rival, (waited, *self.awaited))
+        last = spare.turns("over", spare.rival, (waited, *self.awaited))
+        spare.turns("recovered", self.lane(0), (*self.healed, last), retry_s=RECOVERY_S)
         self._strike(prepared, delay_s)
 
     def _strike(self, after: tuple[str, ...], delay_s: float) -> None:
@@ -242,8 +247,7 @@ class Key:
         for number, lane in enumerate(dict.fromkeys((self.holder, self.rival, self.witness)), 1):
             after = (self.turns(f"warm-up{number}", lane, after, retry_s=RECOVERY_S),)
         for number in range(1, self.subject.promises.permits if self.placement else 1):
-            lease_s = self.round.script.fault_s + RECOVERY_S
-            after = (self.acquire(f"permit{number}", self.round.lane(2), after, lease_s, retry_s=RECOVERY_S),)
+            after = (self.acquire(f"permit{number}", self.round.lane(2), after, retry_s=RECOVERY_S),)
             self._fillers += after
         return after[0]
 
@@ -258,9 +262,10 @@ class Key:
         self.round.script.steps.append(step)
         return id
 
-    def _terms(self, lease_s: float, wait_s: float = 0) -> tuple[tuple[str, int], ...]:
+    def _terms(self, wait_s: float = 0) -> tuple[tuple[str, int], ...]:
+        lease_s: float = 0 if self.placement is None else math.ceil(self.placement.state.lease_s(self.round.script))
         # A lock that is kept alive outlasts any lease, and some libraries have only one lease for all their locks.
-        lease_s = self.subject.lease_s if self.subject.kept_alive or not lease_s else math.ceil(lease_s)
+        lease_s = self.subject.lease_s if self.subject.kept_alive or not lease_s else lease_s
         return ("lease_ms", round(lease_s * 1000)), ("wait_ms", round(wait_s * 1000))
 
     def acquire(
@@ -268,16 +273,15 @@ class Key:
         name: str,
         lane: Lane,
         after: Sequence[str],
-        lease_s: float = 0,
         *,
         at_s: float = 0,
         wait_s: float = 0,
         retry_s: float = 0,
         until: tuple[str, ...] = (),
     ) -> str:
-        """Add an acquire whose grant is kept. The lease defaults to the test's short one."""
+        """Add an acquire whose grant is kept."""
         self._grants[id := self.id(name)] = lane
-        fields = {"value": self._terms(lease_s, wait_s), "grant": id, "retry_ns": _ns(retry_s), "until": until}
+        fields = {"value": self._terms(wait_s), "grant": id, "retry_ns": _ns(retry_s), "until": until}
         return self._add(name, lane, "acquire", after, at_s, **fields)
 
     def turns(
@@ -294,20 +298,18 @@ class Key:
     ) -> str:
         """Add `count` acquires whose grants are released."""
         fields = {"turns": count, "hold_ns": _ns(hold_s), "retry_ns": _ns(retry_s), "until": until}
-        return self._add(name, lane, "acquire", after, at_s, value=self._terms(0), **fields)
+        return self._add(name, lane, "acquire", after, at_s, value=self._terms(), **fields)
 
-    def set_up(self, lease_s: float = 0) -> str:
+    def set_up(self) -> str:
         """Add the step in which the holder acquires the lock before the fault."""
-        id = self.acquire("own", self.holder, self.round.warm, lease_s, retry_s=RECOVERY_S)
+        id = self.acquire("own", self.holder, self.round.warm, retry_s=RECOVERY_S)
         self.round.prepared.append(id)
         return id
 
-    def compete(self, name: str, lane: Lane, lease_s: float = 0, *, at_s: float = 0) -> str:
+    def compete(self, name: str, lane: Lane, *, at_s: float = 0) -> str:
         """Add a step that tries to acquire the lock for as long as the fault lasts, and keeps it."""
         round = self.round
-        return self.acquire(
-            name, lane, round.struck, lease_s, at_s=at_s, retry_s=round.script.fault_s, until=(round.over,)
-        )
+        return self.acquire(name, lane, round.struck, at_s=at_s, retry_s=round.script.fault_s, until=(round.over,))
 
     def ask(self, name: str, lane: Lane, after: Sequence[str], *until: str) -> str:
         """Add a step that tries to acquire the lock until it gets an answer, and releases it if it was granted."""
@@ -320,20 +322,20 @@ class Key:
 
     def keep_renewing(self, grant: str) -> str:
         retry_ns = _ns(self.round.script.fault_s + RECOVERY_S)
-        lane, lease, until = self._grants[grant], self._terms(0)[:1], (self.round.over,)
+        lane, lease, until = self._grants[grant], self._terms()[:1], (self.round.over,)
         return self._add("renew", lane, "renew", (), value=lease, grant=grant, retry_ns=retry_ns, until=until)
 
     def question(self, grant: str, after: Sequence[str]) -> None:
         """Add steps in which the holder checks its grant with `held` and `renew`, if the adapter has them."""
-        terms = next(step.value for step in self.round.script.steps if step.id == grant)
-        for do, call, value in (("lost", "held", ()), ("renew", "renew", terms[:1])):
+        for do, call, value in (("lost", "held", ()), ("renew", "renew", self._terms()[:1])):
             if self.subject.can(call):
                 self._add(do, self._grants[grant], do, after, grant=grant, value=value)
 
     def release(self, grant: str, after: Sequence[str], *, at_s: float = 0) -> str:
         name = f"release-{grant.removeprefix(self._prefix).removesuffix(self.round.suffix)}"
         retry_ns = _ns(self.round.script.fault_s + RECOVERY_S)
-        return self._add(name, self._grants[grant], "release", after, at_s, grant=grant, retry_ns=retry_ns)
+        until = (self.round.recovered,)
+        return self._add(name, self._grants[grant], "release", after, at_s, grant=grant, retry_ns=retry_ns, until=until)
 
     def kill(self, lane: Lane) -> str:
         """Kill a caller's process once the round's fault is in effect."""

@@ -105,7 +105,8 @@ class _Schedule:
             self._violated.add(planned.fault)
             cause, placement = attribute(attempt, built, planned.fault, self._findings.by_cause.keys())
             self._findings.by_cause[cause].append(attempt)
-            await self._confirm(cause, planned, placement)
+            if cause.promised:
+                await self._confirm(cause, planned, placement)
         elif planned.fault.deposes and attempt.history is not None and attempt.outcome.results is not None:
             evidence = Evidence(attempt.history, attempt.outcome.results, attempt.outcome.folder.wire)
             self._interrupting |= {planned.fault} if built.interrupted(evidence) else set()
@@ -170,7 +171,7 @@ def attribute(
         gone = placement is not None and placement.state is lock_states.GONE  # it has a fault of its own
         origin = "cluster" if placement is None or claim == fencing.CLAIM else placement.state.title
         origin = faults.FORWARD.row if fault.shifts_clock and not gone else origin
-        return Cause(claim, origin, None, promised=True, faultless=fault is faults.NONE and not gone)
+        return Cause(claim, origin, None, promised=built.case.promised, faultless=fault is faults.NONE and not gone)
 
     if claim == fencing.CLAIM:
         placements = [Placement(lock_states.HELD, inside=True)]  # the shortest script that has grants on every node
