@@ -54,6 +54,14 @@ def test_an_accepted_failure_without_a_fault_accepts_none_in_another_situation(t
     assert [part.cases for part in result.parts if part.tolerated is None] == [(second,)]
 
 
+def test_a_race_keeps_its_id_whichever_contended_cases_hit_it(tmp_path):
+    race = {"acquire.SET.hold-request": TWO_HOLDERS}
+    rivals = {"combined.*.contention*": TWO_HOLDERS.replace("\n0 ", "\n2 ").replace("0", "2", 1)}
+    quiet, busy = (result_of(tmp_path / str(len(one)), one, keep_going=True) for one in (race, race | rivals))
+    assert [part.id for part in busy.parts] == [part.id for part in quiet.parts]
+    assert len(busy.parts[0].cases) > len(quiet.parts[0].cases)
+
+
 def test_an_availability_problem_ends_the_test_early_but_hides_no_race(tmp_path):
     result = result_of(tmp_path, {"wait-11s": SLOW, "holder-killed": SLOW, RACE: LATE_RELEASE})
     assert entries(result) == [("mutual-exclusion", "DEL in release"), ("timely", None)]
