@@ -45,6 +45,9 @@ ONLY_WHEN_NAMED = frozenset(
 #: The kinds that take a node away, with their shapes.
 OUTAGES = ((kinds.KILL, None), (kinds.PARTITION, "one"), (kinds.PAUSE, None))
 
+#: The time to find and pause a holder before an outage.
+PAUSE_LEAD_NS = 200 * MS
+
 #: Retries, because a random shape or target may not fit a small cluster.
 ATTEMPTS_MAX = 50
 
@@ -60,11 +63,13 @@ def expand(
     clients: int | None = None,
     has_leader: bool = True,
     failovers: bool = False,
+    pause_holder: bool = False,
 ) -> tuple[FaultSpec, ...]:
     """Return the specs with each `random` expanded, deterministically for a given seed, and their clocks chosen.
 
     With `failovers`, every second fault of a `random` without `kinds` takes away the leader or, if none is known, each
-    node in turn. That is for runs in real time, which have too few faults to hit the leader by chance.
+    node in turn. That is for runs in real time, which have too few faults to hit the leader by chance. With
+    `pause_holder`, a client is paused just before, so that it still holds its lock when another node takes over.
     """
     seen: Counter[FaultSpec] = Counter()
     expanded: list[FaultSpec] = []
@@ -82,9 +87,10 @@ def expand(
             if failovers and number % 2 == 0 and not spec.named_kinds:
                 target = "leader" if has_leader else (nodes[(seed + number // 2) % len(nodes)],)
                 kind, shape = draws.choice(OUTAGES)
-                outage = FaultSpec(kind, target, shape, at_ns=start_ns, for_ns=spec.for_ns)
+                outage = FaultSpec(kind, target, shape, at_ns=start_ns + PAUSE_LEAD_NS, for_ns=spec.for_ns)
                 if not validate(outage, nodes, time_limit_ns, capabilities, clients, has_leader=has_leader):
-                    expanded.append(outage)
+                    pause = FaultSpec(kinds.CLIENT_PAUSE, "holder", at_ns=start_ns, for_ns=spec.for_ns)
+                    expanded += [pause, outage] if pause_holder else [outage]
                     continue
             drawn = _draw(on, spec, start_ns, intensity, draws)
             attempts = 0

@@ -9,6 +9,7 @@ from cluster.places.base import Capability, lacking, usable
 from cluster.systems.base import MAIN_PORT, Feature, data_files, other_ports
 from cluster.systems.base import roles as system_roles
 from cluster.systems.server import reports_leader
+from fencepost.scenario import adapters
 from fencepost.scenario.model import Scenario
 from nemesis import kinds, random_faults, schedule
 from nemesis.schedule import PlannedFault
@@ -63,6 +64,8 @@ def has_leader(scenario: Scenario) -> bool:
 
 def faults(scenario: Scenario) -> tuple[FaultSpec, ...]:
     """Return the scenario's faults, with `random` expanded from the seed. Raises UnknownNameError."""
+    drawn = any(spec.fault == kinds.RANDOM for spec in scenario.nemesis)
+    failovers = drawn and scenario.library is not None and scenario.nodes > 1
     return random_faults.expand(
         scenario.nemesis,
         scenario.seed,
@@ -71,8 +74,15 @@ def faults(scenario: Scenario) -> tuple[FaultSpec, ...]:
         capabilities(scenario),
         scenario.workload.clients,
         has_leader(scenario),
-        failovers=scenario.library is not None and scenario.nodes > 1,
+        failovers=failovers,
+        pause_holder=failovers and _outlasts_pause(scenario),
     )
+
+
+def _outlasts_pause(scenario: Scenario) -> bool:
+    """Return whether a paused client keeps its lock. Otherwise a pause would exempt what a failover does to it."""
+    promises = adapters.promises(scenario)
+    return promises is not None and promises.lease in ("ends", "never")
 
 
 def plan(scenario: Scenario) -> tuple[PlannedFault, ...]:

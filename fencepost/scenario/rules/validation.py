@@ -431,7 +431,7 @@ def coverage_bounds(scenario: Scenario) -> dict[str, _Bound]:
 def _drawn(scenario: Scenario) -> tuple[FaultSpec, ...]:
     try:
         return fault_plan.faults(scenario)
-    except UnknownNameError:  # reported elsewhere
+    except (UnknownNameError, PromiseError):  # reported elsewhere
         return scenario.nemesis
 
 

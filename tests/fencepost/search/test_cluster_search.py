@@ -65,6 +65,7 @@ def test_a_declared_wall_clock_is_not_shifted(project):
 def test_random_faults_take_the_leader_away(project, fields, targets):
     faults = fault_plan.faults(scenario_in(project, f"{fields}\nnemesis: random"))
     assert targets <= {one.target for one in faults if one.fault in ("kill", "pause") or one.shape == "one"}
+    assert sum((one.fault, one.target) == ("client-pause", "holder") for one in faults) >= 4
 
 
 def test_a_compose_file_and_an_adapter_get_a_suite_that_tests_once_and_then_searches(project, monkeypatch):
