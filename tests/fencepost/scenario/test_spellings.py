@@ -130,7 +130,7 @@ def test_a_code_page_is_told_by_its_words(tmp_path: Path, page: str, words: str)
         assert read(tmp_path, PLAIN.replace("mine", words).encode(page)).name == words
     (tmp_path / "h.jsonl").write_bytes(history(words).encode(page))
     with pytest.warns(UnicodeWarning):
-        assert f"held lock {words} at once" in fencepost("explain", tmp_path / "h.jsonl").stdout
+        assert f"acquired {words} while" in fencepost("explain", tmp_path / "h.jsonl").stdout
 
 
 @pytest.mark.filterwarnings("error")
