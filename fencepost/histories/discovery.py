@@ -11,13 +11,21 @@ from typing import NamedTuple
 from checker import recordings
 from fencepost.run_folder import RunFolder
 
+_COMPRESSED = (".gz", ".bz2", ".xz", ".zst", ".zip", ".lz4")
+
 #: Histories in the folders of other tools, most informative first.
-IN_FOLDERS = ("history.jsonl.gz", "history.edn", "history.txt", "jepsen.log", "history.json")
+IN_FOLDERS = tuple(
+    name + suffix
+    for name in ("history.jsonl", "history.edn", "history.txt", "jepsen.log", "history.json")
+    for suffix in ("", *_COMPRESSED)
+)
 
 #: Jepsen's binary format is unsupported, but a run that has nothing else must be reported.
 _BINARY = "test.jepsen"
 
-_HISTORY_NAME = re.compile(r"\.(edn|jsonl?|ndjson|log|txt|jepsen)(\.(gz|bz2|xz|zst|zip|lz4))?\Z", re.IGNORECASE)
+_HISTORY_NAME = re.compile(
+    rf"\.(edn|jsonl?|ndjson|log|txt|jepsen)({'|'.join(map(re.escape, _COMPRESSED))})?\Z", re.IGNORECASE
+)
 
 
 class Histories(NamedTuple):
@@ -47,7 +55,7 @@ def find(paths: Sequence[Path]) -> Histories:
 
 def _history_in(folder: Path) -> Path | None:
     """Return the path to check if `folder` holds a single history."""
-    if any(os.path.exists(folder / name) for name in (RunFolder(folder).history.name, *IN_FOLDERS)):
+    if any(os.path.exists(folder / name) for name in IN_FOLDERS):
         return folder
     if os.path.exists(folder / _BINARY):
         return folder / _BINARY

@@ -75,7 +75,9 @@ def _check_one(request_for: Callable[[Path], Request], history: Path) -> Outcome
 
 def _line(outcome: Outcome, width: int) -> str:
     if reasons := outcome.reasons:
-        detail = reasons[0].removeprefix(outcome.path).lstrip(",: ")
+        detail = reasons[0]
+        if detail.startswith(tuple(outcome.path + after for after in "/,:")):
+            detail = detail.removeprefix(outcome.path).lstrip("/,: ")
     else:
         detail = f"{sum(outcome.document['operations'].values()):,} operations"
     label = typer.style(f"{LABELS[outcome.code]:<12}", fg=_COLOURS.get(outcome.code, "yellow"))

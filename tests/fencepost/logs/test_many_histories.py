@@ -2,6 +2,7 @@
 
 import gzip
 import json
+import lzma
 import os
 import signal
 import subprocess
@@ -100,6 +101,19 @@ def test_the_runs_of_a_jepsen_store_are_found_once(tmp_path):
         ["etcd/1", "etcd/2", "etcd/3/test.jepsen", "own.edn.gz"],
         ["README.md", "etcd/notes.json"],
     ]
+
+
+@pytest.mark.parametrize(("suffix", "compress"), [("gz", gzip.compress), ("xz", lzma.compress)])
+def test_a_run_with_a_compressed_history_is_checked(run, tmp_path, suffix, compress):
+    stale = compress(register(2).encode())
+    files = {"1/history.edn": register(1).encode(), f"2/history.edn.{suffix}": stale, "3/history.edn": b""}
+    for name, content in files.items():
+        (tmp_path / "store" / name).parent.mkdir(parents=True)
+        (tmp_path / "store" / name).write_bytes(content)
+    done = run("store --json")
+    assert [one["exit_code"] for one in json.loads(done.stdout)["histories"]] == [0, 1, 254]
+    assert done.stderr.splitlines()[2].split()[1:3] == ["store/3", "history.edn:"]
+    assert run("store/2").returncode == 1
 
 
 def test_a_directory_without_histories_is_not_valid(run, tmp_path):
