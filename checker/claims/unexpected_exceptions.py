@@ -10,7 +10,8 @@ An exception is also a fair answer to a misuse, so these calls are not judged:
 - a call on a grant by another thread or process than the one that acquired it.
 
 An adapter declares an exception in `expected`, or in `certain`, which makes the call a `fail`. An exception soon after
-CPU starvation may be a timeout, and makes the claim `unknown`.
+CPU starvation may be a timeout, and makes the claim `unknown`. So does an exception in a history without any grant:
+the adapter or its environment does not work at all, which the coverage floor reports, and `git bisect` must skip.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from __future__ import annotations
 import textwrap
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from checker import run_warnings
 from checker.bounds import DETECTION_NS, EARLY_NS, SETTLE_NS
@@ -45,6 +47,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
     exempted: Counter[str] = Counter()
     findings: dict[tuple[Verdict, str], Finding] = {}
     judged = violations = 0
+    works = any(one.f == "acquire" and one.outcome == "ok" for calls in history.by_key.values() for one in calls)
     for operations in history.by_key.values():
         ended = [one for one in operations if one.completion is not None and one.reason not in _NOT_MADE]
         proper = (
@@ -63,6 +66,8 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
                 finding = _finding(call, narrator)
                 if time.stalled_ns(call, proper[call.index] - SETTLE_NS, call.completion.time) >= DETECTION_NS:
                     finding = doubted(finding, STARVATION)
+                elif not works:
+                    finding = replace(finding, verdict=Verdict.UNKNOWN)
                 judged += 1
                 violations += finding.verdict is Verdict.INVALID
                 findings.setdefault((finding.verdict, run_warnings.message_kind(f"{call.f} {call.error}")), finding)

@@ -66,3 +66,8 @@ def test_an_exception_of_several_lines_adds_none_to_the_message():
     invoke, raised = script.events(f"0 acquire a\n0 {RAISES}")
     result = checker.check([invoke, replace(raised, error="raised E: a\n::error::b")], ["errors"]).claims["errors"]
     assert len(result.findings[0].message.splitlines()) == 2
+
+
+def test_an_adapter_that_never_works_gets_no_verdict():
+    events = script.events(f"0 acquire a\n0 {RAISES}")
+    assert checker.check(events, ["errors"], Options(promises=Promises())).claims["errors"].verdict == "unknown"

@@ -33,6 +33,8 @@ class Raises:
 
 
 class ReleaseRaises(Raises):
+    unpromised = ["errors"]
+
     def acquire(self, key, lease_s, wait_s):
         file = open(os.path.join(self.folder, key), "w")
         fcntl.flock(file, fcntl.LOCK_EX)
