@@ -171,8 +171,18 @@ def _require_lock_history(records: Sequence[Record], names: Names) -> None:
             or f"; --map {strange.f}=acquire (for example) renames it, and --model checks other objects"
         )
         raise HistoryError(f"{strange.f!r} is not a lock operation{shown}", line=strange.line)
-    if clients and functions <= {"read", "write"} and not any(names.token_of(record.value) for record in clients):
-        raise HistoryError(f"these are not lock operations{advice(functions)}", line=clients[0].line if clients else 1)
+    spelled = {name.lower() for name in functions}
+    if clients and spelled <= {"read", "write"} and not any(_names_token(record, names) for record in clients):
+        raise HistoryError(
+            f"these are not lock operations{advice(functions)}; if the values are fencing tokens, pass --token value",
+            line=clients[0].line,
+        )
+
+
+def _names_token(record: Record, names: Names) -> bool:
+    """Return whether a field is named as a token. Without a lock, a bare number is more likely a register's value."""
+    named = isinstance(record.value, Mapping) or names.token is not None
+    return (named and names.token_of(record.value) is not None) or names.token_beside(record) is not None
 
 
 def _value(

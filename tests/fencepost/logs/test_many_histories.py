@@ -116,6 +116,15 @@ def test_a_run_with_a_compressed_history_is_checked(run, tmp_path, suffix, compr
     assert run("store/2").returncode == 1
 
 
+@pytest.mark.usefixtures("run")
+def test_a_register_does_not_pass_as_a_fenced_resource(tmp_path):
+    # The second write has the lower number, which is a violation only if the numbers are tokens.
+    (tmp_path / "tokens.edn").write_text(register(1).replace(":value 1", ":value 2") + register(1))
+    (tmp_path / "named.edn").write_text((tmp_path / "tokens.edn").read_text().replace(":value", ":token"))
+    commands = ["stale.edn", "stale.edn valid.edn", "tokens.edn", "tokens.edn --token value", "named.edn"]
+    assert [fencepost("check", *one.split(), cwd=tmp_path).returncode for one in commands] == [254, 254, 254, 1, 1]
+
+
 def test_a_directory_without_histories_is_not_valid(run, tmp_path):
     (tmp_path / "empty").mkdir()
     assert [run(arguments).returncode for arguments in ("empty", "valid.edn empty")] == [254, 254]
