@@ -6,14 +6,14 @@ import csv
 import json
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from functools import partial
+from io import StringIO
 from pathlib import Path
 from typing import IO, Any
 
 from checker.events import HistoryError
 from checker.recordings.logs import timestamps
 from checker.recordings.logs.field_map import DATE, MESSAGE, TEXT
-from checker.recordings.logs.needles import COLOUR
+from checker.recordings.logs.needles import COLOUR, LineFilter
 
 Fields = dict[str, Any]
 
@@ -21,8 +21,8 @@ LINE_LENGTH_MAX = 1 << 20
 TITLE_LINES_MAX = 10
 #: The first lines of a file are never filtered, so that messages can quote lines that match no rule.
 UNFILTERED_LINES = 100
-#: The lines between two reports of progress.
-PROGRESS_LINES = 4096
+#: The characters that are read and filtered at once, between two reports of progress.
+BATCH_LENGTH = 1 << 16
 
 #: Where structured logs and exports keep the message and the time.
 _MESSAGE_FIELDS = (
@@ -52,12 +52,12 @@ class Fragment(Fields):
 def entries(
     file: Path,
     named: Collection[str],
-    passes: Callable[[str], bool] | None = None,
+    wanted: LineFilter | None = None,
     progress: Callable[[int], None] | None = None,
 ) -> Iterator[tuple[int, Fields]]:
     """Yield (line number, fields) for each entry of a log file. Raises HistoryError.
 
-    `named` lists extra column names by which a CSV header is recognised. Entries whose text `passes` rejects may be
+    `named` lists extra column names by which a CSV header is recognised. Entries whose text is not `wanted` may be
     left out. `progress` is called now and then with the number of lines read.
     """
     try:
@@ -72,23 +72,38 @@ def entries(
             if _JSON_DOCUMENT.match(head) or (re.match(r'\{\s*"[^\n]*\[\s*\{', head) and "\n" not in head.strip()):
                 yield from _json_export(text.read())
             elif header := _csv_header(head, named):
-                yield from _csv_export(_lines(text, progress), *header, named, passes)
+                rows = (line for _, lines in _batches(text, progress) for line in lines)
+                yield from _csv_export(rows, *header, named, wanted)
             else:
-                for number, line in enumerate(_lines(text, progress), 1):
-                    if (passes is None or number <= UNFILTERED_LINES or passes(line)) and not line.isspace():
-                        cut = number == 1 or line[0] in " \t" or line[-1] != "\n"
-                        yield number, Fragment(fields_of(line)) if cut else fields_of(line)
+                for first, lines in _batches(text, progress):
+                    for at in _selected(lines, first, wanted):
+                        if not (line := lines[at]).isspace():
+                            cut = first + at == 1 or line[0] in " \t" or line[-1] != "\n"
+                            yield first + at, Fragment(fields_of(line)) if cut else fields_of(line)
     except OSError as problem:
         raise HistoryError(f"cannot be read: {problem.strerror or problem}") from None
 
 
-def _lines(text: IO[str], progress: Callable[[int], None] | None) -> Iterator[str]:
-    for number, line in enumerate(iter(partial(text.readline, LINE_LENGTH_MAX + 1), ""), 1):
-        if len(line) > LINE_LENGTH_MAX:
-            raise HistoryError(f"the line is longer than {LINE_LENGTH_MAX:,} characters; remove it", line=number)
-        if not number % PROGRESS_LINES and progress is not None:
-            progress(number)
-        yield line
+def _batches(text: IO[str], progress: Callable[[int], None] | None) -> Iterator[tuple[int, list[str]]]:
+    """Yield the lines of a file in batches, each with the number of its first line. Raises HistoryError."""
+    first = 1
+    while block := text.read(BATCH_LENGTH):
+        lines = StringIO(block + text.readline(LINE_LENGTH_MAX + 1)).readlines()
+        if len(lines[-1]) > LINE_LENGTH_MAX:  # the others are shorter than a block
+            yield first, lines[:-1]
+            problem = f"the line is longer than {LINE_LENGTH_MAX:,} characters; remove it"
+            raise HistoryError(problem, line=first + len(lines) - 1)
+        yield first, lines
+        first += len(lines)
+        if progress is not None and len(block) == BATCH_LENGTH:
+            progress(first - 1)
+
+
+def _selected(lines: Sequence[str], first: int, wanted: LineFilter | None) -> Sequence[int]:
+    if wanted is None:
+        return range(len(lines))
+    unfiltered = range(min(len(lines), UNFILTERED_LINES + 1 - first))
+    return sorted({*unfiltered, *wanted.select(lines)}) if unfiltered else wanted.select(lines)
 
 
 def _csv_header(head: str, named: Collection[str]) -> tuple[int, str] | None:
@@ -114,14 +129,14 @@ def _columns(header: Sequence[str], named: Collection[str]) -> dict[str, int]:
 
 
 def _csv_export(
-    lines: Iterator[str], above: int, delimiter: str, named: Collection[str], passes: Callable[[str], bool] | None
+    lines: Iterator[str], above: int, delimiter: str, named: Collection[str], wanted: LineFilter | None
 ) -> Iterator[tuple[int, Fields]]:
     below = ("\n" if number < above else line for number, line in enumerate(lines))
     rows = csv.reader(below, delimiter=delimiter, skipinitialspace=True, strict=True)
     try:
         columns = _columns(next(filter(any, rows)), named).items()
         for row in filter(any, rows):
-            if passes is None or rows.line_num <= UNFILTERED_LINES or passes("\n".join(row)):
+            if wanted is None or rows.line_num <= UNFILTERED_LINES or wanted.passes("\n".join(row)):
                 yield rows.line_num, _structured({name: row[at] for name, at in columns if at < len(row) and row[at]})
     except csv.Error as problem:
         raise HistoryError(f"not CSV: {problem}", line=rows.line_num) from None
@@ -172,7 +187,8 @@ def fields_of(line: str, *, nested: bool = False) -> Fields:
     line = (COLOUR.sub("", line) if "\x1b" in line else line).strip()
     found: Fields = {}
     before = line
-    if line.endswith("}") and (start := line.find("{")) >= 0:
+    if "{" in line and line.endswith("}"):
+        start = line.index("{")
         try:
             found, before = json.loads(line[start:]), line[:start]
         except (ValueError, RecursionError):
@@ -181,18 +197,19 @@ def fields_of(line: str, *, nested: bool = False) -> Fields:
     # A name has no spaces, so the first pair starts in or after the word with the first `=`.
     if not found and (equals := line.find("=")) >= 0 and (pair := _PAIR.search(line, line.rfind(" ", 0, equals) + 1)):
         before = line[: pair.start()]
-        pairs = _PAIR.findall(line, len(before))
-        found = {name: _unquoted(value) for name, value in pairs} if '"' in line else dict(pairs)
+        for name, value in _PAIR.findall(line, len(before)):
+            found[name] = _unquoted(value) if '"' in value else value
     if span := timestamps.find(before if structured else line):
         start, end = span
         found[DATE] = _best_time([line[start:end], found[DATE]]) if DATE in found else line[start:end]
         if not start or line[:start] == "[":
             before = before[end:].removeprefix("]")
-    if before:
-        found.setdefault(TEXT, before.strip())
+    if before and TEXT not in found:
+        found[TEXT] = before.strip()
     if structured and not nested:
         found = _structured(found)
-    found.setdefault(MESSAGE, line)
+    if MESSAGE not in found:
+        found[MESSAGE] = line
     return found
 
 

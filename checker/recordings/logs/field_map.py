@@ -31,6 +31,8 @@ REGEX_BUDGET_S = 1.0
 REGEX_S_PER_CHARACTER = 20e-6
 #: A search that cannot take more steps than this needs no timeout.
 REGEX_STEPS = 1e8
+#: A search that cannot take more steps than this for each character earns its time, and is not timed.
+REGEX_STEPS_PER_CHARACTER = 1000
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,8 +54,13 @@ class Regex:
             self._compiled = regex.compile(text)
         except (regex.error, RecursionError, OverflowError) as problem:
             raise ValueError(str(problem)) from None
+        self._groups = tuple(self._compiled.groupindex.items())
         self.needles = needles.of_regex(text)
-        self._harmless_length = int(REGEX_STEPS ** (1 / (1 + _choices(needles.parse(text)))))
+        choices = _choices(needles.parse(text))
+        self._harmless_length = int(REGEX_STEPS ** (1 / (1 + choices)))
+        self._cheap_length = int(REGEX_STEPS_PER_CHARACTER ** (1 / max(1, choices)))
+        #: The characters whose time has not been added to the budget yet.
+        self._searched = 0
         self._budget_s = REGEX_BUDGET_S
         self._clock: Callable[[], float] = time.perf_counter
 
@@ -61,6 +68,17 @@ class Regex:
         """Return the named groups of the first match, or None. Raises HistoryError if the search takes too long."""
         if self.needles is not None and not self.needles.occur_in(text):
             return None
+        self._searched += (length := len(text))
+        if (found := self._compiled.search(text) if length < self._cheap_length else self._timed_search(text)) is None:
+            return None
+        groups = {}
+        for name, number in self._groups:  # twice as fast as `groupdict`
+            if (part := found[number]) is not None:
+                groups[name] = part
+        return groups
+
+    def _timed_search(self, text: str) -> regex.Match[str] | None:
+        earned_s, self._searched = self._searched * REGEX_S_PER_CHARACTER, 0
         started = self._clock()
         try:
             # A timeout costs a system call, which takes longer than most searches.
@@ -68,7 +86,7 @@ class Regex:
                 found = self._compiled.search(text)
             else:
                 found = self._compiled.search(text, timeout=REGEX_BUDGET_S)
-            budget_s = self._budget_s + len(text) * REGEX_S_PER_CHARACTER - (self._clock() - started)
+            budget_s = self._budget_s + earned_s - (self._clock() - started)
             self._budget_s = REGEX_BUDGET_S if budget_s > REGEX_BUDGET_S else budget_s
             if budget_s < 0:
                 self._overspent()
@@ -76,10 +94,7 @@ class Regex:
             raise HistoryError(
                 f"the regular expression '{self.text}' takes too long; remove nested or overlapping repetitions"
             ) from None
-        if found is None:
-            return None
-        groups = found.groupdict()
-        return {name: part for name, part in groups.items() if part is not None} if None in groups.values() else groups
+        return found
 
     def _overspent(self) -> None:
         """Raise TimeoutError, unless the machine's load may be the cause. Then measure CPU time, which costs more."""

@@ -273,14 +273,14 @@ def _heartbeats(lines: Sequence[Line]) -> list[Rule]:
     return [rule for rule in repeated if rule not in opening] if opening else []
 
 
-def _with_keys(lines: Sequence[Line], doubts: dict[str, str]) -> Sequence[Line]:
-    """Fill in the key of each line that names no lock, and return the lines that have a key.
+def _fill_keys(lines: list[Line], doubts: dict[str, str]) -> None:
+    """Fill in the key of each line that names no lock, and remove the lines that still have none.
 
     The key is the only lock that the line's process holds or, if it holds none, the only lock in the log.
     """
     keys = {line.key for line in lines}
     if NO_KEY not in keys:
-        return lines
+        return
     keys.remove(NO_KEY)
     held: dict[Who, set[str]] = {}
     for line in lines:
@@ -297,25 +297,27 @@ def _with_keys(lines: Sequence[Line], doubts: dict[str, str]) -> Sequence[Line]:
             own.discard(line.key)
     if not keys:
         raise HistoryError(doubts[NO_KEY])
-    return [line for line in lines if line.key != NO_KEY]
+    lines[:] = (line for line in lines if line.key != NO_KEY)
 
 
 def recording_of(
-    lines: Sequence[Line], meaning: FieldMap, gaps: Sequence[int], mentions: Mentions, *, leases: bool
+    lines: list[Line], meaning: FieldMap, gaps: Sequence[int], mentions: Mentions, *, leases: bool
 ) -> Recording:
     """Return the recording of lines that are in order of time. No hold lasts across `gaps`, where lines are missing.
 
-    Raises HistoryError.
+    Empties `lines`, so that the calls can reuse their memory. Raises HistoryError.
     """
     unnamed: dict[str, str] = {}
-    lines = _with_keys(lines, unnamed)
+    _fill_keys(lines, unnamed)
     log, passed = _Log(meaning, leases and not unnamed), 0
     heartbeats = _heartbeats(lines) if len(meaning.events.get(GRANTED, ())) > 1 else []
     log.doubts |= unnamed
     clients: dict[tuple[Who, str], _Client] = {}
     numbers: dict[Who, int] = {}
     last: dict[int, int] = {}
-    for line in lines:
+    lines.reverse()
+    while lines:
+        line = lines.pop()
         if passed < len(gaps) and gaps[passed] < line.time:
             passed = bisect_left(gaps, line.time)
             for one in clients.values():

@@ -49,7 +49,16 @@ class LineFilter:
     """Decides from a raw line whether any of its fields may match a rule with these `needles`."""
 
     def __init__(self, needles: Needles) -> None:
-        self._occur_in = needles.occur_in
+        self._needles, self._occur_in = needles, needles.occur_in
+
+    def select(self, lines: Sequence[str]) -> Sequence[int]:
+        """Return the indices of the lines that pass. Most batches need no function call for each line."""
+        text, any_case = "".join(lines), self._needles.any_case
+        if "\x1b" in text or "\\" in text or (any_case and not text.isascii()):
+            return [at for at, line in enumerate(lines) if self.passes(line)]
+        if any_case:
+            lines = list(map(str.lower, lines))
+        return sorted({at for word in self._needles.words for at, line in enumerate(lines) if word in line})
 
     def passes(self, line: str) -> bool:
         if "\x1b" in line:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import lru_cache, partial
+from operator import itemgetter
 from pathlib import Path
 
 from checker.events import HistoryError
@@ -49,6 +50,8 @@ _UNITS_S = {"ms": 0.001, None: 1, "s": 1, "m": 60, "h": 3600}
 #: Matches "lock", "unlock", "lease" and "release".
 _ABOUT_LOCKS = re.compile(r"(?:\b|_|un)lock|(?-i:Lock)|leas[ei]", re.IGNORECASE)
 
+_HOLDING = (GRANTED, HOLDS)
+
 #: Is called now and then with a file and the number of its lines that were read.
 Progress = Callable[[Path, int], None]
 
@@ -68,7 +71,7 @@ def read(paths: Sequence[Path], meaning: FieldMap, progress: Progress | None = N
 def _read(sources: Mapping[Path, Path], meaning: FieldMap, progress: Progress | None) -> Recording:
     matcher = _Matcher(meaning, sources, progress)
     files = {path: matcher.read(path) for path in sources}
-    if not any(rule.matched for rule in matcher.rules if rule.event in (GRANTED, HOLDS)):
+    if not any(rule.matched for rule in matcher.rules if rule.event in _HOLDING):
         raise HistoryError(f"no log line matches a `granted` rule in the field {meaning.event!r}{matcher.examples()}")
     warnings = [f"{path}: no line matches a rule" for path, lines in files.items() if not lines]
     warnings += matcher.warnings()
@@ -83,17 +86,18 @@ def _read(sources: Mapping[Path, Path], meaning: FieldMap, progress: Progress | 
         doubts.append("only some timestamps have a time zone; set `timezone` in the field map for the others")
         warnings.append("timestamps without a time zone were taken as UTC")
     files.clear()
-    mentions = partial(_mentions, _Matcher(meaning, sources, progress), lines)
+    last_grants = {line.who: line for line in lines if line.rule.event in _HOLDING}
+    mentions = partial(_mentions, _Matcher(meaning, sources, progress), last_grants)
     # A lease would turn each grant whose release was not matched into a long hold.
     found = recording_of(lines, meaning, gaps, mentions, leases=not doubts)
     matched = {rule.name: rule.matched for rule in matcher.rules}
     return replace(found, warnings=(*warnings, *found.warnings), doubts=(*doubts, *found.doubts), matched=matched)
 
 
-def _mentions(matcher: _Matcher, lines: Sequence[Line], since: Mapping[Who, int]) -> dict[Who, list[Mention]]:
+def _mentions(matcher: _Matcher, last_grants: Mapping[Who, Line], since: Mapping[Who, int]) -> dict[Who, list[Mention]]:
     """Read the logs again, unfiltered, and return the unmatched lines of some processes from a time on."""
     meaning, zone = matcher.meaning, matcher.meaning.timezone or UTC
-    granted = {line.who: line for line in lines if line.who in since and line.rule.event in (GRANTED, HOLDS)}
+    granted = {who: last_grants[who] for who in since}
     files = {line.file for line in granted.values()} if FILE_NAME in meaning.process else None
     keys: dict[Who, str] = {}
     found: dict[Who, list[Mention]] = {who: [] for who in since}
@@ -103,7 +107,7 @@ def _mentions(matcher: _Matcher, lines: Sequence[Line], since: Mapping[Who, int]
                 if (who := matcher.writer(fields)) not in since:
                     continue
                 if rule is not None:
-                    if rule.event in (GRANTED, HOLDS):
+                    if rule.event in _HOLDING:
                         keys[who] = _value(fields, meaning.key) or NO_KEY
                 elif (stamp := _stamp(fields, meaning)) is not None:
                     if stamp.missing:
@@ -150,7 +154,8 @@ class _Matcher:
         self._fragments: list[str] = []
         self._number: int | None = None
         self._names = [source for source in (*meaning.process, meaning.host) if isinstance(source, str)]
-        self._writers: dict[tuple[object, ...], Who] = {}
+        self._identity = itemgetter(*self._names)
+        self._writers: dict[object, Who] = {}
 
     @contextlib.contextmanager
     def opened(self, path: Path, *, filtered: bool) -> Iterator[Iterator[tuple[int, Fields, Rule | None]]]:
@@ -164,10 +169,10 @@ class _Matcher:
         words = needles.either([rule.pattern.needles for rule in self.rules])
         # These fields are not part of a line's text.
         usable = filtered and meaning.event not in (FILE, FILE_NAME, DATE)
-        passes = needles.LineFilter(words).passes if usable and words else None
+        wanted = needles.LineFilter(words) if usable and words else None
         with plain_text(self.sources[path]) as file:
             try:
-                found = entries(file, named, passes, self._progress and partial(self._progress, path))
+                found = entries(file, named, wanted, self._progress and partial(self._progress, path))
                 yield self._matches(found, _unrotated(path))
             except HistoryError as problem:
                 raise HistoryError(problem.problem, line=problem.line or self._number, path=str(path)) from None
@@ -192,7 +197,8 @@ class _Matcher:
         for number, fields in found:
             self._number, self._last = number, fields
             fields[FILE_NAME] = file
-            fields.setdefault(FILE, file)
+            if FILE not in fields:
+                fields[FILE] = file
             for pattern in patterns:
                 if (groups := pattern.match(str(fields.get(MESSAGE, "")))) is not None:
                     fields.update(groups)
@@ -203,7 +209,7 @@ class _Matcher:
             text = str(value).strip()
             for rule, match in rules:
                 if (groups := match(text)) is not None:
-                    fields.update(groups)
+                    fields |= groups
                     yield number, fields, rule
                     break
             else:
@@ -228,9 +234,8 @@ class _Matcher:
 
     def writer(self, fields: Fields, rule: Rule | None = None) -> Who:
         """Return the host and the process of a line. Raises HistoryError if it matches a `rule` and lacks a field."""
-        values = tuple(map(fields.get, self._names))
         try:
-            return self._writers[values]
+            return self._writers[self._identity(fields)]
         except (KeyError, TypeError):
             pass
         if rule is not None:
@@ -239,8 +244,8 @@ class _Matcher:
         meaning = self.meaning
         process = " ".join(f"{_label(source)}{_value(fields, source)}" for source in meaning.process)
         who = sys.intern(process if meaning.host is None else str(_value(fields, meaning.host))), sys.intern(process)
-        if all(type(value) in (str, int) for value in values):
-            self._writers[values] = who
+        if all(type(fields.get(name)) in (str, int) for name in self._names):
+            self._writers[self._identity(fields)] = who
         return who
 
     def warnings(self) -> Iterator[str]:

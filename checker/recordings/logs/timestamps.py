@@ -40,6 +40,8 @@ _DATES = [
         r"(?P<ambiguous>\d\d?[-/.]\d\d?(?:[-/.]\d{2,4})?|\d{8}),?[ T]",
     )
 ]
+#: The most common timestamp, at the start of a line. It needs no search, and its groups are not needed.
+_LEADING = re.compile(r"\d\d\d\d[-/]\d\d[-/]\d\d[T ]" + re.sub(r"\?P<\w+>", "?:", _TIME.pattern), re.ASCII)
 _DATE_LENGTH_MAX = 32
 _DATE_ONLY = re.compile(r"\d{1,4}[-/.]\d\d?[-/.]\d{1,4}|20\d\d[01]\d[0-3]\d", re.ASCII)
 _CTIME_YEAR = re.compile(r"(?: [A-Z]{3,4})? (\d{4})\b")
@@ -111,6 +113,8 @@ _RESOLUTIONS = [10 ** (9 - digits) for digits in range(10)]
 
 def find(line: str) -> tuple[int, int] | None:
     """Return the span of the first timestamp in a line."""
+    if time := _LEADING.match(line):
+        return time.span()
     if line[2:7].replace(".", "0", 1).isdigit():
         start = int(line.startswith("["))
         if number := _EPOCH_IN_TEXT.match(line, start) or _COMPACT.match(line, start):

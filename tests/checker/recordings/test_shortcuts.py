@@ -6,9 +6,11 @@ from dataclasses import replace
 
 import pytest
 
+from checker import HistoryError
 from checker.recordings.calls import Call, Clock, Recording, Writer
 from checker.recordings.logs import Constant, FieldMap, Regex, entries, read, timestamps
 from checker.recordings.logs.field_map import Wildcard
+from checker.recordings.logs.needles import LineFilter, Needles
 from checker.recordings.merge import MergedRecording
 
 MEANING = FieldMap("date", "msg", {}, Constant("job"), ("log_file",))
@@ -71,8 +73,30 @@ def test_other_lines_are_not_parsed_and_progress_is_reported(tmp_path, monkeypat
     monkeypatch.setattr(entries, "fields_of", lambda line, **more: parsed.append(line) or fields_of(line, **more))
     meaning = replace(MEANING, events={"granted": [Regex(r"got \w+")], "released": ["*freed*"]})
     assert len(read([tmp_path / "a.log"], meaning, lambda _, lines: reports.append(lines)).calls) == 1
-    assert (len(parsed) <= entries.UNFILTERED_LINES + 1, reports) == (True, [4096, 8192])
+    assert len(parsed) <= entries.UNFILTERED_LINES + 1
+    assert 0 < reports[0] < reports[1] <= reports[-1] < 10_000
     assert Wildcard("*freed*").needles.words == ("freed",)
+
+
+@pytest.mark.parametrize("batch_length", [1, 19, 20, 21, 500])
+def test_batches_keep_the_lines_and_their_numbers(tmp_path, monkeypatch, batch_length):
+    monkeypatch.setattr(entries, "BATCH_LENGTH", batch_length)
+    monkeypatch.setattr(entries, "LINE_LENGTH_MAX", 500)
+    words = ["won" if number % 7 == 0 else "n\x0co" for number in range(1, 301)]
+    (tmp_path / "a.log").write_text("".join(f'08:00:01 msg="{word}"\r\n' for word in words) + "x" * 501)
+    found = []
+    with pytest.raises(HistoryError) as refusal:
+        found.extend(entries.entries(tmp_path / "a.log", [], LineFilter(Needles(("won",)))))
+    expected = [one for one in enumerate(words, 1) if one[0] <= entries.UNFILTERED_LINES or one[1] == "won"]
+    assert [(number, fields["msg"]) for number, fields in found] == expected
+    assert refusal.value.line == 301
+
+
+@pytest.mark.parametrize("date", ["2026-12-20T", "2026/12/20 "])
+@pytest.mark.parametrize("time", ["21:40:01", "9:40:01,5 PM", "21:40:01.25 +01:00", "21:40:01 CEST", "21:40:01:25"])
+def test_a_leading_timestamp_has_the_span_that_a_search_finds(date, time):
+    line = f"{date}{time} INFO 2026 08:00:00"
+    assert timestamps.find(line) == tuple(at - 2 for at in timestamps.find(f"x {line}"))
 
 
 @pytest.mark.parametrize(
