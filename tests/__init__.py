@@ -1,11 +1,14 @@
-"""A map of the tests. Suites mirror the packages; beside them are
+"""A map of the tests. Suites mirror the packages checker, cluster, fencepost, nemesis and workloads; beside them are
 
 bench, docs        benchmarks print what they say; commands, examples and tables of the pages are true
-compatibility      what the first release stored, and what was written against it
+compatibility      what earlier releases stored, and what was written against them
 fuzz               random input for whatever reads bytes from outside; `corpus` has what was found
+test_layout        this map, and the rule on imports below
 
 What several suites use lies here at the top:
 
+conftest           what holds for all tests
+fast               the tests that need no servers, containers or browser, as pytest arguments
 needs              the Debian packages that tests need; `install-needs` brings them
 needed             marks for what a machine may lack
 patience           waiting for what has to come
@@ -15,11 +18,14 @@ docker_engine      the machine's Docker engine; `own_engine` is a second one tha
 rootless_engine    one that an ordinary user runs
 ssh_hosts          containers with sshd, as hosts
 tinylock_runs      runs of the example of a system of one's own
+wheels             small wheels and projects that install without a package index
 
 No test module imports another: what they share has a module beside them, whose name has no `test_`. Most used are
-`fencepost/typed` (the command line), `fencepost/started` (a run as a process), `cluster/node/scripted` (a simulated
-cluster), `cluster/standin` (a node that does nothing), `cluster/writer` (one that only writes),
-`nemesis/arena` (faults on stand-ins), `checker/compare` and `checker/proofs` (the checker against an exhaustive search;
-run by hand for millions of histories), `fencepost/histories` (digests of simulated runs),
-`fencepost/stored_verdicts` (`check`, `explain` and the reports against a whole store).
+`fencepost/typed` (the command line), `fencepost/started` (a run as a process), `fencepost/synthetic` (constructed
+histories), `fencepost/suites/made_up_runs` (run directories for them), `cluster/node/scripted` (a simulated cluster),
+`cluster/standin` (a node that does nothing), `cluster/writer` (one that only writes), `cluster/libraries/connected`
+(library clients as processes), `nemesis/arena` (faults on stand-ins), `workloads/simulate` (workloads in virtual time),
+`checker/compare` and `checker/proofs` (the checker against an exhaustive search; run by hand for millions of
+histories), `fencepost/histories` (digests of simulated runs), `fencepost/stored_verdicts` (`check`, `explain` and the
+reports against a whole store).
 """

@@ -2,26 +2,10 @@
 
 from __future__ import annotations
 
-from checker.history import Event
 from cluster.systems.base import Outcome
-from tests.workloads.simulate import Respond, simulate
+from tests.workloads.steps import ASKED, acquire, done, release
 from tests.workloads.virtual import MS, LockService, constant
-from workloads.scripted_steps import scripted
 from workloads.spec import Step
-
-ASKED = (("lease_ms", 1_000), ("wait_ms", 0))
-
-
-def acquire(at_ms: int, client: int, grant: str | None = None) -> Step:
-    return Step(at_ms * MS, client, "acquire", "k1", ASKED, grant)
-
-
-def release(at_ms: int, client: int, grant: str) -> Step:
-    return Step(at_ms * MS, client, "release", "k1", (), grant)
-
-
-def done(steps: list[Step], respond: Respond) -> list[Event]:
-    return [event for event in simulate(scripted(steps), respond, threads=3) if event.type == "invoke"]
 
 
 def test_each_step_comes_at_its_moment_on_its_client() -> None:

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from cluster.systems.base import Outcome
-from tests.workloads.test_scripted_steps import acquire, done, release
+from tests.workloads.steps import acquire, done, release
 from tests.workloads.virtual import MS, constant
 
 REFUSED = constant(10 * MS, Outcome("fail", error="held"))

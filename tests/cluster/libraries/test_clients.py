@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -12,13 +11,10 @@ import pytest
 
 from cluster import venvs
 from cluster.libraries import adapter_metadata
-from cluster.libraries.clients import LibraryClient, LibraryClients, Server
+from cluster.libraries.clients import LibraryClients
 from cluster.places.base import ProcessState
-from cluster.systems.base import Address, NodeUnreachable
-from tests.patience import PATIENCE_S, eventually
-
-HERE = Path(__file__).parent
-SERVERS = {"client-0": Server("n2", {"n1": Address("127.0.0.1", 1), "n2": Address("127.0.0.1", 2)}, lease_s=4.5)}
+from tests.cluster.libraries.connected import HERE, SERVERS, connect, ended
+from tests.patience import eventually
 
 
 @pytest.fixture(scope="module")
@@ -34,23 +30,6 @@ async def clients(python: Path, tmp_path: Path) -> AsyncIterator[LibraryClients]
         yield clients
     finally:
         await clients.close()
-
-
-async def connect(clients: LibraryClients, timeout: float = 60) -> LibraryClient:
-    deadline = time.monotonic() + PATIENCE_S
-    while True:
-        try:
-            return await clients.connect("client-0", timeout)
-        except NodeUnreachable:
-            assert time.monotonic() < deadline
-            await asyncio.sleep(0.05)
-
-
-def ended(process: psutil.Process) -> bool:
-    try:
-        return not process.is_running() or process.status() == psutil.STATUS_ZOMBIE
-    except psutil.NoSuchProcess:
-        return True
 
 
 async def test_an_exception_is_an_unknown_outcome_and_the_process_goes_on(clients: LibraryClients) -> None:

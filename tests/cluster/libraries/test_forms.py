@@ -12,7 +12,7 @@ from cluster.errors import PlaceError
 from cluster.libraries import adapter_metadata
 from cluster.libraries.clients import LibraryClients
 from cluster.libraries.fork_launcher import shared_launcher
-from tests.cluster.libraries.test_clients import HERE, SERVERS, connect, ended
+from tests.cluster.libraries.connected import HERE, SERVERS, connect, ended
 from tests.patience import eventually
 
 

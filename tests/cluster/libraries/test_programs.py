@@ -17,7 +17,7 @@ from cluster.places.processes import vdso_clock
 from cluster.registry import UnknownNameError
 from cluster.venvs import InstallError
 from fencepost.scenario import program_adapter_file
-from tests.cluster.libraries.test_clients import SERVERS, connect, ended
+from tests.cluster.libraries.connected import SERVERS, connect, ended
 from tests.needed import needs
 from tests.patience import eventually
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from cluster.node.core import Core
+from cluster.node.protocol import Acquire, Forward
+from cluster.node.request_origins import Session
 from tests.cluster.node.simulated import SimulatedClient, SimulatedCluster
 
 
@@ -56,3 +58,10 @@ def followers(of: SimulatedCluster) -> list[str]:
 
 def commands(of: SimulatedCluster) -> list[object]:
     return [one.command for one in of.committed]
+
+
+def forward(of: SimulatedCluster, session: Session, request: Acquire) -> Forward:
+    """As the session's node sends it to the leader."""
+    core = of.await_leader().core
+    assert core is not None
+    return Forward(session, request, core.raft.term)

@@ -4,17 +4,9 @@ from __future__ import annotations
 
 from cluster.node.leader_requests import ACK_WITHIN
 from cluster.node.log_commands import Expired, Grant, Granted, Release, Released
-from cluster.node.protocol import Acquire, Cancel, Forward, GrantedTo, Inspect
+from cluster.node.protocol import Acquire, Cancel, GrantedTo, Inspect
 from cluster.node.request_origins import Session
-from tests.cluster.node.scripted import Script, cluster, commands, followers
-from tests.cluster.node.simulated import SimulatedCluster
-
-
-def forward(of: SimulatedCluster, session: Session, request: Acquire) -> Forward:
-    """As the session's node sends it to the leader."""
-    core = of.await_leader().core
-    assert core is not None
-    return Forward(session, request, core.raft.term)
+from tests.cluster.node.scripted import Script, cluster, commands, followers, forward
 
 
 def test_3_7_every_node_serves_every_client() -> None:

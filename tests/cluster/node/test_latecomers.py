@@ -10,7 +10,7 @@ from cluster.node.members import Members
 from cluster.node.messages import Snapshot, SnapshotReply
 from cluster.node.protocol import Acquire, Gone
 from cluster.node.request_origins import Session
-from tests.cluster.node.test_core import Script, cluster, followers, forward
+from tests.cluster.node.scripted import Script, cluster, followers, forward
 from tests.patience import HOUR_MS
 
 

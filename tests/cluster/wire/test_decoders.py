@@ -8,12 +8,7 @@ from cluster.wire.decoder_interface import MESSAGE_BYTES_MAX, Message
 from cluster.wire.error_replies import substitute
 from cluster.wire.http import PREFACE
 from cluster.wire.protocol_detection import AutoDecoder
-
-SECRET = b"hunter"
-
-
-def resp(*words):
-    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words)
+from tests.cluster.wire.messages import SECRET, resp
 
 
 def postgres(kind, body=b""):

@@ -6,7 +6,7 @@ import pytest
 from cluster.systems.base import Address
 from cluster.wire import log
 from cluster.wire.proxy import Trap, WireProxy
-from tests.cluster.wire.test_decoders import SECRET, resp
+from tests.cluster.wire.messages import SECRET, resp
 
 GET, DEL = resp(b"GET", SECRET), resp(b"DEL", SECRET)
 

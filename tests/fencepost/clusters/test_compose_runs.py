@@ -14,7 +14,7 @@ import pytest
 from fencepost import scenario as scenarios
 from tests.docker_engine import engine
 from tests.fencepost.clusters import team
-from tests.fencepost.places.test_killed_in_docker import MOMENT_S_MAX, STAGES, left
+from tests.fencepost.places.killed_runs import MOMENT_S_MAX, STAGES, left
 from tests.fencepost.started import start
 from tests.patience import PATIENCE_S, until
 

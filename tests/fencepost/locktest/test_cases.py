@@ -11,9 +11,8 @@ from fencepost.scenario import ScenarioError, dump, load
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from fencepost.scenario.rules import trigger_validation
-from tests.docs.markdown import DOCS, blocks
+from tests.fencepost.locktest.guide_example import EXAMPLE
 
-EXAMPLE = blocks(DOCS / "guides/test.md", "yaml")[0].text
 OTHER_KINDS = (
     "redis-py",
     "redis-py:WithoutTimeout",

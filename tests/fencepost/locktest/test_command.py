@@ -9,7 +9,7 @@ from junitparser import JUnitXml
 
 from bench.request_faults import BROKEN, CORRECT
 from fencepost.scenario.adapters import SHIPPED
-from tests.fencepost.locktest.test_cases import EXAMPLE
+from tests.fencepost.locktest.guide_example import EXAMPLE
 
 PLANTED = (SHIPPED / "planted.py").read_text()
 LATE_DELETE = "release.DEL.hold-request"

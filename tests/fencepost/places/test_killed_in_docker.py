@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import random
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
-import psutil
 import pytest
 
-from cluster.places import leftovers
 from tests.docker_engine import engine
-from tests.fencepost.started import history_has, start
+from tests.fencepost.places.killed_runs import MOMENT_S_MAX, STAGES, left
+from tests.fencepost.started import start
 from tests.patience import PATIENCE_S, until
 
 pytestmark = pytest.mark.containers
@@ -31,28 +30,6 @@ nemesis:
 KILLS = 50
 #: These stand for all of them where time is short: one while containers are made, one while faults are in effect.
 CHOSEN = (3, 5)
-
-#: What has to be true before the moment is drawn: machines differ in how long a run takes to get there.
-STAGES: dict[str, Callable[[Path], bool]] = {
-    "its start": lambda _: True,
-    "its first network": lambda folder: any("network" in thing for thing in left(folder)),
-    "its faults": lambda folder: history_has(folder, '"phase"', '"main"'),
-    "its end": lambda folder: history_has(folder, '"phase"', '"end"'),
-}
-#: How long after that the harness dies, at most.
-MOMENT_S_MAX = 3.0
-
-
-def left(folder: Path) -> list[str]:
-    """What runs in this folder have in the engine and among the processes, and who cleans up after them."""
-    found, problem = leftovers.find()
-    assert problem is None
-    things = [one.describe() for one in found if one.folder is not None and one.folder.is_relative_to(folder)]
-    for process in psutil.process_iter(["cmdline"]):
-        command = " ".join(process.info["cmdline"] or ())
-        if "reaper" in command and str(folder) in command:
-            things.append(command)
-    return things
 
 
 @pytest.fixture(scope="module")

@@ -9,7 +9,7 @@ from cluster.places.sim.coverage_ids import Family, edges, family_of
 from fencepost.scenario import load
 from fencepost.search import corpus, fuzz
 from fencepost.search.simulated_run import simulate
-from tests.fencepost.search.test_edge_case_inputs import shipped
+from tests.fencepost.search.shipped_scenarios import shipped
 
 BASE = shipped("mutex-kills")
 

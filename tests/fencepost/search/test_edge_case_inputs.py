@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import random
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
@@ -18,13 +17,8 @@ from fencepost.scenario.rules.validation import rule_violations
 from fencepost.search import edge_case_inputs as things
 from fencepost.search.simulated_run import simulate
 from fencepost.search.variants import UNUSUAL_FROM, all_seeds, variant
+from tests.fencepost.search.shipped_scenarios import FOLDER, shipped
 from workloads.similar_keys import ALIKE
-
-FOLDER = Path(__file__).parents[3] / "workloads" / "scenarios"
-
-
-def shipped(name, **changes):
-    return replace(runner.load(FOLDER / f"{name}.yaml"), place="sim", coverage={}, **changes)
 
 
 def test_whatever_is_unusual_goes_with_any_scenario_and_survives_a_file(tmp_path):

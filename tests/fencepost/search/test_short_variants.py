@@ -19,7 +19,7 @@ from fencepost.search import fuzz, fuzz_scheduler
 from fencepost.search.simulated_run import simulate
 from fencepost.search.variants import SHORT_FROM, is_short, mutate, variant
 from nemesis.spec import FaultSpec
-from tests.fencepost.search.test_edge_case_inputs import shipped
+from tests.fencepost.search.shipped_scenarios import shipped
 from workloads.generators.client_state_machine import names
 
 
