@@ -107,15 +107,26 @@ def check(request: Request, events_wanted: bool = True) -> tuple[checker.Results
         if "linearizable" in results.violated and request.reading.model is None and small:
             results = minimal_counterexample.with_parts(results, _history(request, events), request.options)
     warnings = (*results.warnings, *request.warnings)
-    if request.run is not None and request.options == request.run.options and request.reading.model is None:
+    if request.run is not None and request.reading.model is not None:
+        warnings += tuple(_beside_the_model(request.run.results, results))
+    elif request.run is not None and request.options == request.run.options:
         warnings += tuple(request.run.disagreements(results))
     return replace(results, warnings=warnings), events
+
+
+def _beside_the_model(stored: checker.Results | None, results: checker.Results) -> Iterator[str]:
+    """Yield a warning if a search against a model has another verdict than the run, which has its own claims."""
+    if stored is not None and stored.verdict is not results.verdict:
+        violated = f" (violated: {', '.join(stored.violated)})" if stored.violated else ""
+        yield f"the run's stored verdict is {stored.verdict}{violated}; to check the run's own claims, omit --model"
 
 
 def _needs_other_engine(request: Request, events_wanted: bool) -> bool:
     """Return whether to search against a model, or to let the engine for long histories decide the claims."""
     long = request.engine is checker.Engine.COLUMNS or request.path.stat().st_size >= COLUMNS_BYTES_MIN
     columns = long and not events_wanted and set(request.claims) <= set(COLUMN_CLAIMS)
+    if columns and request.run is not None and request.run.wire:  # only `judge` allows for the proxy's delays
+        columns = False
     return columns or external_formats.is_foreign(request.path, request.reading)
 
 

@@ -192,7 +192,8 @@ class StoredRun:
         """Yield a warning for each claim on which a new check by the run's rules contradicts the stored verdict."""
         for claim, then in self.results.claims.items() if self.results else ():
             now = results.claims.get(claim, then)
-            if (now.verdict is Verdict.INVALID) != (then.verdict is Verdict.INVALID):
+            # A claim that had nothing to judge counts as valid, as it does in the run's verdict.
+            if Verdict.worst([now.verdict]) is not Verdict.worst([then.verdict]):
                 yield (
                     f"{claim} was {then.verdict.label} when Fencepost {self.folder.recorded().get('fencepost')} checked"
                     " this run: either the checker or the run's files have changed since"

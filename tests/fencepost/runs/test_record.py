@@ -4,15 +4,21 @@ import json
 import shutil
 from dataclasses import replace
 
+import msgspec
 import pytest
 
+import checker
 from cluster.places.ownership_markers import Harness
+from fencepost.atomic_files import write_json
+from fencepost.histories import check as checking
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results import judging, record
 from fencepost.runs.results.stored_run import RunState, StoredRun
 from fencepost.scenario import adapters
 from fencepost.terminal_escaping import indented
 from tests.checker import script
 from tests.fencepost import everyones_lock, stored_verdicts
+from tests.fencepost.suites.made_up_runs import Story
 from tests.fencepost.typed import fencepost, written
 from tests.needed import needs_program
 
@@ -61,6 +67,20 @@ def test_a_changed_verdict_is_noticed(project):
     assert any("mutual-exclusion was invalid" in warning for warning in warnings)
 
 
+@pytest.mark.parametrize("how", [(), ("--engine", "columns"), ("--model", "mutex")], ids=" ".join)
+@pytest.mark.parametrize("stored", ["valid", "unknown", "invalid"])
+def test_every_engine_warns_if_it_contradicts_the_stored_verdict(tmp_path, how, stored):
+    run = RunFolder(Story().run(tmp_path).folder)
+    rules = record.Rules(("mutual-exclusion", "fencing"), checker.Options())
+    write_json(run.record, msgspec.to_builtins(record.Record(record.FORMAT, "load", "mine", 1, "", rules)))
+    results = json.loads(run.results.read_text())
+    results["claims"]["mutual-exclusion"]["verdict"] = stored
+    write_json(run.results, results)
+    checked = json.loads(fencepost("check", run.path, "--json", *how).stdout)
+    assert checked["verdict"] == "valid"
+    assert [stored in warning for warning in checked["warnings"]] == ([] if stored == "valid" else [True])
+
+
 @pytest.mark.slow
 @needs_program("redis-server")
 def test_check_explain_and_the_report_agree_with_field_runs_whose_adapters_are_gone(tmp_path, monkeypatch):
@@ -73,6 +93,15 @@ def test_check_explain_and_the_report_agree_with_field_runs_whose_adapters_are_g
         shutil.rmtree(run.folder.code)
     assert sorted(bool(run.violated) for run in runs) == [False, False, True, True]
     assert [problem for run in runs for problem in stored_verdicts.disagreements(run)] == []
+
+
+def test_a_run_with_a_wire_log_is_judged_with_it_whatever_the_engine(project, monkeypatch):
+    judged = []
+    monkeypatch.setattr(StoredRun, "wire", ["a message"])
+    monkeypatch.setattr(judging, "judge", lambda history, rules, wire: judged.append(wire) or checker.check(history))
+    request = checking.request(project / "store/latest", ["recovery"], None, False, engine="columns")
+    checking.check(request, events_wanted=False)
+    assert judged == [["a message"]]
 
 
 def test_the_promises_decide_this_run(project):
