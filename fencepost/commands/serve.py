@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ipaddress
 import secrets
 import socket
 from pathlib import Path
@@ -11,6 +10,7 @@ from typing import Annotated
 import typer
 import uvicorn
 
+from cluster.address import is_loopback
 from fencepost.commands.app import StoreOption
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.findings.accepted import load
@@ -37,7 +37,7 @@ def serve(
     if not folder.is_dir():
         raise UserError(f"{folder}: there is no such directory; use --store to name the directory of runs")
     decided = None if accepted is None else load(accepted)
-    local = _is_loopback(host)
+    local = is_loopback(host)
     token = None if local else secrets.token_urlsafe(16)
     try:
         listening = socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
@@ -54,12 +54,3 @@ def serve(
     )
     uvicorn.Server(config).run(sockets=[listening])
     raise Finished(Exit.VALID)
-
-
-def _is_loopback(host: str) -> bool:
-    if host == "localhost":
-        return True
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return False
