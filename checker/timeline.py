@@ -56,6 +56,9 @@ class LoggedFault(msgspec.Struct):
     skipped: bool = False
     evidence: str = ""
     healing_evidence: str = ""
+    #: The history positions at which the fault was reported as injected, and as healed.
+    injected_at: int | None = None
+    healed_at: int | None = None
 
 
 class Ready(msgspec.Struct, frozen=True):
@@ -197,10 +200,12 @@ class TimelineBuilder:
         fault.targets = _names(value.get("targets")) or fault.targets
         if action == "injected":
             fault.injected, fault.skipped, fault.evidence = True, False, str(value.get("evidence") or "")
+            fault.injected_at = event.index
         elif action == "skipped" and not fault.injected:
             fault.skipped, fault.evidence, fault.end_ns = True, str(value.get("reason") or ""), event.time
         elif action == "healed":
             fault.end_ns, fault.healing_evidence = event.time, str(value.get("evidence") or "")
+            fault.healed_at = event.index
 
     def build(self) -> Timeline:
         """Return the timeline of the events so far."""

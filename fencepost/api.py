@@ -55,7 +55,7 @@ class Result:
     @property
     def caveats(self) -> tuple[str, ...]:
         """The limits of the verdict: exempted cases, skipped faults, exceptions, and claims with nothing to judge."""
-        return caveats(self.results.to_dict())
+        return caveats(self.results)
 
     @property
     def report(self) -> Path:
@@ -77,7 +77,7 @@ class Result:
             return
         if self.failure is not None:
             yield f"the harness failed: {self.failure}"
-        for found in explanation.worst_first(self.results.to_dict())[:1]:
+        for found in explanation.worst_first(self.results)[:1]:
             stored = StoredRun(RunFolder(self.folder))
             told = explanation.explain_finding(*found, read(self.history).events, stored.drawing_options, stored.wire)
             yield from explanation_text.lines(told, width)

@@ -10,6 +10,7 @@ from checker.claims.coverage import FAULT_KINDS
 from checker.verdict import Verdict
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, adapters, fault_plan
+from fencepost.stored_results import results_of
 from nemesis import kinds
 
 _FAULT_NAMES = {
@@ -30,14 +31,14 @@ _FAULT_NAMES = {
 
 def untested(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> list[str]:
     """Return the applicable claims that got no verdict in any run, and the fault groups that never took effect."""
-    results = [entry.results for entry in entries if entry.results is not None]
+    results = [results_of(entry.results) for entry in entries]
     decided = {
         name
         for one in results
-        for name, claim in (one.get("claims") or {}).items()
-        if claim.get("verdict") in (Verdict.VALID, Verdict.INVALID)
+        for name, claim in one.claims.items()
+        if claim.verdict in (Verdict.VALID, Verdict.INVALID)
     }
-    injected = {name for one in results for name, count in (one.get("coverage") or {}).items() if count}
+    injected = {name for one in results for name, count in one.coverage.items() if count}
     claims = {claim for scenario in scenarios for claim in _claims(scenario)}
     faults = {group for scenario in scenarios for group in _fault_groups(scenario)}
     return [

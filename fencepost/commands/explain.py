@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import webbrowser
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
+import msgspec
 import typer
 
 import checker
@@ -22,6 +24,7 @@ from fencepost.report import explanation as story
 from fencepost.report import explanation_text, timeline_drawing
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
+from fencepost.stored_results import results_of
 from fencepost.terminal_escaping import indented
 
 app = typer.Typer()
@@ -45,7 +48,7 @@ def explain(
     if (test := result.read(run)) is not None:
         run, claim, number = *_failure(test, run, claim, number, as_json), 1
     results, events = _results(run)
-    if claim is not None and claim not in (checked := results.get("claims") or {}):
+    if claim is not None and claim not in (checked := results.claims):
         raise UserError(f"--claim: found {claim!r}; expected a claim that was checked: {', '.join(checked) or 'none'}")
     violations = story.worst_first(results, claim)
     if not violations:
@@ -98,14 +101,15 @@ def _failure(
     return folder / failure.folder, failure.claim
 
 
-def _results(path: Path) -> tuple[Mapping[str, Any], Sequence[Event]]:
-    """Return a run's stored results and events, checking the history if there are no results. Raises UserError."""
+def _results(path: Path) -> tuple[checker.Results, Sequence[Event]]:
+    """Return a run's stored results and events, checking the history if no results can be read. Raises UserError."""
     folder = RunFolder(path)
     if path.is_dir() and (results := document(folder.results)):
-        return results, checker.read(folder.history).events
+        with suppress(msgspec.ValidationError):
+            return results_of(results), checker.read(folder.history).events
     with external_formats.opened(path) as file:
         checked, events = checking.check(checking.request(file, None, None, False), events_wanted=True)
-    return checked.to_dict(), events
+    return checked, events
 
 
 @app.command("open")

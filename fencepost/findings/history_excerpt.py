@@ -35,7 +35,7 @@ def write(run: RunFolder, events: Sequence[Event], told: Explanation, target: Ru
         rules = stored.planned_rules
         for part in _candidates(events, told):
             results = stored.judge(checker.History.of(part), rules)
-            for violation in explanation.violations(results.to_dict(), told.claim):
+            for violation in explanation.violations(results, told.claim):
                 again = explanation.explain_finding(*violation, part, rules.options)
                 if (again.claim, again.headline, again.steps) == (told.claim, told.headline, told.steps):
                     target.history.write_bytes(msgspec.json.Encoder().encode_lines(part))

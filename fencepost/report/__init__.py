@@ -84,7 +84,7 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) 
     points = plot_data.points(calls)
     found_faults = plot_data.faults(view.timeline)
     clock_offsets = clocks.offsets(view.timeline)
-    violation = next(iter(story.worst_first(results)), None)
+    violation = next(iter(story.worst_first(checked)), None)
     explanation = None if violation is None else story.explain(*violation, view, about.wire)
     page = (
         templates()

@@ -16,6 +16,7 @@ from checker.claims import catalog
 from checker.history import Event
 from checker.options import Options
 from checker.promises import EVERYTHING, Promises
+from checker.verdict import Finding, Verdict
 from cluster.wire.log import Record
 from fencepost.report import plot_data, suspect_slow_calls
 from fencepost.report.call_pairing import Call, Ending
@@ -25,6 +26,7 @@ from fencepost.report.hold_intervals import Grant
 from fencepost.report.leaders import LeadershipPeriod, leaders
 from fencepost.report.phrases import asked_and_answered, describe_fault, headline, lease_left
 from fencepost.report.request_diagram import Diagram, diagram
+from fencepost.stored_results import AnyResults, finding_of, results_of
 
 #: Limits that keep an explanation short.
 STEPS_MAX = 8
@@ -122,54 +124,62 @@ def rank(claim: str) -> int:
     return catalog.rank(claim)
 
 
-def violations(results: Mapping[str, Any], claim: str | None = None) -> list[tuple[str, Mapping[str, Any]]]:
-    """Return the claim and finding of each violation, or of each one of `claim`, the most informative first."""
+def _violations(results: AnyResults, claim: str | None) -> list[tuple[str, Finding]]:
     found = [
         (name, finding)
-        for name, result in (results.get("claims") or {}).items()
-        for finding in sorted(result.get("findings") or [], key=lambda finding: not finding.get("operations"))
-        if claim in (None, name) and finding.get("verdict") == "invalid"
+        for name, result in results_of(results).claims.items()
+        for finding in sorted(result.findings, key=lambda finding: not finding.operations)
+        if claim in (None, name) and finding.verdict is Verdict.INVALID
     ]
     return sorted(found, key=lambda violation: rank(violation[0]))
 
 
-def worst_first(results: Mapping[str, Any], claim: str | None = None) -> list[tuple[str, Mapping[str, Any]]]:
-    """Return the `violations` in the order in which a reader should see them: safety before availability."""
-    return sorted(violations(results, claim), key=lambda violation: severity.worst_first(violation[0]))
+def violations(results: AnyResults, claim: str | None = None) -> list[tuple[str, Mapping[str, Any]]]:
+    """Return the claim and finding of each violation, or of each one of `claim`, the most informative first.
+
+    The findings are in the form that they have in `results.json`.
+    """
+    return [(name, finding.to_dict()) for name, finding in _violations(results, claim)]
 
 
-def first_violation(results: Mapping[str, Any], claim: str | None = None) -> tuple[str, Mapping[str, Any]] | None:
+def worst_first(results: AnyResults, claim: str | None = None) -> list[tuple[str, Finding]]:
+    """Return the violations in the order in which a reader should see them: safety before availability."""
+    return sorted(_violations(results, claim), key=lambda violation: severity.worst_first(violation[0]))
+
+
+def first_violation(results: AnyResults, claim: str | None = None) -> tuple[str, Mapping[str, Any]] | None:
     """Return the claim and finding of the violation to explain first, or None if there is none."""
     return next(iter(violations(results, claim)), None)
 
 
 def explain_finding(
     claim: str,
-    finding: Mapping[str, Any],
+    finding: Finding | Mapping[str, Any],
     events: Sequence[Event],
-    options: Options | float = 0.0,
+    clock_error: Options | float = 0.0,
     wire: Sequence[Record] = (),
 ) -> Explanation:
-    """Explain a finding, given in the form that it has in `results.json`.
+    """Explain a finding, which may be given in the form that it has in `results.json`.
 
-    `options` are those of the check that found it, or just its clock error.
+    `clock_error` is that of the check that found it or, so that the lock's promises count, all of that check's options.
     """
-    options = options if isinstance(options, Options) else Options(options)
-    if options.promises is None and (finding.get("data") or {}).get("endless"):
+    finding = finding_of(finding, claim)
+    options = clock_error if isinstance(clock_error, Options) else Options(clock_error)
+    if options.promises is None and finding.data.get("endless"):
         options = replace(options, promises=Promises(lease="never", survives=EVERYTHING))
     return explain(claim, finding, HistoryView.of(events, options), wire)
 
 
-def explain(claim: str, finding: Mapping[str, Any], view: HistoryView, wire: Sequence[Record]) -> Explanation:
+def explain(claim: str, finding: Finding, view: HistoryView, wire: Sequence[Record]) -> Explanation:
     """Explain a finding of a history that has already been read."""
     calls, last = view.calls, view.end
-    cited = {operation["index"] for operation in finding.get("operations") or ()}
+    cited = {operation.index for operation in finding.operations}
     cited |= _origins(finding, calls)
-    data = finding.get("data") or {}
+    data = finding.data
     # The cited grants are copied, because the explanation adjusts their ends.
     grants = [replace(one) if one.index in cited else one for one in view.grants]
     scene = _ExplanationBuilder(
-        finding.get("key"),
+        finding.key,
         [call for call in calls if call.invoke.index in cited],
         {one.index: one for one in grants if one.index in cited},
         last,
@@ -180,7 +190,8 @@ def explain(claim: str, finding: Mapping[str, Any], view: HistoryView, wire: Seq
         for grant in scene.grants.values():
             grant.in_force_until = grant.believed
     if {"operations", "in_force_until_s"} <= data.keys():
-        _end_as_found(scene, data)
+        # A finding also cites grants that came before its two overlapping ones, or that were held beside them.
+        scene.grants = dict(sorted(scene.grants.items(), key=lambda item: item[0] not in data["operations"][-2:]))
     both = _both(list(scene.grants.values())) if claim in _AT_ONCE else None
     if both is not None:
         # The second holder relied on the lock during the overlap, even if its own lease may have started long before.
@@ -246,27 +257,12 @@ def _meaning(claim: str, data: Mapping[str, Any]) -> Sequence[str]:
     return MEANING_WITHOUT_LEASE if data.get("endless") and claim == "mutual-exclusion" else MEANINGS.get(claim, ())
 
 
-def _end_as_found(scene: _ExplanationBuilder, data: Mapping[str, Any]) -> None:
-    """Order the finding's two overlapping grants first, and end the earlier one at the time that the checker gave.
-
-    The finding decides, because the check may have had more evidence, or other rules, than the drawing has.
-    """
-    overlapping = data["operations"][-2:]
-    scene.grants = dict(sorted(scene.grants.items(), key=lambda item: item[0] not in overlapping))
-    if (first := scene.grants.get(overlapping[0])) is not None:
-        until = scene.end if data["in_force_until_s"] is None else round(data["in_force_until_s"] * 1e9)
-        if abs(until - first.in_force_until) > 1_000:
-            first.in_force_until, first.released = until, first.released if until > first.in_force_until else ""
-
-
-def _origins(finding: Mapping[str, Any], calls: Sequence[Call]) -> set[int]:
+def _origins(finding: Finding, calls: Sequence[Call]) -> set[int]:
     """Return the indexes of the acquires that got the tokens which the finding's operations use."""
-    operations = finding.get("operations") or ()
-    named = {(operation.get("key"), operation.get("token")) for operation in operations}
-    got = {
-        (operation.get("key"), operation.get("token")) for operation in operations if operation.get("f") == "acquire"
-    }
-    last = max((operation["index"] for operation in operations), default=-1)
+    operations = finding.operations
+    named = {(operation.key, operation.token) for operation in operations}
+    got = {(operation.key, operation.token) for operation in operations if operation.f == "acquire"}
+    last = max((operation.index for operation in operations), default=-1)
     return {
         call.invoke.index
         for call in calls
@@ -290,8 +286,8 @@ def _both(grants: Sequence[Grant]) -> tuple[int, int] | None:
     return (other.start, until) if until > other.start else None
 
 
-def _operations(scene: _ExplanationBuilder, finding: Mapping[str, Any], both: tuple[int, int] | None) -> None:
-    roles = {operation["index"]: operation.get("role", "") for operation in finding.get("operations") or ()}
+def _operations(scene: _ExplanationBuilder, finding: Finding, both: tuple[int, int] | None) -> None:
+    roles = {operation.index: operation.role for operation in finding.operations}
     earlier: Grant | None = None
     for call in sorted(
         scene.calls, key=lambda call: call.invoke.time if call.completion is None else call.completion.time

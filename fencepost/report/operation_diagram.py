@@ -46,9 +46,12 @@ def diagram_lines(events: Sequence[Event], finding: Finding) -> list[Line]:
     diagram: list[Line] = []
     open_calls: dict[int | str, Event] = {}
     timeline = Timeline.of(events)
+    notes = _notes(timeline)
     for event in events[: last + 1]:
         if event.process == NEMESIS:
-            diagram += _nemesis(event)
+            if event.index in notes:
+                source, text = notes[event.index]
+                diagram.append(Line("note", source, None, f"{_time(event)} {text}"))
         elif event.type == "invoke":
             client = timeline.client(event.process) if isinstance(event.process, int) else event.process
             open_calls[event.process] = structs.replace(event, process=client)
@@ -142,14 +145,14 @@ def _call(invoke: Event, end: Event, settled: int | None, *, marked: bool) -> li
     return [*lines, Line("note", client, None, "part of the finding")] if marked else lines
 
 
-def _nemesis(event: Event) -> list[Line]:
-    value = event.value or {}
-    if event.f == "leader":
-        return [Line("note", str(value.get("node")), None, f"{_time(event)} leads, term {value.get('term')}")]
-    if value.get("action") in ("injected", "healed"):
-        targets = ", ".join(map(str, value.get("targets") or ()))
-        return [Line("note", NEMESIS, None, f"{_time(event)} {event.f} of {targets} {value['action']}")]
-    return []
+def _notes(timeline: Timeline) -> dict[int, tuple[str, str]]:
+    """Return the column and the text of the note on each leader and fault, by history position."""
+    notes = {leader.index: (leader.node, f"leads, term {leader.term}") for leader in timeline.leaders}
+    for fault in timeline.logged:
+        for index, action in ((fault.injected_at, "injected"), (fault.healed_at, "healed")):
+            if index is not None:
+                notes[index] = (NEMESIS, f"{fault.kind} of {', '.join(fault.targets)} {action}")
+    return notes
 
 
 _CLIENT = "client_"

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
-
 from checker.error_reasons import Reason
 from checker.faults.traits import traits
 from checker.operations import LOST
 from checker.timeline import Timeline
+from checker.verdict import Finding
 from fencepost.report.call_pairing import Call, Ending
 
 
@@ -65,35 +63,35 @@ def format_seconds(ns: int) -> str:
     return f"{ns / 1e3:.0f} µs" if ns < 1_000_000 else f"{ns / 1e9:.3f} s"
 
 
-def lease_left(finding: Mapping[str, Any]) -> str:
+def lease_left(finding: Finding) -> str:
     """Return ", with 2.9 s of its lease left" for an overlap's first holder, or "" if it had no lease that expires."""
-    left_s = (finding.get("data") or {}).get("lease_left_s")
+    left_s = finding.data.get("lease_left_s")
     if not left_s:
         return ""
     return f", with {f'{left_s:.1f} s' if left_s >= 1 else format_seconds(round(left_s * 1e9))} of its lease left"
 
 
-def _overlap(finding: Mapping[str, Any], timeline: Timeline) -> str | None:
+def _overlap(finding: Finding, timeline: Timeline) -> str | None:
     """Say who acquired the lock while who held it; None if the finding's data does not name both."""
-    data = finding.get("data") or {}
-    clients = {one.get("index"): timeline.client(one["process"]) for one in finding.get("operations") or ()}
+    data = finding.data
+    clients = {one.index: timeline.client(one.process) for one in finding.operations}
     holder, rival = clients.get(data.get("holder", -1)), clients.get(data.get("rival", -1))
     if holder is None or rival is None:
         return None
     if holder == rival:
-        return f"Client {rival} acquired {finding.get('key')} again while it still held it{lease_left(finding)}"
-    return f"Client {rival} acquired {finding.get('key')} while client {holder} held it{lease_left(finding)}"
+        return f"Client {rival} acquired {finding.key} again while it still held it{lease_left(finding)}"
+    return f"Client {rival} acquired {finding.key} while client {holder} held it{lease_left(finding)}"
 
 
-def headline(claim: str, finding: Mapping[str, Any], timeline: Timeline, both_ns: int | None) -> str:
+def headline(claim: str, finding: Finding, timeline: Timeline, both_ns: int | None) -> str:
     """Describe the violation in one sentence that does not rely on the names of claims.
 
     `both_ns` is how long two of the cited grants overlapped, if they did.
     """
-    key, data = finding.get("key"), finding.get("data") or {}
+    key, data = finding.key, finding.data
     lock = f"lock {key}" if key is not None else "a lock"
     kind, tokens = data.get("kind"), data.get("tokens") or []
-    clients = [timeline.client(operation.get("process") or 0) for operation in finding.get("operations") or ()]
+    clients = [timeline.client(operation.process) for operation in finding.operations]
     if claim == "permits" and (beside := data.get("beside")):
         return f"{len(beside) + 2} clients held {lock} at once, but its limit is {len(beside) + 1}"
     if (overlap := _overlap(finding, timeline)) is not None:
@@ -101,7 +99,7 @@ def headline(claim: str, finding: Mapping[str, Any], timeline: Timeline, both_ns
     if claim == "fencing" and kind == "duplicate" and tokens:
         return f"Token {tokens[0]} was issued twice"
     if claim == "fencing" and len(tokens) == 2 and clients:
-        acquired = f"Client {clients[-1]} acquired {finding['operations'][-1].get('key')}"
+        acquired = f"Client {clients[-1]} acquired {finding.operations[-1].key}"
         return f"{acquired} with the stale token {tokens[1]}, after token {tokens[0]} had been issued"
     if both_ns is not None and not data.get("stale_token"):
         who = f"Two clients held {lock}" if len(set(clients)) > 1 else f"One client held {lock} twice"
@@ -115,5 +113,5 @@ def headline(claim: str, finding: Mapping[str, Any], timeline: Timeline, both_ns
         return f"No client holds {lock}, but none can acquire it"
     if claim == "linearizable":
         return f"What clients saw of {lock} fits no order of events"
-    first = str(finding.get("message", "")).partition("\n")[0]
+    first = finding.message.partition("\n")[0]
     return first[:1].upper() + first[1:]

@@ -11,8 +11,10 @@ from typing import Any
 
 from checker.history import Event
 from checker.timeline import NANOSECONDS, Timeline
+from checker.verdict import Finding
 from cluster.wire.log import Record
 from fencepost.report.call_pairing import Call, pair
+from fencepost.stored_results import finding_of
 from fencepost.terminal_escaping import escape_controls
 from nemesis.kinds import MESSAGE_FAULTS
 
@@ -93,19 +95,20 @@ def _client(record: Record) -> int:
     return int(record.client.removeprefix("client-"))
 
 
-def diagram(finding: Mapping[str, Any], events: Sequence[Event], wire: Sequence[Record]) -> Diagram | None:
+def diagram(finding: Finding | Mapping[str, Any], events: Sequence[Event], wire: Sequence[Record]) -> Diagram | None:
     """Return the sequence diagram of the requests around a finding, or None if none was recorded at that time."""
-    cited = finding.get("operations") or ()
+    finding = finding_of(finding)
+    cited = finding.operations
     if not wire or not cited:
         return None
-    seen, key = _Recording(events, wire), finding.get("key")
+    seen, key = _Recording(events, wire), finding.key
     calls = [call for call in seen.calls if call.invoke.key == key]
-    first = min(one["index"] for one in cited)
+    first = min(one.index for one in cited)
     granted = [call.invoke.time for call in calls if call.invoke.index <= first and _outcome(call) == "ok"]
     start = (
         granted[-CONTEXT_CALLS - 1] if len(granted) > CONTEXT_CALLS else min((c.invoke.time for c in calls), default=0)
     )
-    end = (max(one["completed_s"] or one["invoked_s"] for one in cited) + 1e-6) * NANOSECONDS
+    end = (max(one.completed_s or one.invoked_s for one in cited) + 1e-6) * NANOSECONDS
     rows = [*_call_rows(seen, calls), *_message_rows(seen, wire, key), *_fault_rows(seen)]
     rows = _folded(sorted((row for row in rows if start <= row.time <= end), key=lambda row: row.time))
     if not any(row.arrow for row in rows):

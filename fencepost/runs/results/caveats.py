@@ -2,39 +2,37 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
-
 from checker.verdict import BELOW_FLOOR, COVERAGE, Verdict
 from cluster.plurals import counted
+from fencepost.stored_results import AnyResults, results_of
 
 
-def caveats(results: Mapping[str, Any] | None) -> tuple[str, ...]:
-    """Return one line for each caveat of a run, given its `results.json` of any version.
+def caveats(results: AnyResults) -> tuple[str, ...]:
+    """Return one line for each caveat of a run, given its results or its `results.json` of any version.
 
     The warnings come first (exempted overlaps, skipped faults, exceptions), then each claim's exempted cases, then the
     claims that had nothing to judge.
     """
-    claims = (results or {}).get("claims") or {}
-    lines = list((results or {}).get("warnings") or ())
+    checked = results_of(results)
+    claims, lines = checked.claims, list(checked.warnings)
     lines += [
         f"{name}: {counted(count, 'case')} exempted ({reason})"
         for name, claim in claims.items()
-        for reason, count in (claim.get("exempted") or {}).items()
+        for reason, count in claim.exempted.items()
     ]
-    if idle := [name for name, claim in claims.items() if claim.get("verdict") == Verdict.NOT_JUDGED]:
+    if idle := [name for name, claim in claims.items() if claim.verdict is Verdict.NOT_JUDGED]:
         lines.append(f"not exercised: {', '.join(idle)}")
     return tuple(lines)
 
 
-def below_floor(results: Mapping[str, Any] | None) -> dict[str, str]:
-    """Return the coverage minimums that a run missed, each with the reason, given its `results.json`.
+def below_floor(results: AnyResults) -> dict[str, str]:
+    """Return the coverage minimums that a run missed, each with the reason.
 
     These are the least activity that a run needs to pass, such as `grants`.
     """
-    coverage = ((results or {}).get("claims") or {}).get(COVERAGE) or {}
+    coverage = results_of(results).claims.get(COVERAGE)
     causes: dict[str, str] = {}
-    for finding in coverage.get("findings") or ():
-        if (data := finding.get("data") or {}).get("kind") == BELOW_FLOOR:
-            causes.setdefault(data["demand"], finding["message"].partition("\n")[0])
+    for finding in () if coverage is None else coverage.findings:
+        if finding.data.get("kind") == BELOW_FLOOR:
+            causes.setdefault(finding.data["demand"], finding.message.partition("\n")[0])
     return causes

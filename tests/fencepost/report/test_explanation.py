@@ -149,6 +149,30 @@ def test_story_and_finding_agree_however_the_first_grant_ends(f, ending, error, 
     assert tale.steps[-1].what == last
 
 
+def test_results_are_explained_alike_as_objects_and_as_stored():
+    events = two_holders().events()
+    results = checker.check(events)
+    stored = explanation.first_violation(json.loads(json.dumps(results.to_dict())))
+    as_object = explanation.explain_finding(*explanation.worst_first(results)[0], events, checker.Options())
+    assert explanation.explain_finding(*stored, events, clock_error=0.0) == as_object
+
+
+def test_the_diagram_notes_faults_and_leaders_in_order():
+    script = Script()
+    for at, action in enumerate(("inject", "injected"), 1):
+        script.nemesis(at, "kill", fault="a", action=action, targets=["n1"])
+    script.nemesis(3, "pause", fault="b", action="skipped")
+    script.nemesis(4, "leader", node="n2", term=2)
+    for at, action in enumerate(("heal", "healed"), 5):
+        script.nemesis(at, "kill", fault="a", action=action, targets=["n1"])
+    lines = operation_diagram.diagram_lines(script.events(), checker.Finding("fencing", checker.Verdict.INVALID, ""))
+    assert [(line.source, line.text) for line in lines] == [
+        ("nemesis", "0.002 s kill of n1 injected"),
+        ("n2", "0.004 s leads, term 2"),
+        ("nemesis", "0.006 s kill of n1 healed"),
+    ]
+
+
 def test_who_got_the_lock_first_is_drawn_first():
     """Although the other one had asked before."""
     script = Script()
