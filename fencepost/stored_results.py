@@ -11,6 +11,23 @@ from checker.verdict import Finding, Results
 
 _NOTHING: dict[str, Any] = {"claims": {}, "operations": {}, "coverage": {}, "seconds": 0.0}
 _UNDECIDED: dict[str, Any] = {"verdict": "unknown"}
+# A finding can be explained from little more than the indexes of its operations and the kinds of its faults.
+_OPERATION: dict[str, Any] = {
+    **dict.fromkeys(("end", "node", "key", "token", "error", "completed_s")),
+    "process": 0,
+    "f": "",
+    "type": "info",
+    "invoked_s": 0.0,
+    "role": "",
+}
+_FAULT: dict[str, Any] = {
+    **dict.fromkeys(("end_s", "end", "evidence")),
+    "id": "",
+    "targets": (),
+    "start_s": 0.0,
+    "start": 0,
+    "took_effect": False,
+}
 
 #: Results as they are, or in the form that they have in `results.json`.
 AnyResults = Results | Mapping[str, Any] | None
@@ -32,9 +49,17 @@ def finding_of(document: Finding | Mapping[str, Any], claim: str = "") -> Findin
     """Return a finding of `claim`, given in the form that it has in `results.json`. Raises msgspec.ValidationError."""
     if isinstance(document, Finding):
         return document
-    return msgspec.convert({**_UNDECIDED, "claim": claim, "message": "", **document}, Finding)
+    parts = {
+        "operations": [{**_OPERATION, **one} for one in _objects(document, "operations")],
+        "faults": [{**_FAULT, **one} for one in _objects(document, "faults")],
+        "data": document.get("data") or {},
+    }
+    return msgspec.convert({**_UNDECIDED, "claim": claim, "message": "", **document, **parts}, Finding)
 
 
 def _claim(name: str, document: Mapping[str, Any]) -> dict[str, Any]:
-    findings = msgspec.convert(document.get("findings") or [], list[dict[str, Any]])
-    return {**_UNDECIDED, **document, "findings": [finding_of(finding, name) for finding in findings]}
+    return {**_UNDECIDED, **document, "findings": [finding_of(one, name) for one in _objects(document, "findings")]}
+
+
+def _objects(document: Mapping[str, Any], name: str) -> list[dict[str, Any]]:
+    return msgspec.convert(document.get(name) or [], list[dict[str, Any]])

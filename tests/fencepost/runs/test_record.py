@@ -98,7 +98,7 @@ def test_check_explain_and_the_report_agree_with_field_runs_whose_adapters_are_g
 def test_a_run_with_a_wire_log_is_judged_with_it_whatever_the_engine(project, monkeypatch):
     judged = []
     monkeypatch.setattr(StoredRun, "wire", ["a message"])
-    monkeypatch.setattr(judging, "judge", lambda history, rules, wire: judged.append(wire) or checker.check(history))
+    monkeypatch.setattr(judging, "judge", lambda history, _, wire: judged.append(wire) or checker.check(history))
     request = checking.request(project / "store/latest", ["recovery"], None, False, engine="columns")
     checking.check(request, events_wanted=False)
     assert judged == [["a message"]]
