@@ -19,7 +19,8 @@ POLL_S = 1.0
 class Dispatcher(Generic[Job]):
     """Runs jobs in `pool`, at most `width(pool)` at a time. The caller shuts `pool` down.
 
-    `submit` starts one job. If the pool breaks, a new one is opened and the unfinished jobs are submitted again.
+    `submit` starts one job. If the pool breaks, a new one is opened and the unfinished jobs are submitted again. No
+    job starts while one that is `exclusive` runs, so two of those never overlap.
     """
 
     def __init__(
@@ -27,8 +28,11 @@ class Dispatcher(Generic[Job]):
         open_pool: Callable[[], Executor],
         width: Callable[[Executor], int],
         submit: Callable[[Executor, Job], Future[Any]],
+        exclusive: Callable[[Job], bool] = lambda _: False,
     ) -> None:
-        self._open, self._width, self._submit = open_pool, width, submit
+        self._open, self._width, self._submit, self._exclusive = open_pool, width, submit, exclusive
+        #: The job that started last, if it is exclusive.
+        self._blocker: Job | None = None
         self.pool = open_pool()
         #: Each unfinished job with the number of its attempt, in order of submission.
         self.running: dict[Future[Any], tuple[Job, int]] = {}
@@ -40,7 +44,8 @@ class Dispatcher(Generic[Job]):
         `ATTEMPTS_MAX` times.
         """
         while True:
-            while len(self.running) < self._width(self.pool) and (job := next_job()) is not None:
+            while self._has_room() and (job := next_job()) is not None:
+                self._blocker = job if self._exclusive(job) else None
                 self.running[self._submit(self.pool, job)] = job, 1
             if not self.running:
                 return
@@ -50,6 +55,10 @@ class Dispatcher(Generic[Job]):
                     self._resubmit()
                     break
                 yield self.running.pop(future)[0], future
+
+    def _has_room(self) -> bool:
+        blocked = self._blocker is not None and any(job is self._blocker for job, _ in self.running.values())
+        return not blocked and len(self.running) < self._width(self.pool)
 
     def _resubmit(self) -> None:
         self.pool.shutdown(wait=False)

@@ -50,7 +50,7 @@ def run(
 
     Return whether an interrupt or the loss of the cluster ended the suite early, abandoning the running jobs.
     """
-    dispatcher = Dispatcher(engine.open, engine.width, _submit)
+    dispatcher = Dispatcher(engine.open, engine.width, _submit, Job.shares_servers)
     try:
         for job, future in dispatcher.results(lambda: plan.next(spent_s())):
             ended(job, _receive(job, future, store))

@@ -72,7 +72,7 @@ def run(plan: JobSource, width: int, store: Path, spent_s: Callable[[], float], 
     def next_job() -> Job | None:
         return None if interrupted else plan.next(spent_s())
 
-    dispatcher = Dispatcher(lambda: ThreadPoolExecutor(width), lambda _: width, submit)
+    dispatcher = Dispatcher(lambda: ThreadPoolExecutor(width), lambda _: width, submit, Job.shares_servers)
     with dispatcher.pool:
         while True:
             try:

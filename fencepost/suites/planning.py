@@ -33,6 +33,13 @@ class Job:
     place: int
     entry: SuiteEntry
 
+    def shares_servers(self) -> bool:
+        """Return whether the run uses running servers, where a concurrent run would take the same locks."""
+        try:
+            return bool(self.entry.load().servers)
+        except ScenarioError:
+            return False
+
 
 @dataclass(frozen=True, slots=True)
 class GeneratedEntry(SuiteEntry):

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from concurrent.futures import Executor, Future
 from dataclasses import replace
 
 import pytest
 
+from fencepost.job_dispatch import Dispatcher
 from fencepost.scenario.suite_file import SuiteEntry
-from fencepost.suites.planning import Plan
+from fencepost.suites.planning import Job, Plan
 
 
 @pytest.fixture
@@ -82,3 +84,19 @@ def test_a_suite_that_goes_on_draws_what_it_would_have_drawn(entries):
     for job in [*whole[:4], whole[5]]:  # side by side with one that was not done when the suite was killed
         resumed.skip(job.number, job.place)
     assert resumed.next(0.0).entry.seed == whole[6].entry.seed
+
+
+def test_runs_on_running_servers_never_overlap(entries):
+    for one in entries[1:3]:
+        one.file.write_text(f"library: redis-py\nservers: ['127.0.0.1:6379']\n{one.file.read_text()}")
+    plan, beside = Plan(entries, seed=1), {}
+
+    def submit(_, job):
+        beside[job.number] = [other.number for other, _ in dispatcher.running.values()]
+        future = Future()
+        future.set_result(None)
+        return future
+
+    dispatcher = Dispatcher(Executor, lambda _: 4, submit, Job.shares_servers)
+    list(dispatcher.results(lambda: plan.next(0)))
+    assert beside == {1: [], 2: [1], 3: [], 4: []}
