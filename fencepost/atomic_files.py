@@ -51,3 +51,9 @@ def write_text(path: Path, text: str) -> None:
 def unwritable(path: Path, problem: OSError) -> str:
     """Return the message for a failed write to the store. It adds the path, which the OS error often lacks."""
     return f"the store cannot be written: {path}: {problem.strerror or problem}"
+
+
+def has_earlier_output(path: Path) -> bool:
+    """Return whether `path` is a file that an earlier command filled. Raises OSError."""
+    # /dev/stdout can lead to a regular file, and an empty file is no report.
+    return path.is_file() and path.stat().st_size > 0 and not os.path.abspath(path).startswith(("/dev/", "/proc/"))

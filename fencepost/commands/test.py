@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from pathlib import Path
 from typing import Annotated
 
@@ -10,7 +11,7 @@ import typer
 
 from cluster.pip_requirements import INSTALLED
 from cluster.quantities import NS_PER_MS, parse_duration_ns
-from fencepost.atomic_files import write_text
+from fencepost.atomic_files import has_earlier_output, write_text
 from fencepost.commands import fail_on
 from fencepost.commands.adapter_options import adapter_scenario
 from fencepost.commands.app import (
@@ -97,6 +98,11 @@ def run_test(
 
     Needs only an adapter. Says whether the lock is safe, and names the request and the line behind each failure.
     """
+    for path in filter(None, (junit_file, html_file, markdown_file)):
+        # If this test is killed or refused, a CI server would publish the earlier result as its own.
+        with contextlib.suppress(OSError):
+            if has_earlier_output(path):
+                path.unlink()
     if installed and version is not None:
         raise UserError("use either --installed or --library-version")
     for path in filter(None, (junit_file, html_file, markdown_file)):

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import contextlib
-import os
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from fencepost.atomic_files import write_json, write_text
+from fencepost.atomic_files import has_earlier_output, write_json, write_text
 from fencepost.suites import junit, markdown, metrics
 from fencepost.suites.findings_update import SuiteFindings
 from fencepost.suites.summary import Summary
@@ -44,6 +43,5 @@ class Reports:
         unfinished = Summary("suite", distrust=(_UNFINISHED,))
         for path, write in replace(self, metrics=None).writers(unfinished, SuiteFindings((), frozenset())):
             with contextlib.suppress(OSError):  # the caller checks that the paths are writable
-                # /dev/stdout can lead to a regular file, and an empty file is no report.
-                if path.is_file() and path.stat().st_size and not os.path.abspath(path).startswith(("/dev/", "/proc/")):
+                if has_earlier_output(path):
                     write(path)

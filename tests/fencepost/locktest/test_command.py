@@ -253,3 +253,10 @@ def test_every_planted_lock_gets_its_verdict(name, tmp_path):
         assert len(others) == (name == "LostWakeup")  # it has two bugs
         assert BROKEN[name] in failure["request"]
         assert failure["source"]["frames"][0]["file"] == "planted.py"
+
+
+def test_a_refused_test_leaves_no_earlier_report(tmp_path):
+    for kind in (kinds := ("junit", "html", "markdown")):
+        (tmp_path / kind).write_text("passed")
+    assert call(tmp_path, "test", "no_such_lock", *(f"--{kind}={kind}" for kind in kinds)).returncode == 254
+    assert not any((tmp_path / kind).exists() for kind in kinds)
