@@ -56,7 +56,11 @@ def select(store: Path, runs: Sequence[Run], findings: Path, keep: int, age: tim
             selection.unfiled.append(run)
         return filed
 
-    selection.runs = deletable(runs, keep, age, now, is_filed)
+    # A suite stores each failure of a test as a later run of the same name. Those must not displace the test.
+    tests = {run.folder for run in runs if (store / run.folder / lock_test.FILE).is_file()}
+    for is_test in (False, True):
+        group = [run for run in runs if (run.folder in tests) is is_test]
+        selection.runs += deletable(group, keep, age, now, is_filed)
     for run in runs:
         folder = RunFolder(store / run.folder)
         if run.exit_code is None and _began(run.time) < now - age and _was_killed(folder, now):

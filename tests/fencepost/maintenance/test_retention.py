@@ -45,9 +45,11 @@ def test_old_runs_of_a_finding_go_if_it_has_an_example(tmp_path):
 def test_an_old_test_goes_whole_or_keeps_only_its_violating_cases(filed, tmp_path):
     store = unpack("40f672ab", tmp_path) / "store"
     test = min((store / "racy").iterdir()).rename(store / "racy" / OLD)
+    newest = shutil.copytree(test, test.with_name("2020-01-02T00-00-00Z"), symlinks=True)
     if not filed:
         shutil.rmtree(store / "findings")
     gc(tmp_path, "--delete")
+    assert (newest / "test.json").exists()
     violating = ["release.DEL.hold-request", "release.DEL.hold-request.2"]
     assert sorted(path.name for path in test.glob("cases/*")) == ([] if filed else violating)
     assert (test.exists(), (store / "latest").is_symlink()) == (not filed, False)
