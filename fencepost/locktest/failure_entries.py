@@ -114,7 +114,8 @@ def _of_cause(cause: Cause, attempts: Sequence[Attempt], findings: Findings, fol
 def _trigger(cause: Cause, requests: str) -> Trigger:
     """Return what identifies a failure from run to run. That excludes which of its cases confirmed it."""
     if cause.late is not None:
-        fault = "request delayed" if cause.late else "request lost"
+        # A lost request, a lost reply and an error reply are one situation, so its name must fit them all.
+        fault = "request delayed" if cause.late else "request failed"
         return Trigger(NO_FAULT if cause.faultless else fault, cause.origin, requests)
     if not cause.faultless:
         return Trigger(cause.origin)
