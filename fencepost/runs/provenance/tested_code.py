@@ -213,6 +213,8 @@ def differences(scenario: Scenario, folder: RunFolder) -> Iterator[str]:
     for name in sorted(old.keys() & new.keys()):
         if old[name] != new[name] and (False, name) not in recorded:
             yield f"the environment differs from what was recorded: {name} {new[name]} ran instead of {old[name]}"
+    if adapters.uses_stored_code(scenario) and (missing := code_copy.left_out(earlier, "secrets")) is not None:
+        yield f"the stored code lacks these files; supply any that it needs: {missing}"
     if adapters.uses_stored_code(scenario) and not Path.cwd().is_relative_to(earlier.path.resolve()):
         yield f"this run tested the code stored in {earlier.code}, not a working copy"
 

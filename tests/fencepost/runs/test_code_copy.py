@@ -227,7 +227,7 @@ def test_doctor_finds_secrets_in_stores_findings_and_audits(tmp_path, monkeypatc
 
 @needs_program("redis-server")
 @pytest.mark.parametrize("adapter", ["client", pytest.param("imports", marks=pytest.mark.slow)])
-def test_the_password_enters_neither_a_run_nor_a_finding(tmp_path, adapter):
+def test_the_password_enters_neither_a_run_nor_a_finding(tmp_path, tmp_path_factory, adapter):
     everyones_lock.write(tmp_path, server="redis")
     password = "pw-4711-example"
     (tmp_path / "login.sh").write_text(f"{password}\n")  # named like source code
@@ -238,6 +238,9 @@ def test_the_password_enters_neither_a_run_nor_a_finding(tmp_path, adapter):
         login = f"servers: ['127.0.0.1:{port}']\nauth: {{password_file: login.sh}}\n"
         (tmp_path / "scenario.yaml").write_text(scenario + login)
         done = everyones_lock.fencepost("suite", "scenario.yaml", cwd=tmp_path)
+        report = shutil.copytree(tmp_path / "store/latest", tmp_path_factory.mktemp("recipient") / "report")
+        again = everyones_lock.fencepost("repro", "report/repro.yaml", cwd=report.parent)
+    assert "lacks these files" in again.stdout, again.stdout + again.stderr
     assert done.returncode == 1, done.stdout + done.stderr
     assert list(tmp_path.glob(f"store/findings/*/code/library/{adapter}.*"))
     assert holding(password.encode(), tmp_path / "store") == []
