@@ -118,7 +118,7 @@ def collected(project: pytest.Pytester, *words: str) -> list[str]:
 def test_scenarios_are_tests(project: pytest.Pytester) -> None:
     said = project.runpytest_inprocess("-v").stdout.str()
     assert outcomes(said) == {"scenarios/broken.yaml::broken": "FAILED", "scenarios/calm.yaml::calm": "PASSED"}
-    assert "clients held lock" in said
+    assert "held it" in said
     assert "Traceback" not in said
     assert (project.path / "build" / "runs" / "latest").exists()
     assert collected(project, "--lf") == ["scenarios/broken.yaml::broken"]

@@ -44,7 +44,7 @@ def test_a_violation_is_told(tmp_path: Path) -> None:
         result = thread.submit(fencepost.run, scenario, store=tmp_path / "store").result()
     assert (result.verdict, result.passed, result.exit_code) == (Verdict.INVALID, False, 1)
     assert {finding.claim for finding in result.findings} == set(result.results.violated)
-    assert "held lock" in result.explain()
+    assert "held it" in result.explain()
     assert "repro" in result.explain()
 
 
