@@ -27,7 +27,7 @@ def night(folder: Path, name: str, number: int) -> dict[str, str]:
         source = (SHIPPED / "planted.py").read_text()
         (summary.parent / "mine.py").write_text(f"{source}\n\nclass Mine({name}):\n    pass\n")
         (summary.parent / "mine.yaml").write_text("library: mine:Mine\ntest: {}\n")
-        command = ["suite", "mine.yaml", "--quiet", "--fail-on=new", f"--summary={summary.name}"]
+        command = ["suite", "mine.yaml", "--quiet", "--fail-on=new", f"--seed={number}", f"--summary={summary.name}"]
         subprocess.run([sys.executable, "-m", "fencepost", *command], cwd=summary.parent, check=False)
     result = json.loads(summary.read_text())
     if not result["complete"]:
