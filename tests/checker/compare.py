@@ -242,6 +242,8 @@ def _compare_graph(agreement: Agreement, name: str, history: History, terms: Lea
 
 def _columns_differ(cases: Sequence[_Case]) -> Iterator[str]:
     """The same histories under keys of their own, as columns."""
+    if not any(case.events for case in cases):  # the column reader leaves an empty file to the other one
+        return
     columns = columns_of(_joined([case.events for case in cases]))
     violations = 0
     for number, case in enumerate(cases):
