@@ -58,7 +58,7 @@ def test_repeats_of_one_exception_are_one_finding():
     text = "".join(
         f"{process} acquire k{process}\n{process} info raised Full: {process} in use\n" for process in range(4)
     )
-    result = checker.check(script.events(text), ["errors"]).claims["errors"]
+    result = checker.check(script.events(HELD + text), ["errors"]).claims["errors"]
     assert (result.numbers["violations"], [one.data["kind"] for one in result.findings]) == (4, ["exception"])
 
 
