@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from checker.claims.catalog import EXCLUSION
 from checker.severity import worst_first
+from cluster.wire.fallback_decoder import UNLABELLED
 from fencepost.findings.lock_tests import Trigger
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest import guarantee_states, mistakes, root_causes, source_lines
@@ -107,8 +110,16 @@ def _of_cause(cause: Cause, attempts: Sequence[Attempt], findings: Findings, fol
     )
     if blame.request is not None:
         labels.add(blame.request.label)
+        if (command := source_lines.label(blame.request, attempt.outcome.folder)) != blame.request.label:
+            failure = _named(failure, command)
     call = None if blame.call is None else blame.call.f
     return _Entry(failure, cause, call, frozenset(labels), attempt.violated, blame.shape)
+
+
+def _named(failure: Failure, command: str) -> Failure:
+    """Return the failure with `command` in place of the label of an encrypted request."""
+    rename = partial(re.sub, rf"\b{UNLABELLED}\b( #\d+)?", command)
+    return replace(failure, request=failure.request and rename(failure.request), title=rename(failure.title))
 
 
 def _trigger(cause: Cause, requests: str) -> Trigger:

@@ -12,6 +12,7 @@ import msgspec
 
 from cluster.libraries.runtime import line_trace
 from cluster.redaction import redact
+from cluster.wire.fallback_decoder import UNLABELLED
 from cluster.wire.log import Record
 from fencepost.locktest.blame import Blame, end_of, start_of
 from fencepost.locktest.results.result import Frame, Source
@@ -26,13 +27,15 @@ class _Entry(NamedTuple):
     time: int
     kind: str
     frames: list[tuple[str, int, str]]
+    command: str
 
 
 def locate(blame: Blame, run: RunFolder, root: Path) -> Source | None:
     """Return where the lock's code was, or None if its clients were not traced. Files are named relative to `root`."""
     request, call = blame.request, blame.call
     if request is not None:
-        entry, did = _sender(request, blame.wire, _read(run, request.client)), f"sent {request.label}"
+        entry = _sender(request, blame.wire, _read(run, request.client))
+        did = f"sent {label(request, run)}"
     elif call is None:
         return None
     else:
@@ -40,12 +43,20 @@ def locate(blame: Blame, run: RunFolder, root: Path) -> Source | None:
         during = [one for one in entries if start_of(call) <= one.time <= end_of(call)]
         if requests := blame.requests(call):
             entry = _sender(requests[-1], blame.wire, entries)
-            did = f"sent {requests[-1].label}, the last request of {whose}"
+            did = f"sent {label(requests[-1], run)}, the last request of {whose}"
         elif marked := [one for one in during if one.kind != line_trace.LINE]:
             entry, did = marked[-1], f"did the last I/O of {whose}"
         else:
             entry, did = during[-1] if during else None, f"was the last line of {whose}"
     return Source(did, tuple(_frame(*one, root) for one in entry.frames)) if entry and entry.frames else None
+
+
+def label(request: Record, run: RunFolder) -> str:
+    """Return a request's label. If the proxy could not read it, that is the command that its client wrote to TLS."""
+    if request.label != UNLABELLED:
+        return request.label
+    written = (one for one in reversed(_read(run, request.client)) if one.command and one.time <= request.time)
+    return next((one.command for one in written), UNLABELLED)
 
 
 def _sender(request: Record, wire: Sequence[Record], entries: Sequence[_Entry]) -> _Entry | None:

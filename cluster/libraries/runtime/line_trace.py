@@ -3,13 +3,15 @@
 The lock's own code is the user's files, and the parts of installed packages that are named after locking. A client
 waits on such a line while its request is under way, whether the request is sent by Python, by a C extension, by an
 event loop or by the library's I/O thread. Some requests are not awaited, so writes to sockets are marked as well, and
-so are file operations, which are the requests of a file lock.
+so are file operations, which are the requests of a file lock. The proxy cannot read TLS, so a write to such a
+connection is marked with its command.
 
 Tracing slows a client down, so only the run that confirms a violation uses it.
 """
 
 from __future__ import annotations
 
+import contextlib
 import dis
 import functools
 import inspect
@@ -24,7 +26,7 @@ import time
 from types import CodeType, FrameType
 from typing import Any, Callable
 
-#: Names the file to which each entry is appended, as `[monotonic ns, kind, [[file, line, function], ...]]`.
+#: Names the file to which each entry is appended, as `[monotonic ns, kind, [[file, line, function], ...], command]`.
 VARIABLE = "FENCEPOST_LINE_TRACE"
 SUFFIX = ".lines"
 LINE, SEND, FILE = "line", "send", "file"
@@ -35,6 +37,8 @@ _LOCKING = re.compile(r"(?<![bc])lock|mutex|semaphore|(?<!re)lease|(?<!s)elect",
 _FOREIGN = ("<", sysconfig.get_path("stdlib") + os.sep, os.path.dirname(os.path.dirname(__file__)) + os.sep)
 _SUSPENDS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 _FILE_OPERATIONS = re.compile(r"open|fcntl\.|os\.(remove|rename|mkdir|rmdir|link|symlink|utime|lockf)")
+#: An HTTP method or a Redis command. Anything after it may be a secret.
+_COMMAND = re.compile(rb"([A-Z]{3,7}) /|\*\d+\r\n\$\d+\r\n([A-Za-z]{3,16})\r\n")
 
 
 @functools.lru_cache(maxsize=None)
@@ -63,6 +67,11 @@ class LineTrace:
         """Trace this thread, and the threads that start later."""
         for name in ("send", "sendall", "sendmsg"):
             setattr(socket.socket, name, self._marking(getattr(socket.socket, name)))
+        with contextlib.suppress(ImportError):  # Python can be built without it
+            import ssl
+
+            for owner, name in ((ssl.SSLSocket, "send"), (ssl.SSLObject, "write")):
+                setattr(owner, name, self._naming(getattr(owner, name)))
         sys.addaudithook(self._audit)
         threading.settrace(self._call)
         sys.settrace(self._call)
@@ -73,6 +82,16 @@ class LineTrace:
             return send(*arguments)
 
         return marked
+
+    def _naming(self, send: Callable[..., Any]) -> Callable[..., Any]:
+        def named(connection: Any, data: Any, *rest: Any, **options: Any) -> Any:
+            # A body is often written separately, and belongs to the command before it.
+            if found := _COMMAND.match(bytes(data[:64])):
+                connection.fencepost_command = (found[1] or found[2]).decode().upper()
+            self._note(inspect.currentframe(), SEND, getattr(connection, "fencepost_command", ""))
+            return send(connection, data, *rest, **options)
+
+        return named
 
     def _audit(self, event: str, _: object) -> None:
         if _FILE_OPERATIONS.match(event):
@@ -88,7 +107,7 @@ class LineTrace:
             self._note(frame.f_back)
         return self._step
 
-    def _note(self, frame: FrameType | None, kind: str = LINE) -> None:
+    def _note(self, frame: FrameType | None, kind: str = LINE, command: str = "") -> None:
         frames: list[tuple[str, int, str]] = []
         while frame is not None and len(frames) < FRAMES_MAX:
             if _own(frame.f_code):
@@ -97,7 +116,7 @@ class LineTrace:
         if frames and self._entries < ENTRIES_MAX:
             self._entries += 1
             # An entry without frames says that later lines are unknown.
-            entry = [time.monotonic_ns(), kind, frames if self._entries < ENTRIES_MAX else []]
+            entry = [time.monotonic_ns(), kind, frames if self._entries < ENTRIES_MAX else [], command]
             try:
                 os.write(self._file, json.dumps(entry).encode() + b"\n")
             except OSError:  # a full disk must not raise inside the lock's code

@@ -21,6 +21,7 @@ from typing import Any
 from checker.history import Event
 from checker.severity import is_safety
 from cluster.errors import PlaceError
+from cluster.libraries.fork_launcher import shared_launcher
 from fencepost.locktest.clusters.cases import FOLLOWER, LEADER, Roles
 from fencepost.run_folder import RunFolder
 from fencepost.runs import child_process, event_loop, phases, userns_fork
@@ -146,7 +147,10 @@ class _Cluster:
                 if any(steps_over or is_safety(claim) for claim in violated):
                     interrupts.stop_early("the steps showed a violation")
 
-        await phases.Run(scenario, folder, interrupts, observe, lambda _: None, owner=self.service).run()
+        # The lines of a library's lock can explain a confirmed failure. Those of a service's client cannot.
+        traced = self.service is None and scenario.deployment is None
+        async with shared_launcher(fork=False, trace=True) if traced else contextlib.nullcontext():
+            await phases.Run(scenario, folder, interrupts, observe, lambda _: None, owner=self.service).run()
 
 
 async def _serve(base: Scenario, descriptor: int) -> None:

@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+import time
 
 import pytest
 
@@ -63,10 +64,36 @@ runpy.run_path({str(tmp_path / "mine.py")!r})
 print(driver.arrived)
 """
     output = subprocess.run([sys.executable, "-Sc", program], cwd=tmp_path, stdout=subprocess.PIPE, check=True).stdout
-    wire = [Record(1, time, "request", "client-0", "n1", 1, "SET") for time in json.loads(output)]
+    wire = [Record(1, at, "request", "client-0", "n1", 1, "SET") for at in json.loads(output)]
     history = History.of([Event(0, 0, 0, "invoke", "acquire", "k", {"lease_ms": 1})])
     cited = CitedOperation(0, None, 0, None, "acquire", "k", "info", None, None, 0, None, "")
     blame = Blame(Finding("available", Verdict.INVALID, "", "k", (cited,)), history, wire, 1)
     frames = source_lines.locate(blame, RunFolder(tmp_path), tmp_path).frames
     assert frames[0].code.endswith("# here")
     assert frames[-1].file == "mine.py"
+
+
+@pytest.mark.parametrize(
+    ("writes", "command"),
+    [
+        ([b"PUT /secret HTTP/1.1\r\n\r\n", b'{"secret": 1}'], "PUT"),
+        ([b"*2\r\n$4\r\nauth\r\n$6\r\nsecret\r\n"], "AUTH"),
+        ([b"secret"], "data"),
+    ],
+)
+def test_an_encrypted_request_is_named_by_its_command_alone(writes, command, tmp_path):
+    for folder in ("clients", "nodes"):
+        (tmp_path / folder).mkdir()
+    (tmp_path / "nodes/origin.json").write_text('{"clock": "", "at_ns": 0}')
+    (tmp_path / "mine.py").write_text(f"""
+import contextlib, runpy, ssl
+runpy.run_path({line_trace.__file__!r})["LineTrace"]("clients/client-0.lines").start()
+connection = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_bio(ssl.MemoryBIO(), ssl.MemoryBIO(), server_hostname="n1")
+for data in {writes!r}:
+    with contextlib.suppress(ssl.SSLWantReadError):
+        connection.write(data)
+""")
+    subprocess.run([sys.executable, "mine.py"], cwd=tmp_path, check=True)
+    request = Record(1, time.monotonic_ns(), "request", "client-0", "n1", 1, "data")
+    assert source_lines.label(request, RunFolder(tmp_path)) == command
+    assert "secret" not in (tmp_path / "clients/client-0.lines").read_text()
