@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import itertools
 import logging
-import os
 import time
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -14,11 +13,13 @@ from dataclasses import dataclass, replace
 
 import checker
 from checker.history import Event
+from checker.timeline import BUSY
 from cluster.errors import PlaceError
 from cluster.systems.base import redirects_clients
 from fencepost.atomic_files import write_json
 from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, AdapterChecks, CheckResult
 from fencepost.locktest import case_directories
+from fencepost.locktest.admission import Admission
 from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.cases.requirements import Evidence
 from fencepost.locktest.lock_under_test import LockUnderTest
@@ -35,8 +36,6 @@ from fencepost.store.layout import folder_name
 
 #: No faults are injected into the shared server, so its leader need not be watched.
 SHARED_MONITOR_INTERVAL_S = 60.0
-#: No case starts while timers are later than this, unless it has waited for ADMISSION_S_MAX.
-LAG_S_MAX, ADMISSION_S_MAX = 0.02, 3.0
 
 #: Runs a case's scenario in its directory, and returns the description of a harness failure or None.
 Record = Callable[[Scenario, RunFolder], Awaitable[str | None]]
@@ -77,9 +76,7 @@ class Executor:
         self._numbers = itertools.count(1)
         self._tokens_span_keys = server.system.tokens_span_keys
         self._names: Counter[str] = Counter()
-        # Starting is the only part of a case that needs much CPU time. Too many starts at once would starve the running
-        # cases.
-        self._starting = asyncio.Semaphore(len(os.sched_getaffinity(0)) + 1)
+        self._admission = Admission()
 
     async def run(self, case: Case, record: Record | None = None) -> Attempt:
         """Run a case and judge it. `record` runs it elsewhere than in this process."""
@@ -110,16 +107,14 @@ class Executor:
         """
 
         def observe(event: Event) -> None:
-            starting.close()
+            has_started()
+            if event.f == BUSY:
+                self._admission.starved()
             steps_over = event.f == "phase" and (event.value or {}).get("name") == "recovery"
             if steps_over and StoredRun(folder).judge().violated:
                 interrupts.stop_early("the steps showed a violation")
 
-        with contextlib.ExitStack() as starting:
-            if shared:
-                await self._starting.acquire()
-                starting.callback(self._starting.release)
-                await _spare_capacity()
+        async with self._admission.admitted() if shared else contextlib.nullcontext(lambda: None) as has_started:
             try:
                 run = phases.Run(
                     scenario, folder, interrupts, observe, lambda _: None, owner=self._owner if shared else None
@@ -165,12 +160,3 @@ async def started(scenario: Scenario, folder: RunFolder, owner: Service | None =
     finally:
         for problem in await service.close():
             logger.error("%s", problem)
-
-
-async def _spare_capacity() -> None:
-    """Wait, for a bounded time, until the event loop keeps up with the running cases."""
-    deadline = time.monotonic() + ADMISSION_S_MAX
-    while (before := time.monotonic()) < deadline:
-        await asyncio.sleep(LAG_S_MAX)
-        if time.monotonic() - before < 2 * LAG_S_MAX:
-            return

@@ -1,0 +1,48 @@
+"""Decides when the next case may start, so that the cases of a test do not starve one another or their server."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+import os
+from collections.abc import AsyncIterator, Callable
+
+#: The machine is busy while timers are later than LAG_S_MAX, and for CALM_S after a process has waited for a CPU.
+LAG_S_MAX, CALM_S = 0.02, 1.5
+#: Other programs may keep the machine busy for good. So this many cases per core start after PATIENCE_S anyway.
+CASES_PER_CORE, PATIENCE_S = 5, 1.0
+
+
+class Admission:
+    def __init__(self) -> None:
+        cores = len(os.sched_getaffinity(0))
+        # Starting is the only part of a case that needs much CPU time.
+        self._starting = asyncio.Semaphore(cores + 1)
+        self._running, self._floor = 0, cores * CASES_PER_CORE
+        self._starved_s = -math.inf
+
+    def starved(self) -> None:
+        """Note that a client, a node or the harness has waited for a CPU."""
+        self._starved_s = asyncio.get_running_loop().time()
+
+    @contextlib.asynccontextmanager
+    async def admitted(self) -> AsyncIterator[Callable[[], None]]:
+        """Wait until a case may start. Yield a function for the case to call once its clients have started."""
+        with contextlib.ExitStack() as starting:
+            await self._starting.acquire()
+            starting.callback(self._starting.release)
+            await self._spare_capacity()
+            self._running += 1
+            try:
+                yield starting.close
+            finally:
+                self._running -= 1
+
+    async def _spare_capacity(self) -> None:
+        time = asyncio.get_running_loop().time
+        deadline = time() + PATIENCE_S
+        while (before := time()) < deadline or self._running >= self._floor:
+            await asyncio.sleep(LAG_S_MAX)
+            if time() - before < 2 * LAG_S_MAX and time() - self._starved_s > CALM_S:
+                return

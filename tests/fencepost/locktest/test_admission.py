@@ -1,0 +1,40 @@
+"""How many cases run at once, in simulated time."""
+
+import asyncio
+import os
+
+import pytest
+
+from cluster import places
+from fencepost.locktest import admission
+
+CASES = 100
+
+
+async def most_at_once(starving):
+    gate, running, counts = admission.Admission(), set(), []
+
+    async def case(number):
+        async with gate.admitted() as has_started:
+            has_started()
+            running.add(number)
+            counts.append(len(running))
+            for _ in range(60):
+                await asyncio.sleep(0.5)
+                if starving:
+                    gate.starved()
+            running.remove(number)
+
+    if starving:
+        gate.starved()
+    await asyncio.gather(*map(case, range(CASES)))
+    return max(counts), len(counts)
+
+
+@pytest.mark.parametrize(("starving", "most"), [(False, CASES), (True, 2 * admission.CASES_PER_CORE)])
+def test_a_busy_machine_runs_all_cases_but_few_at_once(starving, most, monkeypatch):
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _: {0, 1})
+    with asyncio.Runner(loop_factory=places.loop_factory("sim")) as runner:
+        seen, ran = runner.run(most_at_once(starving))
+    assert ran == CASES
+    assert most <= seen <= most + 2  # three may start together
