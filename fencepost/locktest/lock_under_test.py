@@ -40,6 +40,11 @@ class LockUnderTest:
         return self.spec.thorough
 
     @property
+    def forks(self) -> bool:
+        """Whether its clients may be forks of one process."""
+        return self.spec.fork and self.adapter.form != "program"
+
+    @property
     def networked(self) -> bool:
         """Whether clients reach the lock through connections, rather than through one machine's files."""
         return self.base.system != "files"

@@ -25,7 +25,8 @@ class Cause(NamedTuple):
     `origin` is the client call that sent the request blamed for the violation. Cases are grouped by call because one
     bug, such as a race, can involve several of its requests. `late` is true if the request was delayed rather than
     lost. If no request can be blamed, `origin` identifies the case, and `late` is None. `faultless` is true if the
-    violation needed neither a fault nor an unusual way to use the lock.
+    violation needed neither a fault nor an unusual way to use the lock. In free contention any request may have raced,
+    so none is blamed, and `disturbed` has the `origin` and `late` of the one that a fault hit meanwhile.
     """
 
     claim: str
@@ -33,6 +34,7 @@ class Cause(NamedTuple):
     late: bool | None
     promised: bool
     faultless: bool = False
+    disturbed: tuple[str, bool] | None = None
 
 
 def finding_of(attempt: Attempt, claim: str) -> Finding:
@@ -76,11 +78,14 @@ def missed_fault(attempt: Attempt) -> bool:
 
 
 def cause_of(attempt: Attempt) -> Cause:
-    case = attempt.case
-    request = None if case.event == CONTENTION else suspect(attempt)  # any of the contenders' requests may have raced
+    case, request = attempt.case, suspect(attempt)
     event = NO_FAULT if missed_fault(attempt) else case.event or _ALIKE.get(case.row, case.name)
-    origin, late = (event, None) if request is None else (request.call, request.late)
-    return Cause(min(attempt.violated, key=worst_first), origin, late, case.promised, NO_FAULT in (case.row, event))
+    cause = Cause(min(attempt.violated, key=worst_first), event, None, case.promised, NO_FAULT in (case.row, event))
+    if request is None:
+        return cause
+    if case.event == CONTENTION:
+        return cause._replace(disturbed=(request.call, request.late))
+    return cause._replace(origin=request.call, late=request.late)
 
 
 def repeats(cause: Cause, root: Cause, *, cautious: bool) -> bool:
@@ -90,12 +95,14 @@ def repeats(cause: Cause, root: Cause, *, cautious: bool) -> bool:
     `cautious` caller keeps it apart, unless the lock fails even in plain use and no request is to blame. Any caller
     keeps a lesser problem at a request apart from one that takes a special case, such as a fractional lease.
 
-    A race that free contention hit is also the one that a delayed request shows, and that case names the request.
+    A race that free contention hit is also the one that a delayed request shows, and that case names the request. So
+    does a case that needs only the fault, and no contention.
     """
     if (cause.claim, cause.promised) != (root.claim, root.promised):
         return False
     if not root.faultless:
-        return cause.origin == CONTENTION and bool(root.late)
+        alike = root.late or root.origin == CONTENTION or cause.disturbed == (root.origin, root.late)
+        return cause.origin == CONTENTION and bool(alike)
     if (cause.origin, cause.late) == (root.origin, root.late):
         return True
     if cautious:

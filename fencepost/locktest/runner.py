@@ -133,13 +133,12 @@ class _Test:
 
     async def _cases(self) -> None:
         subject = self._subject
-        forks = subject.spec.fork and subject.adapter.form != "program"
-        per_core = JOBS_PER_CORE if forks else UNFORKED_JOBS_PER_CORE
+        per_core = JOBS_PER_CORE if subject.forks else UNFORKED_JOBS_PER_CORE
         jobs = self._jobs or min(JOBS_MAX, per_core * len(os.sched_getaffinity(0)))
         # The server starts with one client, so an adapter that cannot start fails once instead of in every case.
         workload = replace(subject.base.workload, lease_ms=subject.spec.lease_ms)
         async with (
-            shared_launcher(fork=forks),
+            shared_launcher(fork=subject.forks),
             started(replace(subject.base, workload=workload), self._folder) as server,
         ):
             self._server = server

@@ -37,6 +37,7 @@ from fencepost.locktest.cases import (
 from fencepost.locktest.cases.baseline_cases import Situation
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.cases.case_scenario import Case
+from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.guarantee_states import state_of
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import State
@@ -83,9 +84,10 @@ class Findings:
         roots = (root for root in self.confirmed if root_causes.repeats(cause, root, cautious=self.keep_going))
         return min(roots, key=self._preference, default=cause if cause in self.confirmed else None)
 
-    def _preference(self, root: Cause) -> tuple[bool, bool]:
+    def _preference(self, root: Cause) -> tuple[bool, bool, bool]:
         """Return a sort key that puts the simplest case first: a trace, and one that planned no fault."""
-        return root_causes.missed_fault(self.confirmed[root]), root.origin != baseline_cases.NO_FAULT
+        missed = root_causes.missed_fault(self.confirmed[root])
+        return missed, root.origin != baseline_cases.NO_FAULT, root.origin == CONTENTION and not root.faultless
 
     def entries(self) -> dict[Cause, list[Attempt]]:
         """Return the violating runs of each confirmed cause, including those that only repeat it."""

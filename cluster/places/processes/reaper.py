@@ -142,7 +142,8 @@ def reap(mark: str) -> bool:
         process = identify(int(pid), start.strip())
         if process is not None:
             watched[process.pid] = process
-    for process in watched.values():
+    # Looking for descendants reads all of /proc, and most of a test's hundreds of clients have long ended.
+    for process in filter(psutil.Process.is_running, watched.values()):
         # Descendants first: one that has replaced its environment can be found only through its parent.
         with contextlib.suppress(psutil.Error):
             for descendant in process.children(recursive=True):

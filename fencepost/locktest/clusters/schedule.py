@@ -131,7 +131,7 @@ class _Schedule:
         folder.path.mkdir(parents=True)
         cluster = await self._stack.enter_async_context(worker.started(self._plan.base, folder.log))
         every_fault = tuple(spec for case in self._selected.values() for spec in case.scenario.nemesis)
-        await cluster.start(replace(self._plan.base, nemesis=every_fault), folder)
+        await cluster.start(replace(self._plan.base, nemesis=every_fault), folder, self._plan.subject.forks)
         self._cluster = cluster
         return cluster
 

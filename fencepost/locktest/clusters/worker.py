@@ -21,7 +21,8 @@ from typing import Any
 from checker.history import Event
 from checker.severity import is_safety
 from cluster.errors import PlaceError
-from cluster.libraries.fork_launcher import shared_launcher
+from cluster.libraries import fork_launcher
+from cluster.libraries.fork_launcher import Launcher, shared_launcher
 from fencepost.locktest.clusters.cases import FOLLOWER, LEADER, Roles
 from fencepost.run_folder import RunFolder
 from fencepost.runs import child_process, event_loop, phases, userns_fork
@@ -44,9 +45,12 @@ class Worker:
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, log: Path) -> None:
         self._reader, self._writer, self._log = reader, writer, log
 
-    async def start(self, scenario: Scenario, folder: RunFolder) -> None:
-        """Start the nodes of `scenario`, equipped for its faults. Raises PlaceError."""
-        await self._ask("start", scenario, folder)
+    async def start(self, scenario: Scenario, folder: RunFolder, forks: bool) -> None:
+        """Start the nodes of `scenario`, equipped for its faults. Raises PlaceError.
+
+        `forks` is whether the Python clients of its cases may be forks of one process.
+        """
+        await self._ask("start", scenario, folder, forks)
 
     async def roles(self) -> Roles:
         """Return the current role of each node of the shared cluster that reports one. Raises PlaceError."""
@@ -118,10 +122,13 @@ class _Cluster:
     def __init__(self, base: Scenario) -> None:
         self._base = base
         self.service: Service | None = None
+        self.launcher: Launcher | None = None
 
-    async def start(self, scenario: Scenario, folder: RunFolder) -> None:
+    async def start(self, scenario: Scenario, folder: RunFolder, forks: bool) -> None:
         self.service = Service(scenario, folder)
         await self.service.start_nodes()
+        self.launcher = Launcher(fork=forks)
+        await self.launcher.reaper.start()
 
     async def roles(self) -> Roles:
         assert self.service is not None
@@ -147,6 +154,7 @@ class _Cluster:
                 if any(steps_over or is_safety(claim) for claim in violated):
                     interrupts.stop_early("the steps showed a violation")
 
+        fork_launcher.current.set(self.launcher)
         # The lines of a library's lock can explain a confirmed failure. Those of a service's client cannot.
         traced = self.service is None and scenario.deployment is None
         async with shared_launcher(fork=False, trace=True) if traced else contextlib.nullcontext():
@@ -172,6 +180,8 @@ async def _serve(base: Scenario, descriptor: int) -> None:
                 work.cancel()
     finally:
         writer.close()
+        if cluster.launcher is not None:
+            await cluster.launcher.close()
         for problem in [] if cluster.service is None else await cluster.service.close():
             print(problem, file=sys.stderr)
 

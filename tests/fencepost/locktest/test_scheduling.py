@@ -62,6 +62,12 @@ def test_a_race_keeps_its_id_whichever_contended_cases_hit_it(tmp_path):
     assert len(busy.parts[0].cases) > len(quiet.parts[0].cases)
 
 
+def test_a_lost_request_keeps_one_id_if_it_also_fails_in_contention(tmp_path):
+    broken = {"acquire.SET.drop-*": TWO_HOLDERS, "combined.wait-SET.drop-*.contention*": TWO_HOLDERS}
+    (part,) = result_of(tmp_path, broken, keep_going=True).parts
+    assert any("contention" in name for name in part.cases)
+
+
 def test_an_availability_problem_ends_the_test_early_but_hides_no_race(tmp_path):
     result = result_of(tmp_path, {"wait-11s": SLOW, "holder-killed": SLOW, RACE: LATE_RELEASE})
     assert entries(result) == [("mutual-exclusion", "DEL in release"), ("timely", None)]
