@@ -100,6 +100,8 @@ class WorkloadSpec:
     prefix: str = ""
     #: Whether each client's requests are recorded by a proxy; None: decided by the scenario's faults.
     wire: bool | None = None
+    #: What that proxy adds to each round trip.
+    latency_ms: int = 0
 
     def key_name(self, number: int) -> str:
         """Return the name of a key. Numbers 1 to `keys` are the ordinary keys, and higher ones are never released."""

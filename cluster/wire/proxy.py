@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import math
 import random
 from collections import deque
 from collections.abc import Mapping
 from functools import partial
 
 from cluster.errors import PlaceError
+from cluster.places.base import Shaping
 from cluster.places.proxies.streams import Connection, Gate, ProxyListener
 from cluster.systems.base import Address
 from cluster.wire.error_replies import Substitute, substitute
@@ -115,13 +117,15 @@ class Trap:
 class WireProxy:
     """One client's recording proxy. It listens on loopback, on one port per node."""
 
-    def __init__(self, client: str, nodes: Mapping[str, Address], log: WireLog) -> None:
+    def __init__(self, client: str, nodes: Mapping[str, Address], log: WireLog, latency_ms: int = 0) -> None:
         self.addresses: dict[str, Address] = {}
         self.traps: list[Trap] = []
         self._client = client
         self._log = log
         self._numbers = itertools.count(1)
-        self._gate = Gate(random.Random(0))  # never shaped, so nothing is drawn
+        self._gate = Gate(random.Random(0))  # the delay is constant, so the seed decides nothing
+        if one_way_ms := math.ceil(latency_ms / 2):
+            self._gate.shape(Shaping(delay_ms=(one_way_ms, one_way_ms)))
         self._listeners = {
             node: ProxyListener(address, self._gate, self._gate, observe=partial(self._observer, node))
             for node, address in nodes.items()

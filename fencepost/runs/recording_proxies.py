@@ -37,9 +37,9 @@ class RecordingProxies:
         self.log = WireLog()
         self.proxies: dict[str, WireProxy] = {}
 
-    async def open(self, clients: int, nodes: Mapping[str, Address]) -> None:
+    async def open(self, clients: int, nodes: Mapping[str, Address], latency_ms: int = 0) -> None:
         for name in map(client_name, range(clients)):
-            self.proxies[name] = WireProxy(name, nodes, self.log)
+            self.proxies[name] = WireProxy(name, nodes, self.log, latency_ms)
             await self.proxies[name].open()
 
     def address(self, thread: int, node: str) -> Address | None:

@@ -98,7 +98,8 @@ class Service:
         self._others = {} if directory is None else directory.others
         if recording_proxies.are_needed(self._scenario):
             nodes = {node: self.client_address(node) for node in self.place.nodes}
-            await self.wiretap.open(self._scenario.workload.clients, {**nodes, **self._others})
+            workload = self._scenario.workload
+            await self.wiretap.open(workload.clients, {**nodes, **self._others}, workload.latency_ms)
         # Clients on their own hosts would bypass the proxies, which are on this host.
         await self.clients.start(self.place if self.doors is None and not self.wiretap.proxies else None, directory)
 

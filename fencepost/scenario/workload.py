@@ -33,6 +33,7 @@ WORKLOAD_FIELDS = (
     "steps",
     "prefix",
     "wire",
+    "latency",
 )
 #: The arguments that a step can pass to its operation.
 VALUE_FIELDS = ("lease_ms", "wait_ms", "abandon_ms", "token", "grant", "data", "guarded", "shared")
@@ -79,6 +80,7 @@ def read_workload(item: Item, usual: WorkloadSpec = PLACEHOLDER) -> WorkloadSpec
         steps=fields.get("steps", lambda item: item.each("steps of clients", _step), None),
         prefix=fields.get("prefix", value_parsers.text("a prefix for every key's name"), ""),
         wire=fields.get("wire", Item.boolean, None),
+        latency_ms=fields.get("latency", value_parsers.duration_ms, 0),
     )
 
 

@@ -142,6 +142,8 @@ def _workload(spec: WorkloadSpec) -> dict[str, Any]:
         plain["prefix"] = spec.prefix
     if spec.wire is not None:
         plain["wire"] = spec.wire
+    if spec.latency_ms:
+        plain["latency"] = format_duration(spec.latency_ms * NS_PER_MS)
     if spec.steps is not None:
         plain["steps"] = [_step(step) for step in spec.steps]
     return plain

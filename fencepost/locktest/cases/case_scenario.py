@@ -124,6 +124,7 @@ class Script:
         self.lease_s = max(math.ceil(lease_s), subject.lease_s)
         self.expiry_s = subject.expiry_s(self.lease_s)
         self.timeout_s = CALL_S + self.expiry_s
+        self.latency_ms = 0
         self.steps: list[Step] = []
         self.faults: list[FaultSpec] = []
         self.last: tuple[str, ...] = ()
@@ -356,6 +357,7 @@ class Script:
             timeout_ms=round(self.timeout_s * 1000),
             steps=tuple(self.steps),
             wire=True,
+            latency_ms=self.latency_ms,
         )
         limit_ns = sum(step.at_ns + step.retry_ns + _ns(self._wait_s(step)) for step in self.steps)
         limit_ns += sum(fault.for_ns for fault in self.faults) + _ns(self.lease_s + 2 * self.timeout_s)

@@ -23,6 +23,9 @@ FREE_ROUNDS, EXPIRED_ROUNDS, ELECTION_ROUNDS = 8, 6, 4
 #: The contenders' delays before each change to a file, round by round. A stale check does harm if its client acts after
 #: the winner, and which speeds bring that about depends on the number of changes that the lock makes.
 FILE_DELAYS_MS = ((20, 20, 20), (20, 34, 80), (0, 30, 50), (20, 26, 46))
+#: On a slow network, contenders that start together all send their first request before any sends its second.
+#: Candidates only poll at about the same time, so their round trips must fill a good part of the interval.
+LATENCY_MS, ELECTION_LATENCY_MS = 20, 120
 #: Common connection pools keep 4, 5 or 10 connections, and lend at most 15.
 THREADS_HOLDING, THREADS_WAITING = 12, 16
 
@@ -64,6 +67,7 @@ def connect(script: Script, clients: Sequence[int]) -> None:
 def _round(script: Script, number: int, clients: Sequence[int], key: str = KEY) -> list[str]:
     """Add steps in which the clients ask at the same moment. The winner holds until all have their answer."""
     subject = script.subject
+    script.latency_ms = subject.networked * (ELECTION_LATENCY_MS if subject.adapter.form == "election" else LATENCY_MS)
     slow = not subject.networked and "slow_files" in subject.adapter.usages()
     grants = [f"round-{number}-{client}" for client in clients]
     for place in script.in_parallel(len(clients)):

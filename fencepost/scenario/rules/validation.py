@@ -242,6 +242,8 @@ def _workload(scenario: Scenario) -> Iterator[RuleViolation]:
         yield RuleViolation(
             "workload.shared", "shared connections with a proxy per client", "one connection per client"
         )
+    if spec.latency_ms and not spec.wire:
+        yield RuleViolation("workload.latency", "this field without the proxy that adds it", "`wire: true` beside it")
     if spec.wire and scenario.place == "sim":
         yield RuleViolation("workload.wire", "this field in a simulation", "a place with real connections", ("place",))
     if "resource" in scenario.checks and not kinds.uses_resource(spec.kind):

@@ -55,6 +55,22 @@ async def test_only_the_reply_to_the_chosen_request_is_dropped(wire):
         await wire.replies.read()
 
 
+async def test_latency_delays_a_request_and_loses_none_of_it():
+    accepted, time = asyncio.Queue(), asyncio.get_running_loop().time
+    server = await asyncio.start_server(lambda *ends: accepted.put_nowait(ends), "127.0.0.1", 0)
+    proxy = WireProxy("client-0", {"n1": Address(*server.sockets[0].getsockname())}, log.WireLog(), latency_ms=200)
+    await proxy.open()
+    _, client = await asyncio.open_connection("127.0.0.1", proxy.addresses["n1"].port)
+    requests, node = await accepted.get()
+    sent = time()
+    client.write(GET + DEL)
+    client.close()
+    assert await requests.read() == GET + DEL
+    assert time() - sent >= 0.1
+    for part in (node, proxy, server):
+        part.close()
+
+
 def test_the_log_is_capped_and_survives_a_torn_line(tmp_path, monkeypatch):
     monkeypatch.setattr(log, "RECORDS_MAX", 2)
     recorded, file = log.WireLog(), tmp_path / "wire.jsonl"
