@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import permutations
+from itertools import permutations, product
 from pathlib import Path
 
 from checker import Results, operations
@@ -128,12 +128,25 @@ def contended(steps: Sequence[str]) -> Requirement:
         calls = [one for step in steps for one in evidence.calls(step) if one.f == "acquire" and one.completion]
         served = [one for one in calls if one.outcome == "ok" or operations.refused(one)]
         for one, other in permutations(served, 2):
-            assert one.completion is not None
-            assert other.completion is not None
-            together = one.index < other.completion.index and other.index < one.completion.index
-            if one.outcome == "ok" and one.key == other.key and together:
+            if one.outcome == "ok" and one.key == other.key and _together(one, other):
                 return None
         failed = next((one for one in calls if one not in served), None)
         return "no client acquired the lock while another asked for it" + (f": {_outcome(failed)}" if failed else "")
 
     return unmet
+
+
+def overlapped(pairs: Sequence[tuple[str, str]]) -> Requirement:
+    """Require that in one of these pairs of steps, each call began before the other had ended."""
+
+    def unmet(evidence: Evidence) -> str | None:
+        calls = (both for first, second in pairs for both in product(evidence.calls(first), evidence.calls(second)))
+        return None if any(_together(*both) for both in calls) else "no call began while the other client's was running"
+
+    return unmet
+
+
+def _together(one: Operation, other: Operation) -> bool:
+    if one.completion is None or other.completion is None:
+        return False
+    return one.index < other.completion.index and other.index < one.completion.index

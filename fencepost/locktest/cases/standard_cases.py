@@ -13,7 +13,7 @@ from checker.bounds import LATE_S, STUCK_S
 from checker.operations import UNLIMITED
 from cluster.libraries.adapter_metadata import CLOCKS
 from cluster.quantities import format_duration
-from fencepost.locktest.cases import contention_cases, requirements
+from fencepost.locktest.cases import contention_cases, file_race_cases, requirements
 from fencepost.locktest.cases.baseline_cases import BLOCKER, CALL, KILLED, NO_FAULT, OWN, PAUSED, QUEUE_S
 from fencepost.locktest.cases.case_scenario import (
     EXPIRY_SLACK_S,
@@ -45,6 +45,7 @@ LONG_S, THOROUGH_LONG_S = 11, (65, 310)
 
 def cases(subject: LockUnderTest) -> Iterator[Case]:
     yield from contention_cases.cases(subject)
+    yield from file_race_cases.cases(subject)
     if not subject.adapter.makes_locks:
         yield from _waits(subject)
         yield from _names(subject)

@@ -51,8 +51,6 @@ def test_the_bug_is_found(words, claims, tmp_path):
 @pytest.mark.parametrize(
     "words",
     [
-        on("files", "soft_file_lease -k wait-past-lease"),
-        on("files", "soft_read_write --library-version 3.29.5 -k wait-past-lease"),
         on("kubernetes", "k8s_lease:Correct -k contend"),
         on("consul", "consul -k overrun"),
     ],
@@ -61,6 +59,31 @@ def test_a_correct_lock_holds(words, tmp_path):
     result = result_of(tmp_path, words)
     states = {case["state"] for case in result["cases"] if words.split()[-1] in case["name"]}
     assert (result["exit_code"], states) == (0, {"held"}), result
+
+
+@pytest.mark.parametrize("words", ["soft_file_lease", "soft_read_write --library-version 3.29.5"])
+def test_a_lock_with_one_lease_per_key_is_safe(words, tmp_path):
+    result = result_of(tmp_path, words)
+    assert {case["state"] for case in result["cases"] if case["name"] == "wait-past-lease"} == {"held"}
+    # Leaving a `with` block does not report that the lock was lost.
+    assert {failure["claim"] for failure in result["failures"]} == {"answers"}
+
+
+@pytest.mark.parametrize(
+    ("lock", "case", "code"),
+    [
+        ("Flock", "contend-handover", 0),
+        ("UnlinksFirst", "contend-handover", 1),
+        ("UnlinksLast", "contend-handover", 1),
+        ("Lease", "contend-late", 0),
+        ("ReleasesUnguarded", "contend-late-release", 1),
+        ("RenewsUnguarded", "contend-late-renew", 1),
+    ],
+)
+def test_a_call_between_two_file_operations_of_another(lock, case, code, tmp_path):
+    result = result_of(tmp_path, f"file_races:{lock} -k {case}")
+    states = {one["state"] for one in result["cases"] if case in one["name"]}
+    assert (result["exit_code"], states) == (code, {"broken" if code else "held"}), result["failures"]
 
 
 @needs(missing(systems.create("s3")))
