@@ -51,6 +51,8 @@ def cases(usages: Collection[str], safe_for: Collection[str], key: str, lease_ms
 
     def case(name: str, title: str, promise: str | None, steps: list[Step]) -> UsageCase:
         ordered = (replace(step, id=f"s{n + 1}", after=(f"s{n}",) if n else ()) for n, step in enumerate(steps))
+        # A user who meant less by that word has to see what made this a failure.
+        title += f" (the adapter's `safe_for` has `{promise}`)" * (promise in safe_for)
         return UsageCase(name, title, tuple(ordered), promise is None or promise in safe_for)
 
     reuse = "reuse" in usages

@@ -41,7 +41,7 @@ def faults(result):
 def test_a_truncated_column_is_one_failure_without_a_fault(fencepost):
     result = fencepost("test", "mysql_row:WholeSeconds", "--json")
     (failure,) = result["failures"]
-    assert (failure["claim"], failure["trigger"]["situation"]) == ("mutual-exclusion", "no fault")
+    assert (failure["claim"], failure["trigger"]["situation"].partition(":")[0]) == ("mutual-exclusion", "no fault")
     assert "self.sql(take" in failure["source"]["frames"][1]["code"]
 
 
@@ -53,7 +53,7 @@ def test_a_missing_promise_stands_alone(fencepost):
 @on("postgresql")
 def test_two_threads_with_one_session_are_prominent(fencepost):
     result = fencepost("test", "pg_pool:ReturnsConnection", "--json", "-k", "threads", "-k", "fork-")
-    assert [case["name"] for case in result["cases"] if case["overlap"]] == ["threads"]
+    assert [case["name"] for case in result["cases"] if case["overlap"]] == ["threads", "threads-renewal"]
 
 
 @on("redis")
