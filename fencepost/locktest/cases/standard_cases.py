@@ -319,6 +319,13 @@ def _holder_faults(subject: LockUnderTest) -> Iterator[Case]:
         script = holding(subject)
         script.fault("fault", CLIENT_DISCONNECT if mode else CLIENT_PAUSE, options={"mode": mode} if mode else None)
         script.take_over()
+        if mode and subject.can("held") and not subject.adapter.makes_locks:
+            # A holder that relies on the server's word cannot learn of its loss while it is cut off.
+            script.sleep(QUEUE_S)
+            script.use("lost", OWN, id="asked")
+            script.detach()  # the call may not return before the fault ends
+            script.sleep(QUEUE_S)
+            script.probe("witness", WITNESS)
         script.heal("fault")
         script.sleep(QUEUE_S if subject.kept_alive else 0)  # time for the library to notice its loss
         if subject.promises.lease == "renewed":

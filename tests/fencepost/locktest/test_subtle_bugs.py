@@ -12,6 +12,7 @@ from cluster.systems.server import missing
 from tests.needed import needs
 
 LOCKS = Path(__file__).with_name("subtle_locks")
+UNSEEN = "../../../../bench/unseen_locks"
 pytestmark = pytest.mark.slow
 
 
@@ -39,6 +40,8 @@ def result_of(store, words):
         on("postgresql", "pals_pool -k threads-holding", {"errors"}),
         on("zookeeper", "aiozk_lock --library-version 0.21.0 -k queue-gives-up", {"timely"}),
         on("files", "soft_read_write -k holder-paused", {"answers"}),
+        on("files", f"{UNSEEN}/round1/lock04.py -k contend-handover", {"mutual-exclusion"}),
+        on("redis", f"{UNSEEN}/round1/lock18.py -k holder-cut-off", {"told"}),
         on("files", "async_file_lock -k wait-unlimited-thread", {"errors", "timely"}),
     ],
 )
