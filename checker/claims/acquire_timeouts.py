@@ -20,7 +20,7 @@ from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "timely"
-STARVED = "CPU starvation"
+STARVED, REJOINING = "CPU starvation", "the node had not served since a fault"
 
 
 def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> ClaimResult:
@@ -45,11 +45,15 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
         if overrun_ns - stalled_ns <= OVERRUN_NS < overrun_ns:
             exempted[STARVED] += 1
             continue
-        judged += 1
-        longest_ns = max(longest_ns, overrun_ns - stalled_ns)
         # Any fault may have cost the client its session.
         early = _gave_up_early(one, stalled=stalled_ns > 0) and not faulty_ns and not calm.during(one, began)
-        if early or overrun_ns > OVERRUN_NS:
+        untimely = early or overrun_ns > OVERRUN_NS
+        if untimely and not faulty_ns and time.before_rejoining(one):
+            exempted[REJOINING] += 1
+            continue
+        judged += 1
+        longest_ns = max(longest_ns, overrun_ns - stalled_ns)
+        if untimely:
             violations += 1
             if len(findings) < FINDINGS_MAX:
                 findings.append(_finding(one, narrator))

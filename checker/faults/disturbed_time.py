@@ -24,6 +24,7 @@ from checker.bounds import (
     SLOW_TRIP_NS,
     SLOW_TRIPS_MIN,
 )
+from checker.error_reasons import Reason
 from checker.faults.exemptions import SLOW_REQUESTS, STARVATION, Exemptions, doubted
 from checker.faults.faults_during_calls import FaultWindows
 from checker.history import Operation
@@ -57,6 +58,20 @@ class DisturbedTime:
     def running_ns(self, call: Operation, start: int, end: int) -> int:
         """Return the time between `start` and `end` in which the call's client was not stalled."""
         return end - start - self.stalled_ns(call, start, end)
+
+    def before_rejoining(self, call: Operation) -> bool:
+        """Return whether a call raised after a server fault, when its node had not answered any client again.
+
+        How long a node may take to rejoin is a matter for the rules of recovery, and not for the client's library.
+        """
+        if call.reason is not Reason.RAISED:
+            return False
+        healed = max((one.end for one in self.faults.during(call, since=0) if one.clients is None), default=None)
+        return healed is not None and not any(
+            other.node == call.node and other.outcome == "ok" and healed <= other.invoke.time
+            for other in self.operations
+            if other.last_time <= call.invoke.time and other.f == "acquire"
+        )
 
     def judge(self, check: Callable[[DisturbedTime], ClaimResult]) -> ClaimResult:
         """Return the result of `check`, changed to `unknown` if suspected stalls explain all of its violations."""

@@ -97,3 +97,19 @@ def test_a_wait_without_a_limit_does_not_hang_while_the_lock_is_held():
     text = "0 acquire a lease_ms=60000\n0 ok\n1 acquire a wait_ms={}\n@ 30\n1 info abandoned"
     hung = [is_hung(checker.History.of(script.events(text.format(wait))).operations[-1]) for wait in (-1, 1000)]
     assert hung == [False, True]
+
+
+@pytest.mark.parametrize(
+    ("served", "ending", "expected"),
+    [
+        ("", "info raised ReadTimeout", "valid"),
+        ("2 acquire b wait_ms=0\n2 ok", "info raised ReadTimeout", "valid"),
+        ("1 acquire b wait_ms=0\n1 ok", "info raised ReadTimeout", "invalid"),
+        ("", "fail held", "invalid"),
+    ],
+)
+def test_a_timeout_is_not_blamed_on_the_library_while_its_node_has_not_rejoined(served, ending, expected):
+    fault = 'nemesis kill {{"fault": "f1", "action": "{}", "targets": ["n1"]}}\n'
+    healed = "".join(map(fault.format, ("inject", "injected", "heal", "healed")))
+    text = f"0 acquire c wait_ms=0\n0 ok\n{healed}@ 4\n{served}\n@ 5\n1 acquire a wait_ms=0\n@ 11\n1 {ending}"
+    assert outcome(checker.check(script.events(text), ["timely"])) == expected

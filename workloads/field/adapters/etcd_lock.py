@@ -5,6 +5,9 @@ import time
 
 from _etcd_gateway import encoded, gateway
 
+#: The service has no try-lock. A caller that finds the lock free, and then loses the race for it, waits this long.
+RACE_S = 2
+
 
 class EtcdLock:
     server = "etcd"
@@ -21,7 +24,7 @@ class EtcdLock:
         end = time.monotonic() + wait_s
         lease = self.call("lease/grant", TTL=math.ceil(lease_s))["ID"]
         try:
-            lock = self.call("lock/lock", wait_s or 10, name=encoded(key), lease=lease)
+            lock = self.call("lock/lock", wait_s or RACE_S, name=encoded(key), lease=lease)
         except TimeoutError:
             self.call("lease/revoke", ID=lease)
             return None
