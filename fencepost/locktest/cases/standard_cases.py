@@ -41,6 +41,8 @@ JUMPS_NS = {"forward": 3600 * 10**9, "back": -3600 * 10**9}
 SMALL_JUMP_S = 13
 #: Just past common hidden timeouts: 10 s, and in a thorough test 60 s and 300 s.
 LONG_S, THOROUGH_LONG_S = 11, (65, 310)
+#: Records that several holders share are often given a lifetime of one to three leases.
+BUSY_LEASES = 4
 
 
 def cases(subject: LockUnderTest) -> Iterator[Case]:
@@ -202,6 +204,11 @@ def _several_locks(subject: LockUnderTest) -> Iterator[Case]:
 
 
 def _leases(subject: LockUnderTest) -> Iterator[Case]:
+    if subject.can("held") or subject.can("renew"):
+        script = holding(subject)
+        script.question(OWN)
+        script.holder = OWN
+        yield script.case("asked", NO_FAULT, "the holder checks or renews its lock, and keeps it")
     for hold_s in (0, *(THOROUGH_LONG_S if subject.thorough and subject.promises.lease != "ends" else ())):
         script = holding(subject)
         script.sleep(hold_s)
@@ -252,6 +259,8 @@ def _sharing(subject: LockUnderTest) -> Iterator[Case]:
         script.sleep(0.6 * script.lease_s)
         script.refill()
         yield script.case("older-permits-expire", NO_FAULT, "the other permits expire before the newest")
+    if (promises.permits > 1 or promises.shared) and promises.lease == "ends" and not subject.adapter.makes_locks:
+        yield _never_free(subject)
     if not promises.shared:
         return
     for name, title in (("first", "the first reader releases"), ("second", "the second reader releases")):
@@ -281,6 +290,24 @@ def _sharing(subject: LockUnderTest) -> Iterator[Case]:
         script.fault("kill", CLIENT_KILL, for_s=0.5)
         script.sleep(0.6 * script.lease_s)
         yield script.case("reader-killed", KILLED, "the first reader is killed and expires, and the second stays")
+
+
+def _never_free(subject: LockUnderTest) -> Case:
+    """Return a case in which holders replace one another, so that the lock's record outlives several leases."""
+    script, shared = Script(subject), subject.promises.shared
+    clients = (VICTIM, RIVAL)
+    script.acquire("turn-0", VICTIM, shared=shared)
+    for turn in range(1, 3 * BUSY_LEASES + 1):
+        script.sleep(script.lease_s / 3)
+        script.probe(f"witness-{turn}", WITNESS)
+        if not shared:  # the other permits keep it in use meanwhile
+            script.release(f"turn-{turn - 1}")
+        script.acquire(f"turn-{turn}", clients[turn % 2], shared=shared, retry_s=1)
+        if shared:
+            script.release(f"turn-{turn - 1}")
+        script.refill()
+    script.require(requirements.refused(f"witness-{turn}", "one holder too many"))
+    return script.case("never-free", NO_FAULT, f"holders replace one another for {BUSY_LEASES} leases")
 
 
 def _holder_faults(subject: LockUnderTest) -> Iterator[Case]:

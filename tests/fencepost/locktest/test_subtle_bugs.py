@@ -42,6 +42,8 @@ def result_of(store, words):
         on("files", "soft_read_write -k holder-paused", {"answers"}),
         on("files", f"{UNSEEN}/round1/lock04.py -k contend-handover", {"mutual-exclusion"}),
         on("redis", f"{UNSEEN}/round1/lock18.py -k holder-cut-off", {"told"}),
+        on("files", f"{UNSEEN}/round2/lock03.py -k asked", {"mutual-exclusion"}),
+        on("redis", f"{UNSEEN}/round2/lock05.py -k never-free", {"permits"}),
         on("files", "async_file_lock -k wait-unlimited-thread", {"errors", "timely"}),
     ],
 )
