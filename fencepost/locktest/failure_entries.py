@@ -28,7 +28,7 @@ class _Entry:
     """A failure, and the evidence by which it is matched with others.
 
     `call` and `labels` name the call and the requests at fault. `violated` has all claims that its run violated.
-    `shape` is `Blame.shape`.
+    `shape` is `Blame.shape`, and `kind` is the kind of the checker's finding.
     """
 
     failure: Failure
@@ -37,6 +37,7 @@ class _Entry:
     labels: frozenset[str] = frozenset()
     violated: tuple[str, ...] = ()
     shape: str | None = None
+    kind: str | None = None
 
 
 def entries(findings: Findings, folder: Path, root: Path) -> list[Failure]:
@@ -57,7 +58,8 @@ def entries(findings: Findings, folder: Path, root: Path) -> list[Failure]:
         entry.failure = replace(entry.failure, cases=tuple(sorted({*entry.failure.cases, name})))
     bugs: list[list[_Entry]] = []
     for entry in sorted(found.values(), key=lambda one: _rank(one.cause)):
-        if (bug := next((bug for bug in bugs if _same_bug(bug[0], entry)), None)) is None:
+        alike = (bug for bug in bugs if _same_bug(bug[0], entry) or any(_same_symptom(one, entry) for one in bug))
+        if (bug := next(alike, None)) is None:
             bugs.append(bug := [])
         bug.append(entry)
     return [replace(first.failure, also=tuple(one.failure for one in rest)) for first, *rest in bugs]
@@ -82,6 +84,16 @@ def _same_bug(first: _Entry, other: _Entry) -> bool:
     if first.shape is not None and (first.shape, first.cause.claim) == (other.shape, other.cause.claim):
         return True
     return first.call == other.call and (len(mistakes) > 1 or not first.labels.isdisjoint(other.labels))
+
+
+def _same_symptom(first: _Entry, other: _Entry) -> bool:
+    """Return whether `other` only shows the symptom of `first` again, under a fault that points to no request.
+
+    Too many holders are left out: they are the symptom of most bugs.
+    """
+    cause = other.cause
+    vague = cause.late is None and not cause.faultless and cause.claim not in EXCLUSION
+    return vague and first.kind is not None and (first.cause.claim, first.kind) == (cause.claim, other.kind)
 
 
 def _of_check(name: str, check: CheckResult) -> Failure:
@@ -113,7 +125,9 @@ def _of_cause(cause: Cause, attempts: Sequence[Attempt], findings: Findings, fol
         if (command := source_lines.label(blame.request, attempt.outcome.folder)) != blame.request.label:
             failure = _named(failure, command)
     call = None if blame.call is None else blame.call.f
-    return _Entry(failure, cause, call, frozenset(labels), attempt.violated, blame.shape)
+    return _Entry(
+        failure, cause, call, frozenset(labels), attempt.violated, blame.shape, blame.finding.data.get("kind", "")
+    )
 
 
 def _named(failure: Failure, command: str) -> Failure:

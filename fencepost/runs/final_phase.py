@@ -211,7 +211,7 @@ class FinalPhase:
         if not released and attempt == 0 and key in self._orphans:
             # A library that ignores the limit must not be killed while it rightly waits for an expiry.
             wait_ms = self._orphans[key] + PATIENCE_MS
-        return Step("acquire", key, {"lease_ms": max(self._lease_ms, self._scripted_lease_ms(key)), "wait_ms": wait_ms})
+        return Step("acquire", key, {"lease_ms": self._scripted_lease_ms(key) or self._lease_ms, "wait_ms": wait_ms})
 
     def _scripted_lease_ms(self, key: str) -> int:
         """Return the lease of all scripted acquires of a key, since some locks allow no other; 0 if they differ."""

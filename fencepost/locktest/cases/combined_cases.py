@@ -9,11 +9,12 @@ from __future__ import annotations
 
 import random
 from collections.abc import Hashable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from itertools import product
 from typing import NamedTuple
 
 from checker.bounds import STUCK_S
-from fencepost.locktest.cases import contention_cases, request_cases
+from fencepost.locktest.cases import contention_cases, request_cases, requirements
 from fencepost.locktest.cases.baseline_cases import CALL, KILLED, NO_FAULT, PAUSED, QUEUE_S, Situation
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.cases.case_scenario import EXPIRY_SLACK_S, OTHER_KEY, RIVAL, VICTIM, Case, Script
@@ -37,6 +38,7 @@ MEANWHILE = {
     "rival-holds": "another client acquires the lock",
     "rival-passes": "another client acquires and releases the lock",
     "rival-reads": "another client acquires a read lock",
+    "reacquires": "the client gives up and acquires again",
     "expiry": "the lease runs out",
     "contention": "several clients contend",
     "same-object": "another thread acquires with the same lock object",
@@ -104,6 +106,8 @@ def _possible(subject: LockUnderTest, one: Combination) -> bool:
         return False  # nothing else would end the grant
     if adapter.makes_locks and one.meanwhile not in ("nothing", "expiry"):
         return False  # the others' acquires would block
+    if one.meanwhile == "reacquires":  # only a release can harm a later grant of its own client
+        return (one.situation.do, one.situation.late, one.fault) == ("release", False, HOLD_REQUEST)
     if one.meanwhile in THREADS:
         usage = "reuse" if one.meanwhile == "same-object" else "thread"
         return "threads" in adapter.safe_for and usage in adapter.usages() and one.fault not in _OF_PROCESS
@@ -119,8 +123,8 @@ def _features(one: Combination) -> Iterator[Hashable]:
         yield ALIKE.get(one.fault, one.fault), meanwhile
         yield situation.do, situation.late, situation.blocks, situation.shared, meanwhile
     # A race is between two particular requests, so each of them has to be overtaken.
-    passes = meanwhile in ("rival-passes", "rival-reads") and not situation.contended and not situation.late
-    if one.fault == HOLD_REQUEST and passes:
+    passes = meanwhile in ("rival-passes", "rival-reads", "reacquires")
+    if one.fault == HOLD_REQUEST and passes and not situation.contended and not situation.late:
         yield situation, one.request, meanwhile
     # `request_cases` retries releases and abandons all other calls, and leaves out the calls on an expired grant.
     other = one.reaction == (ABANDON if situation.do == "release" else RETRY)
@@ -183,7 +187,7 @@ def build(subject: LockUnderTest, one: Combination) -> Case:
     event = None if fault else "threads" if threads else row
     if one.meanwhile == contention_cases.CONTENTION:
         row, event = row if fault else one.meanwhile, one.meanwhile
-    return script.case(one.name, row, title, request=suspect, event=event)
+    return script.case(one.name, row, title, request=suspect, event=event, optional=one.meanwhile == "reacquires")
 
 
 def _disturb(script: Script, one: Combination, fault: RequestFault | None) -> tuple[str, ...]:
@@ -209,6 +213,8 @@ def _meanwhile(script: Script, what: str, thread: Mapping[str, int]) -> None:
         script.acquire("meanwhile", RIVAL, key=OTHER_KEY)  # a fault can end only at a step
         script.release("meanwhile")
         script.holder = None
+    elif what == "reacquires":
+        _reacquire(script)
     elif what != "nothing":
         script.release_all(script.unreleased(RIVAL))
     if what == "contention":
@@ -219,6 +225,18 @@ def _meanwhile(script: Script, what: str, thread: Mapping[str, int]) -> None:
         script.take_over("rival", shared=what == "rival-reads")
         if what == "rival-passes":
             script.release("rival")
+
+
+def _reacquire(script: Script) -> None:
+    """Add steps in which the client acquires again after its delayed release has timed out, if it ever does."""
+    hold_s = request_cases.TIMEOUT_S + script.lease_s + EXPIRY_SLACK_S
+    script.faults[-1] = replace(script.faults[-1], for_ns=round(hold_s * 1e9))
+    script.timeout_s += hold_s
+    script.join(CALL)
+    script.acquire("reacquired", VICTIM, retry_s=script.expiry_s + EXPIRY_SLACK_S)
+    script.require(requirements.granted_in_fault("reacquired", "the tested client"))
+    script.holder = "reacquired"
+    script.refill()
 
 
 def _react(script: Script, one: Combination) -> None:

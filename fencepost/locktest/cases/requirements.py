@@ -14,7 +14,7 @@ from itertools import permutations, product
 from pathlib import Path
 
 from checker import Results, operations
-from checker.history import History, Operation
+from checker.history import OPEN, History, Operation
 from checker.timeline import NANOSECONDS, Timeline
 from cluster.wire import log
 from workloads.script_thread_mapping import STEP
@@ -66,6 +66,17 @@ def _outcome(call: Operation) -> str:
 def granted(step: str, who: str) -> Requirement:
     """Require that an acquire succeeded, at the latest in its last retry. `who` names its client in the reason."""
     return _of_last_call(step, who, "did not acquire the lock", lambda call: call.outcome == "ok")
+
+
+def granted_in_fault(step: str, who: str) -> Requirement:
+    """Require that an acquire succeeded before any fault was healed."""
+
+    def unmet(evidence: Evidence) -> str | None:
+        healing = min((one.healing for one in evidence.timeline.faults if one.healing is not None), default=OPEN)
+        in_time = any(one.outcome == "ok" and one.end < healing for one in evidence.calls(step))
+        return None if in_time else f"{who} did not acquire the lock while the fault lasted"
+
+    return unmet
 
 
 def refused(step: str, who: str) -> Requirement:

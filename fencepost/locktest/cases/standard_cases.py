@@ -41,6 +41,7 @@ JUMPS_NS = {"forward": 3600 * 10**9, "back": -3600 * 10**9}
 SMALL_JUMP_S = 13
 #: Just past common hidden timeouts: 10 s, and in a thorough test 60 s and 300 s.
 LONG_S, THOROUGH_LONG_S = 11, (65, 310)
+SHORT_WAITS_S = (0.001, 0.4)
 #: Records that several holders share are often given a lifetime of one to three leases.
 BUSY_LEASES = 4
 
@@ -86,6 +87,14 @@ def _waits(subject: LockUnderTest) -> Iterator[Case]:
         script.acquire(CALL, VICTIM, wait_s=wait_s)
         script.require(requirements.timed(CALL))
         yield script.case(f"wait-{wait_s}s", NO_FAULT, f"a client waits {wait_s} s for a lock that stays held")
+
+    # Many servers take a limit of 0 to mean none, which is what a short wait becomes once it is rounded or used up.
+    script = _blocked(subject, 0 if subject.kept_alive else 3 * LATE_S)
+    script.timeout_s, script.latency_ms = LATE_S, subject.networked * contention_cases.LATENCY_MS
+    for place in script.in_parallel(len(SHORT_WAITS_S)):
+        script.acquire(waiter := f"waiter-{place}", (VICTIM, WITNESS)[place], wait_s=SHORT_WAITS_S[place])
+        script.require(requirements.refused(waiter, "a waiter"))
+    yield script.case("wait-briefly", NO_FAULT, "clients wait for less than a second, and for less than a round trip")
 
     # Both clients ask for the same lease, because some locks have only one per key. If it is fixed, the holder cannot
     # outlast the waiter's, so the competing client watches whether the waiter's grant ends early.
@@ -237,11 +246,14 @@ def _leases(subject: LockUnderTest) -> Iterator[Case]:
     for name, lease_s in (("fractional-lease", int(subject.lease_s) - 0.05), ("subsecond-lease", 0.5)):
         script = Script(subject)
         contention_cases.connect(script, [RIVAL])
-        script.acquire(OWN, VICTIM, lease_s=lease_s)
+        key = KEY if subject.promises.permits > 1 else "k4"  # the ending's lease differs, and a key may have only one
+        script.acquire(OWN, VICTIM, lease_s=lease_s, key=key)
         script.question(OWN)
-        script.acquire("waiter", RIVAL, wait_s=script.lease_s + LATE_S, lease_s=lease_s)
+        script.acquire("waiter", RIVAL, wait_s=script.lease_s + LATE_S, lease_s=lease_s, key=key)
         script.release("waiter")
-        script.abandon(OWN)  # releasing it would exempt a waiter that slept until then
+        # A release would exempt a waiter that slept until then. Without one, the process may refuse to acquire again.
+        script.fault("kill", CLIENT_KILL, for_s=0.5)
+        script.join("kill" + HEALED)
         script.require(requirements.granted(OWN, "the first holder"), requirements.granted("waiter", "the waiter"))
         yield script.case(
             name, NO_FAULT, f"a lease of {lease_s:g} s expires while another client waits", event="fraction"

@@ -132,6 +132,7 @@ class Plan:
         title = fault.title.format(f"the {roles[aim.node]} {aim.node}" if aim.node in roles else aim.node)
         # A lock that may be lost with a node may also lose a release, and then stays held.
         promised = not fault.deposes or not {"failover", "minority"}.isdisjoint(self.subject.promises.survives)
+        promised &= not fault.shifts_clock or self.subject.promises.clock != "wall"
         case = Case(fault.row, title, script.scenario(planned.name), promised=promised, requires=tuple(requires))
         return ClusterCase(case, script)
 

@@ -68,6 +68,13 @@ def test_a_lost_request_keeps_one_id_if_it_also_fails_in_contention(tmp_path):
     assert any("contention" in name for name in part.cases)
 
 
+@pytest.mark.parametrize(("history", "count"), [(SLOW, 1), (TWO_HOLDERS, 2)])
+def test_a_lesser_symptom_is_one_entry_under_all_faults_that_blame_no_request(tmp_path, history, count):
+    cases = ("holder-killed", "server-restart")
+    result = result_of(tmp_path, dict.fromkeys(cases, history), only=cases)
+    assert (len(result.failures), len(result.parts)) == (count, 2)
+
+
 def test_an_availability_problem_ends_the_test_early_but_hides_no_race(tmp_path):
     result = result_of(tmp_path, {"wait-11s": SLOW, "holder-killed": SLOW, RACE: LATE_RELEASE})
     assert entries(result) == [("mutual-exclusion", "DEL in release"), ("timely", None)]

@@ -44,6 +44,8 @@ def result_of(store, words):
         on("redis", f"{UNSEEN}/round1/lock18.py -k holder-cut-off", {"told"}),
         on("files", f"{UNSEEN}/round2/lock03.py -k asked", {"mutual-exclusion"}),
         on("redis", f"{UNSEEN}/round2/lock05.py -k never-free", {"permits"}),
+        on("postgresql", f"{UNSEEN}/round2/lock12.py -k wait-briefly", {"timely"}),
+        on("redis", f"{UNSEEN}/round2/lock13.py -k reacquires", {"mutual-exclusion"}),
         on("files", "async_file_lock -k wait-unlimited-thread", {"errors", "timely"}),
     ],
 )
@@ -58,6 +60,8 @@ def test_the_bug_is_found(words, claims, tmp_path):
     [
         on("kubernetes", "k8s_lease:Correct -k contend"),
         on("consul", "consul -k overrun"),
+        on("redis", f"{UNSEEN}/round2/lock13.py -k subsecond-lease"),
+        on("redis", f"{UNSEEN}/round2/lock02.py -k reacquires"),
     ],
 )
 def test_a_correct_lock_holds(words, tmp_path):
