@@ -37,7 +37,8 @@ def serve(control: socket.socket, preload: Callable[[], object]) -> socket.socke
             break
         os.close(channel)
         os.close(log)
-    os.setsid()
+    # Linux shares CPU time out by session. With one each, a hundred clients would crowd out the proxies and the server.
+    os.setpgid(0, 0)
     signal.signal(signal.SIGCHLD, handler)
     os.dup2(log, 1)
     os.dup2(log, 2)
