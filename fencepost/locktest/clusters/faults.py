@@ -173,8 +173,9 @@ FAULTS = (
     *(NONE, RESTART_ALL, ISOLATE, SLOWED, KILLED, LAGGING, STOPPED, MUTE, DEAF, SPLIT, APART, RESTART_MAJORITY),
     *(FORWARD, BACK),
 )
-#: What depends most on the client library, and on how it asks the server to replicate.
-SHORT = (SPLIT, LAGGING, RESTART_ALL, FORWARD)
+#: What depends most on the client library, and on how it asks the server to replicate. Without the first, a bug that
+#: needs no fault would be blamed on one.
+SHORT = (NONE, SPLIT, LAGGING, RESTART_ALL, FORWARD)
 
 
 def pairs() -> Iterator[ClusterFault]:
