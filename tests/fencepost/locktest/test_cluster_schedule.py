@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import json
+from dataclasses import replace
 from fnmatch import fnmatchcase
 from pathlib import Path
 from types import SimpleNamespace
@@ -40,13 +41,14 @@ def run(tmp_path, monkeypatch):
     async def started(*_):
         yield SimpleNamespace(start=start, roles=roles, record=None)
 
-    async def run(only, histories):
+    async def run(only, histories, **promises):
         async def execute(case, _):
             happened.append(case.name.removeprefix("cluster."))
             text = next((text for name, text in histories.items() if fnmatchcase(happened[-1], name)), FINE)
             return attempt(case, text, tmp_path / str(next(numbers)))
 
         subject, findings = subject_of(for_test("pottery", LockTestSpec(thorough=True, only=only))), Findings()
+        subject = replace(subject, promises=replace(subject.promises, **promises))
         await schedule.run(subject, SimpleNamespace(folder=RunFolder(tmp_path), run=execute), findings, lambda _: True)
         return happened, findings
 
@@ -70,9 +72,10 @@ async def test_a_violation_that_no_fresh_cluster_repeats_is_not_confirmed(run):
     assert (len(findings.by_cause), findings.confirmed) == (1, {})
 
 
-async def test_two_holders_after_a_clock_jump_are_another_failure(run):
-    _, findings = await run(("cluster.kill.n1", "cluster.clock-forward.n1"), {"*": TWO_HOLDERS})
-    assert len(findings.confirmed) == 2
+@pytest.mark.parametrize(("clock", "failures"), [("monotonic", 2), ("wall", 1)])
+async def test_two_holders_after_a_clock_jump_are_another_failure_unless_declared(run, clock, failures):
+    _, findings = await run(("cluster.kill.n1", "cluster.clock-forward.n1"), {"*": TWO_HOLDERS}, clock=clock)
+    assert len(findings.confirmed) == failures
 
 
 @pytest.mark.parametrize(
