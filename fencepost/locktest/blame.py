@@ -13,7 +13,7 @@ from cluster.wire.log import Record
 from nemesis.faults.clients import client_name
 
 #: These follow a release without changing the lock.
-_AFTERMATH = ("PUBLISH", "NOTIFY", "COMMIT", "quit")
+_AFTERMATH = ("PUBLISH", "NOTIFY", "COMMIT", "UNWATCH", "quit")
 
 
 def start_of(call: Operation) -> int:
