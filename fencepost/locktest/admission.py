@@ -11,15 +11,15 @@ from collections.abc import AsyncIterator, Callable
 #: The machine is busy while timers are later than LAG_S_MAX, and for CALM_S after a process has waited for a CPU.
 LAG_S_MAX, CALM_S = 0.02, 1.5
 #: Other programs may keep the machine busy for good. So this many cases per core start after PATIENCE_S anyway.
-CASES_PER_CORE, PATIENCE_S = 5, 1.0
+CASES_PER_CORE, UNFORKED_CASES_PER_CORE, PATIENCE_S = 5, 2, 1.0
 
 
 class Admission:
-    def __init__(self) -> None:
+    def __init__(self, *, forks: bool = True) -> None:
         cores = len(os.sched_getaffinity(0))
         # Starting is the only part of a case that needs much CPU time.
         self._starting = asyncio.Semaphore(cores + 1)
-        self._running, self._floor = 0, cores * CASES_PER_CORE
+        self._running, self._floor = 0, cores * (CASES_PER_CORE if forks else UNFORKED_CASES_PER_CORE)
         self._starved_s = -math.inf
 
     def starved(self) -> None:

@@ -76,7 +76,7 @@ class Executor:
         self._numbers = itertools.count(1)
         self._tokens_span_keys = server.system.tokens_span_keys
         self._names: Counter[str] = Counter()
-        self._admission = Admission()
+        self._admission = Admission(forks=subject.forks)
 
     async def run(self, case: Case, record: Record | None = None) -> Attempt:
         """Run a case and judge it. `record` runs it elsewhere than in this process."""
