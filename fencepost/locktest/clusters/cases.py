@@ -162,6 +162,8 @@ class Plan:
     def _requirements(self, round: Round, role: str | None) -> Iterator[Requirement]:
         held = [key for key in round.keys if key.placement == Placement(lock_states.HELD, inside=True)]
         yield _all_faults_took_effect
+        if round.fault.before(round.aim):
+            yield _still_lagging
         yield requirements.granted(held[0].id("own"), "the holder")
         if self.subject.adapter.makes_locks:
             yield requirements.blocked(held[0].id("rival"), "the competing client")
@@ -178,6 +180,14 @@ def _all_faults_took_effect(evidence: Evidence) -> str | None:
     """Require every fault of a case. Its minimum coverage is content with one of each kind."""
     skipped = run_warnings.skipped_faults(evidence.history.events)
     return next((f"a {kind} fault did not take effect: {reason}" for _, kind, reason in skipped), None)
+
+
+def _still_lagging(evidence: Evidence) -> str | None:
+    """Require that no fault had ended when the last one started."""
+    faults = [one for one in evidence.timeline.faults if one.kind != kinds.CLIENT_KILL]
+    last = max((one.start for one in faults), default=0)
+    early = any(one.healing is not None and one.healing < last for one in faults)
+    return "the lagging node could catch up, because setting up the locks took too long" if early else None
 
 
 def _failed_over(asks: Sequence[str], settled: str, sharded: bool, evidence: Evidence) -> str | None:

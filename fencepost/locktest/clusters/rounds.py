@@ -38,6 +38,8 @@ from workloads.spec import ANSWER, Step
 FAILOVER_S, RECOVERY_S = 15, 30
 #: Each turn is two writes. That is enough for a service that is configured to take a snapshot every 100.
 SNAPSHOT_TURNS = 60
+#: The writes stop after this long if a node is cut off meanwhile, which may make each wait for a timeout.
+LAG_S = 8
 #: A lease is over this long after its nominal end, on all but the slowest servers.
 MARGIN_S = 0.7
 ROLES = 3
@@ -185,7 +187,10 @@ class Round:
                 script.faults.append(replace(spec, id=id, after=self.warm, until=until, for_ns=lasts_ns, at_ns=0))
                 self.warm = (id,)
         if fault.restarts:
-            self.warm = (spare.turns("writes", spare.rival, self.warm, SNAPSHOT_TURNS, retry_s=RECOVERY_S),)
+            timer = Key(self, None, 1) if early else None
+            until = () if timer is None else (timer.turns("timer", timer.rival, self.warm, at_s=LAG_S) + STARTED,)
+            writes = spare.turns("writes", spare.rival, self.warm, SNAPSHOT_TURNS, retry_s=RECOVERY_S, until=until)
+            self.warm = (writes,)
         begin = f"begin{self.suffix}"
         # A leader that has lost its majority may step down sooner than a partition can be verified.
         self.struck = tuple(id + STARTED for id in self.fault_ids[-1:]) or (begin,)
