@@ -118,11 +118,11 @@ def shrink(
     finally:
         if shrinker.pool is not None:
             worker_pools.abandon(shrinker.pool)
-    rate = None
+    rate, ran_out = None, shrinker.out_of_time
     if trials is not None:
         try:
             with terminable():
-                best, rate = trials.confirm(shrinker.accepted, ran_out=shrinker.out_of_time)
+                best, rate = trials.confirm(shrinker.accepted, ran_out=ran_out)
         except KeyboardInterrupt:
             rate = "not measured: interrupted"
     small = best.scenario if best.results is None else best.scenario.as_regression_test(best.results)
@@ -134,6 +134,8 @@ def shrink(
     console.print(f"\n{finding.message}\n", markup=False, highlight=False, soft_wrap=True)
     took = time.monotonic() - started
     console.print(f"smallest    {shrinking.size(best)}, after {shrinker.tried} runs in {took:.0f} s", markup=False)
+    if ran_out:
+        console.print("stopped     at the time limit, with candidates left; allow more with --for")
     beside = " and ".join(str(target.with_suffix(suffix)) for suffix in pictures)
     console.print(f"written     {target}, {beside}", markup=False, soft_wrap=True)
     if quiet:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from functools import cached_property
 
 from checker import Finding
+from checker.claims import release_answers
 from checker.claims.catalog import OF_SEVERAL
 from checker.history import OPEN, History, Operation
 from checker.timeline import Timeline
@@ -73,10 +74,15 @@ class Blame:
 
     @cached_property
     def foreign_release(self) -> Record | None:
-        """A third client's release request that reached the server between two overlapping grants."""
-        if len(self.grants) < 2 or self.stale_token:
+        """Another client's release request that reached the server during a grant, which then proved to be lost.
+
+        The proof is an overlapping grant, or the answer to its holder's own release.
+        """
+        answered = self.finding.claim == release_answers.CLAIM and len(self.grants) == 1
+        if (len(self.grants) < 2 and not answered) or self.stale_token:
             return None
-        holders, first, last = set(map(self.client, self.grants)), end_of(self.grants[0]), end_of(self.grants[-1])
+        holders = set(map(self.client, self.cited if answered else self.grants))
+        first, last = end_of(self.grants[0]), end_of(self.cited[-1] if answered else self.grants[-1])
         between = [
             (arrival, request.index, request)
             for call in self.history.by_key[self.grants[0].key]
@@ -84,7 +90,7 @@ class Blame:
             for request in self.requests(call)
             if request.label not in _AFTERMATH
             if (arrival := self.arrival(request)) is not None and first <= arrival <= last
-            if self.finding.claim not in OF_SEVERAL or self._is_stale(call, request, arrival)
+            if not (answered or self.finding.claim in OF_SEVERAL) or self._is_stale(call, request, arrival)
         ]
         return max(between)[-1] if between else None
 

@@ -108,6 +108,8 @@ def _of_cause(cause: Cause, attempts: Sequence[Attempt], findings: Findings, fol
     traces = ([request.label for request in requests] for requests in findings.protocol.values())
     sent = next((trace for trace in traces if labels.issubset(trace)), [])
     requests = " and ".join(label for label in dict.fromkeys([*sent, *sorted(labels)]) if label in labels)
+    # Which run confirms a cause is chance, and another may show the mistake more plainly.
+    others = (root_causes.blame_of(one, cause.claim) for one in findings.by_cause[cause])
     failure = Failure(
         cause.claim,
         f"{requests} in {cause.origin}" if requests else root_causes.dropped_request(attempt),
@@ -117,7 +119,7 @@ def _of_cause(cause: Cause, attempts: Sequence[Attempt], findings: Findings, fol
         relative(attempt, folder),
         _trigger(cause, requests),
         source=source_lines.locate(blame, attempt.outcome.folder, root),
-        mistake=mistakes.recognize(blame),
+        mistake=mistakes.recognize(blame) or next(filter(None, map(mistakes.recognize, others)), None),
         stale_token=blame.stale_token,
     )
     if blame.request is not None:

@@ -7,6 +7,7 @@ import re
 from checker import COVERAGE, Finding, Verdict
 from checker.claims.catalog import EXCLUSION
 from checker.faults.exemptions import STATE_LOSSES
+from checker.severity import worst_first
 from checker.verdict import ASSUMPTION_BROKEN, ClaimResult
 from cluster.libraries.call_options import FORK
 from fencepost.locktest.case_executor import Attempt
@@ -60,7 +61,7 @@ def state_of(attempt: Attempt) -> tuple[State, str]:
     state = State.worst(states.values())
     if state in (State.HELD, State.NOT_EXERCISED):
         return state, "" if state is State.HELD else attempt.unmet or "no claim was exercised"
-    claim = results.claims[next(name for name in (*results.violated, *states) if states[name] is state)]
+    claim = results.claims[next(name for name in sorted(states, key=worst_first) if states[name] is state)]
     reasons = (headline(one) for one in claim.findings if one.verdict is not Verdict.VALID)
     return state, next(reasons, f"two clients held the lock; exempted: {', '.join(claim.exempted)}")
 

@@ -28,7 +28,7 @@ from cluster.plurals import counted
 from cluster.registry import UnknownNameError
 from fencepost.scenario import Expectation, Scenario
 from fencepost.scenario.rules.validation import rule_violations
-from fencepost.search.shrink_candidates import FIRST_ON_REAL_NODES, PASSES
+from fencepost.search.shrink_candidates import FIRST_ON_REAL_NODES, PASSES, earlier_end
 from fencepost.search.simulated_run import SimulatedRun, simulate
 from nemesis.spec import FaultSpec
 from workloads.spec import Step as WorkloadStep
@@ -170,7 +170,11 @@ class Shrinker:
         """Apply each shrinking pass until it finds no smaller failing scenario. Return whether any pass found one."""
         assert self.best is not None
         before = self.best
-        for what, candidates, worth in PASSES if self.repeats is None else (*FIRST_ON_REAL_NODES, *PASSES):
+        passes = PASSES if self.repeats is None else (*FIRST_ON_REAL_NODES, *PASSES)
+        if self.repeats is not None and self.best.scenario.workload.steps:
+            # A script ends by itself, so a shorter time limit is the least that the few real runs can gain.
+            passes = sorted(passes, key=lambda one: one[1] is earlier_end)
+        for what, candidates, worth in passes:
             while self._take(what, candidates(self.best), worth):
                 pass
         return self.best is not before

@@ -122,7 +122,7 @@ def facts(failure: Failure) -> Iterator[tuple[str, str]]:
         yield "status", reason
     for part in failure.parts:
         if part.id is not None and part.tolerated is None and part.promise is None:
-            yield "accept", accepted.line(part.id)
+            yield "accept", accepted.line(part.id) + f"  # {part.headline}" * bool(failure.also)
 
 
 def _commands(failure: Failure, result: LockTestResult) -> Iterator[tuple[str, str]]:

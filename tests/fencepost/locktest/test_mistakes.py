@@ -121,3 +121,9 @@ def test_every_mistake_has_a_section_in_the_manual():
 def test_only_a_late_release_of_a_permit_is_blamed(lease_ms, blamed):
     text = f"{grant(0, lease_ms)}; {grant(1)}; 0 release k; > 0 DEL; 0 ok; {grant(2)}; {grant(3)}"
     assert (blame("permits", text, permits=2).foreign_release is not None) is blamed
+
+
+def test_a_holder_that_is_told_not_held_blames_the_late_release_that_freed_its_lock():
+    text = f"{EXPIRED}; {grant(1)}; 0 release k; > 0 DEL; 0 fail not-held; 1 release k; > 1 DEL; 1 fail not-held"
+    found = blame("answers", text)
+    assert (found.request.client, found.call.f) == ("client-0", "release")
