@@ -70,4 +70,4 @@ def test_only_an_uncommon_overlap_is_notable(history, fault, notable, tmp_path):
 )
 def test_the_cause_of_a_violation(row, history, suspect, cause, tmp_path):
     run = attempt(case(row, None if row == "no fault" else DROP_REQUEST, request=suspect), history, tmp_path / "run")
-    assert tuple(root_causes.cause_of(run)) == cause
+    assert root_causes.cause_of(run) == root_causes.Cause(*cause)
