@@ -46,10 +46,10 @@ class CorrectRenew(Correct):
 
 
 class CorrectWatchdog(Correct):
-    """Correct: a thread renews the lease and survives connection errors."""
+    """Correct: a thread renews the lease and survives errors."""
 
     promises = {"lease": "renewed"}
-    survives = (redis.ConnectionError,)
+    survives = (redis.RedisError,)
 
     def acquire(self, key, lease_s, wait_s):
         if lock := super().acquire(key, lease_s, wait_s):
@@ -68,7 +68,7 @@ class CorrectWatchdog(Correct):
 
 
 class WatchdogDies(CorrectWatchdog):
-    """Broken: one connection error ends the renewal thread."""
+    """Broken: one error ends the renewal thread."""
 
     survives = ()
 
