@@ -10,6 +10,8 @@
   alive.
 - A refused acquire may occupy the key while a fault delays its client in the middle of the call: queue-based locks and
   Redlock first write an entry, and delete it on refusal. If the fault outlasts the call, the entry may too.
+- An acquire that raised during a fault may be delivered after it. Even if the exception is declared to have no effect,
+  the service needs a moment to take back a grant that nobody is waiting for.
 """
 
 from __future__ import annotations
@@ -45,6 +47,7 @@ def possible_spans(operations: Sequence[Operation], exemptions: Exemptions, late
             continue
         if one.outcome == "fail" or refused(one):
             yield from _interrupted(one, exemptions)
+            yield from _delivered_late(one, exemptions, grace_ns)
             continue
         if one.outcome == "ok":
             span = _granted(one, used[one.index], exemptions, grace_ns)
@@ -66,6 +69,15 @@ def _interrupted(acquire: Operation, exemptions: Exemptions) -> Iterator[Span]:
     if healed := [one.end for one in own if start <= one.start <= end]:
         settled = max(healed) + SETTLE_NS
         yield Span(start, settled if max(healed) > end else min(end, settled), acquire)
+
+
+def _delivered_late(acquire: Operation, exemptions: Exemptions, grace_ns: int) -> Iterator[Span]:
+    if acquire.reason is not Reason.RAISED or refused(acquire):
+        return
+    start, end = acquire.invoke.time, acquire.last_time
+    faults = (one for one in exemptions.impacts.affecting(acquire) if one.kind not in CLOCKS)
+    if delivered := [one.delivered for one in faults if one.start <= end <= one.end]:
+        yield Span(start, min(FOREVER, max(delivered) + SETTLE_NS + grace_ns), acquire)
 
 
 def _granted(grant: Operation, own: Sequence[Operation], exemptions: Exemptions, grace_ns: int) -> Span:

@@ -113,3 +113,14 @@ def test_a_timeout_is_not_blamed_on_the_library_while_its_node_has_not_rejoined(
     healed = "".join(map(fault.format, ("inject", "injected", "heal", "healed")))
     text = f"0 acquire c wait_ms=0\n0 ok\n{healed}@ 4\n{served}\n@ 5\n1 acquire a wait_ms=0\n@ 11\n1 {ending}"
     assert outcome(checker.check(script.events(text), ["timely"])) == expected
+
+
+@pytest.mark.parametrize(("asked_s", "expected"), [(4.6, "valid"), (12, "invalid")])
+def test_a_delayed_acquire_without_effect_may_block_the_key_only_briefly(asked_s, expected):
+    fault = 'nemesis hold-request {{"fault": "f1", "action": "{}", "targets": ["client-0"]}}\n'
+    text = "0 acquire a wait_ms=0\n0 ok\n0 release a\n0 ok\n" + "".join(map(fault.format, ("inject", "injected")))
+    text += "0 acquire a lease_ms=60000 wait_ms=0\n@ 3\n0 fail raised NotGranted: timeout\n@ 4\n"
+    text += "".join(map(fault.format, ("heal", "healed")))
+    text += "".join(f"@ {asked_s + turn / 2}\n1 acquire a wait_ms=0\n1 fail held\n" for turn in range(4))
+    results = checker.check(script.events(text), ["available"], Options(plan=Plan(2, scripted=True)))
+    assert outcome(results) == expected
