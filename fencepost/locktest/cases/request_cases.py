@@ -63,6 +63,9 @@ class _Run:
         lease_s = 0.0
         if fault.course is _lost and situation.do is not None:
             lease_s = ORPHAN_LEASE_S if fault.kind in FAILURES else hold_s + STUCK_S
+        elif situation.blocks and subject.promises.lease == "ends" and fault.course is not _killed:
+            # An attempt may start its lease before the delay. The ending must not fall on that lease's last moments.
+            lease_s = subject.lease_s + EXPIRY_SLACK_S
         script = self.script = situation.start(subject, lease_s)
         intercept(script, situation, request, fault)
         if fault.course is _lost and fault.kind not in FAILURES:
