@@ -31,6 +31,7 @@ scenarios:
   - {scenario: portalocker-stopped-holder-control, seeds: 0..19}
   - {scenario: postgresql-advisory, seeds: 0..19}
   - {scenario: pottery-one-server-down, seeds: 0..19}
+  - {scenario: nats-concurrent-create-control, seeds: 0..19}
   - {scenario: pysyncobj-clock-control, seeds: 0..19}
   - {scenario: redbeat-fraction-control, seeds: 0..19}
   - {scenario: redbeat-two-schedulers-control, seeds: 0..19}

@@ -53,6 +53,8 @@ scenarios:
   - portalocker-stopped-holder-control
   - postgresql-advisory
   - pottery-one-server-down
+  - nats-concurrent-create
+  - nats-concurrent-create-control
   - pysyncobj-clock
   - pysyncobj-clock-control
   - redbeat-fraction
