@@ -227,7 +227,11 @@ class Interpreter:
 
         Call this before the kill, because another client may acquire the lock right after it.
         """
-        for thread in self._lanes(threads):
+        # A call may have ended without being recorded yet, and must not be completed twice.
+        self._record_completions()
+        lanes = self._lanes(threads)
+        self._kept = [done for done in self._kept if done.thread not in lanes]
+        for thread in lanes:
             worker = self._workers[thread]
             if thread in self._dispatcher.outstanding:
                 if worker.call is not None:

@@ -376,6 +376,25 @@ async def test_a_frozen_client_begins_nothing_and_learns_nothing_until_it_is_tha
     well_formed(cluster.events)
 
 
+@pytest.mark.parametrize("frozen", [False, True])
+async def test_a_client_that_is_killed_as_its_call_ends_completes_it_once(tmp_path: Path, frozen: bool) -> None:
+    async def behave(client: FakeClient, f: str) -> Outcome:
+        if not any(event.type != "invoke" for event in cluster.events):
+            interpreter.freeze([0] * frozen)
+            asyncio.get_running_loop().call_soon(kill)
+        return await at_once(client, f)
+
+    def kill() -> None:
+        interpreter.mark_killed([0])
+        interpreter.thaw([0])
+
+    cluster = FakeCluster(tmp_path, behave)
+    interpreter = cluster.interpreter(1)
+    await interpreter.run(limit(3, endless()))
+    well_formed(cluster.events)
+    assert len(cluster.events) == 6
+
+
 async def test_all_frozen_clients_wake_up_again(tmp_path: Path) -> None:
     cluster = FakeCluster(tmp_path)
     interpreter = cluster.interpreter(2)
