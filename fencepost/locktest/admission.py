@@ -16,7 +16,8 @@ CASES_PER_CORE, UNFORKED_CASES_PER_CORE, PATIENCE_S = 5, 2, 1.0
 
 class Admission:
     def __init__(self, *, forks: bool = True) -> None:
-        cores = len(os.sched_getaffinity(0))
+        self._cores = cores = len(os.sched_getaffinity(0))
+        self._quiet = asyncio.Semaphore(cores + 1)
         # Starting is the only part of a case that needs much CPU time.
         self._starting = asyncio.Semaphore(cores + 1)
         self._running, self._floor = 0, cores * (CASES_PER_CORE if forks else UNFORKED_CASES_PER_CORE)
@@ -38,6 +39,14 @@ class Admission:
                 yield starting.close
             finally:
                 self._running -= 1
+
+    @contextlib.asynccontextmanager
+    async def quiet(self) -> AsyncIterator[None]:
+        """Wait until few cases are left, and let only few through. A starved case would starve again among many."""
+        async with self._quiet:
+            while self._running > self._cores:
+                await asyncio.sleep(CALM_S)
+            yield
 
     async def _spare_capacity(self) -> None:
         time = asyncio.get_running_loop().time

@@ -76,7 +76,7 @@ class Executor:
         self._numbers = itertools.count(1)
         self._tokens_span_keys = server.system.tokens_span_keys
         self._names: Counter[str] = Counter()
-        self._admission = Admission(forks=subject.forks)
+        self.admission = Admission(forks=subject.forks)
 
     async def run(self, case: Case, record: Record | None = None) -> Attempt:
         """Run a case and judge it. `record` runs it elsewhere than in this process."""
@@ -109,12 +109,12 @@ class Executor:
         def observe(event: Event) -> None:
             has_started()
             if event.f == BUSY:
-                self._admission.starved()
+                self.admission.starved()
             steps_over = event.f == "phase" and (event.value or {}).get("name") == "recovery"
             if steps_over and StoredRun(folder).judge().violated:
                 interrupts.stop_early("the steps showed a violation")
 
-        async with self._admission.admitted() if shared else contextlib.nullcontext(lambda: None) as has_started:
+        async with self.admission.admitted() if shared else contextlib.nullcontext(lambda: None) as has_started:
             try:
                 run = phases.Run(
                     scenario, folder, interrupts, observe, lambda _: None, owner=self._owner if shared else None

@@ -207,7 +207,9 @@ class Scheduler:
             if self._needs_repeat(attempt):
                 if attempt.unmet is not None and self._subject.promises.lease == "ends" and not case.own_server:
                     case = case.slowed()
-                attempt = await self._executor.run(case)
+                crowded = state_of(attempt)[0] is State.UNKNOWN and starved(attempt)
+                async with self._executor.admission.quiet() if crowded else contextlib.nullcontext():
+                    attempt = await self._executor.run(case)
         self._findings.attempts.append(attempt)
         if attempt.violated:
             cause = root_causes.cause_of(attempt)

@@ -38,3 +38,29 @@ def test_a_busy_machine_runs_all_cases_but_few_at_once(starving, most, monkeypat
         seen, ran = runner.run(most_at_once(starving))
     assert ran == CASES
     assert most <= seen <= most + 2  # three may start together
+
+
+def test_a_starved_case_is_repeated_once_few_others_run(monkeypatch):
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _: {0, 1})
+    gate, running, company = admission.Admission(), set(), []
+
+    async def case(number):
+        async with gate.admitted() as has_started:
+            has_started()
+            running.add(number)
+            await asyncio.sleep(30 + number)
+            running.remove(number)
+
+    async def repeat(number):
+        await asyncio.sleep(10)
+        async with gate.quiet():
+            company.append(len(running))
+            await case(number)
+
+    async def all_cases():
+        await asyncio.gather(*map(case, range(20)), *map(repeat, range(20, 30)))
+
+    with asyncio.Runner(loop_factory=places.loop_factory("sim")) as runner:
+        runner.run(all_cases())
+    assert len(company) == 10
+    assert max(company) <= 2
