@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from typing import Any
 
 from cluster.node.client import Client, connect
@@ -27,12 +26,6 @@ class Lockd:
     def __init__(self, server: Any) -> None:
         self.address = server.host, server.port
         self.client: Client | None = None
-
-    async def open(self) -> None:
-        """Wait for the first election, which the Compose file has no health check for."""
-        async with asyncio.timeout(30):
-            while (await (await self.connected()).inspect("ready")).type != "ok":
-                await asyncio.sleep(0.1)
 
     async def connected(self) -> Client:
         if self.client is None or not self.client.connected:

@@ -37,7 +37,7 @@ from fencepost.runs.provenance.tested_code import withheld
 from fencepost.runs.results import record, tables
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.service_under_test import Service
-from fencepost.runs.time_budgets import PhaseError
+from fencepost.runs.time_budgets import PhaseError, first_grant_budget_s
 from fencepost.scenario import Scenario, adapters, container_fields, dump
 from fencepost.store import layout
 
@@ -137,6 +137,8 @@ class _Test:
         jobs = self._jobs or min(JOBS_MAX, per_core * len(os.sched_getaffinity(0)))
         # The server starts with one client, so an adapter that cannot start fails once instead of in every case.
         workload = replace(subject.base.workload, lease_ms=subject.spec.lease_ms)
+        if first_grant_budget_s(subject.base):  # only a client can tell whether its node is ready
+            workload = replace(workload, clients=subject.base.nodes)
         async with (
             shared_launcher(fork=subject.forks),
             started(replace(subject.base, workload=workload), self._folder) as server,

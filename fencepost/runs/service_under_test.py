@@ -6,6 +6,7 @@ import logging
 from collections.abc import Mapping
 
 from cluster import places, systems
+from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.libraries import client_network
 from cluster.places.base import (
@@ -23,12 +24,13 @@ from cluster.systems.base import Address, LockClient, TakesSnapshots, client_nod
 from cluster.systems.contract_enforcement import Contract
 from cluster.systems.server import Server, serving
 from fencepost.run_folder import RunFolder
-from fencepost.runs import client_providers, recording_proxies
+from fencepost.runs import client_providers, lock_readiness, recording_proxies
 from fencepost.runs.connection_pool import ConnectionPool, Open
 from fencepost.runs.node_starvation import NodeStarvation
 from fencepost.runs.time_budgets import (
     PhaseError,
     bounded,
+    first_grant_budget_s,
     readiness,
     ready_budget_s,
     start_budget_s,
@@ -36,6 +38,7 @@ from fencepost.runs.time_budgets import (
 )
 from fencepost.scenario import Scenario, container_fields, credentials, fault_plan, hosts_file
 from fencepost.scenario.model import addresses
+from nemesis.faults.clients import client_name
 from nemesis.kinds import LOSE_REPLY
 
 logger = logging.getLogger(__name__)
@@ -67,6 +70,8 @@ class Service:
         self._others: Mapping[str, Address] = {}
         #: Limitations of this machine or of the set-up that may explain the run's result.
         self.notices: list[str] = []
+        #: How long `start` waits for the first grants; 0 if the nodes' own readiness suffices.
+        self.first_grant_budget_s = first_grant_budget_s(scenario) if self.owns_nodes else 0
 
     def version(self) -> str:
         there = self.place.system_version() if isinstance(self.place, KnowsVersion) else None
@@ -102,6 +107,16 @@ class Service:
             await self.wiretap.open(workload.clients, {**nodes, **self._others}, workload.latency_ms)
         # Clients on their own hosts would bypass the proxies, which are on this host.
         await self.clients.start(self.place if self.doors is None and not self.wiretap.proxies else None, directory)
+        await self._await_grants()
+
+    async def _await_grants(self) -> None:
+        if (processes := self.clients.processes) is None or not self.first_grant_budget_s:
+            return
+        workload = self._scenario.workload
+        names = [client_name(number) for number in range(min(workload.clients, len(self.place.nodes)))]
+        await lock_readiness.await_grants(processes, names, workload.lease_ms, self.first_grant_budget_s)
+        if self.owns_nodes and self.wiretap.proxies:  # a fault may be aimed at the requests of a client's first call
+            await all_of(processes.discard(name) for name in names)
 
     async def _directory(self) -> Directory | None:
         """Return the names and addresses to show to client processes, if the cluster has any and that is possible."""

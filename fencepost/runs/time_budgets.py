@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Sequence
 from typing import TypeVar
 
-from cluster import places
+from cluster import places, systems
 from cluster.concurrency import DeadlineError, within
 from cluster.places.base import Place
 from cluster.readiness import Readiness, await_ready
@@ -18,6 +18,8 @@ START_BUDGET_S = 30.0
 READY_BUDGET_S = 30.0
 #: For `image` and `compose`: by default the first health check runs after 30 s, and it may fail once.
 DEPLOYMENT_READY_BUDGET_S = 90.0
+#: For the first election of a service whose protocol is unknown. A broken adapter takes this long to be reported.
+FIRST_GRANT_BUDGET_S = 15.0
 #: Each library client is a process that has to import the library.
 LIBRARY_BUDGET_S = 120.0
 #: For healing all faults. The nemesis also has a budget for each one.
@@ -49,6 +51,13 @@ def ready_budget_s(scenario: Scenario) -> float:
     return READY_BUDGET_S if scenario.deployment is None else DEPLOYMENT_READY_BUDGET_S
 
 
+def first_grant_budget_s(scenario: Scenario) -> float:
+    """Return the seconds that new nodes may take to grant a lock; 0 if their system's own probe shows that they can."""
+    if scenario.deployment is None or scenario.system != systems.GENERIC:
+        return 0
+    return FIRST_GRANT_BUDGET_S if scenario.ready_timeout_ns is None else ready_budget_s(scenario)
+
+
 def stop_budget_s(scenario: Scenario) -> float:
     return float(getattr(places.load(scenario.place), "stop_budget_s", STOP_BUDGET_S))
 
@@ -72,6 +81,7 @@ def budget_s(scenario: Scenario) -> float:
     """Return the total time limit of all phases, in seconds. Only a hung run exceeds it."""
     place = start_budget_s(scenario) + 2 * stop_budget_s(scenario)
     phases = LIBRARY_BUDGET_S + ready_budget_s(scenario) + HEAL_BUDGET_S + RECOVERY_BUDGET_S + COUNTERS_BUDGET_S
+    phases += first_grant_budget_s(scenario)
     if scenario.recovery == RECOVER_QUORUM:
         phases += RECOVERY_BUDGET_S + SLACK_S
     return place + phases + main_budget_s(scenario) + final_budget_s(scenario) + 3 * DRAIN_S + 6 * SLACK_S

@@ -24,6 +24,7 @@ from cluster.errors import PlaceError
 from cluster.libraries import fork_launcher
 from cluster.libraries.fork_launcher import Launcher, shared_launcher
 from fencepost.locktest.clusters.cases import FOLLOWER, LEADER, Roles
+from fencepost.locktest.clusters.rounds import RECOVERY_S
 from fencepost.run_folder import RunFolder
 from fencepost.runs import child_process, event_loop, phases, userns_fork
 from fencepost.runs.interrupts import Interrupts
@@ -158,7 +159,10 @@ class _Cluster:
         # The lines of a library's lock can explain a confirmed failure. Those of a service's client cannot.
         traced = self.service is None and scenario.deployment is None
         async with shared_launcher(fork=False, trace=True) if traced else contextlib.nullcontext():
-            await phases.Run(scenario, folder, interrupts, observe, lambda _: None, owner=self.service).run()
+            run = phases.Run(scenario, folder, interrupts, observe, lambda _: None, owner=self.service)
+            if self.service is not None:
+                run.service.first_grant_budget_s = RECOVERY_S
+            await run.run()
 
 
 async def _serve(base: Scenario, descriptor: int) -> None:

@@ -152,3 +152,31 @@ def test_requests_to_a_side_service_are_recorded_and_a_command_finds_the_leader(
     (pause,) = (one for one in scenarios.read(run / "repro.yaml").nemesis if one.fault == "pause")
     assert pause.target == ("lock-1",)
     assert (run / "nodes" / "n2" / "node.log").samefile(run / "nodes" / "lock-2" / "node.log")
+
+
+ELECTING = """
+import socket
+
+class Electing:
+    def __init__(self, server):
+        self.address = server.host, server.port
+    def ask(self, command):
+        with socket.create_connection(self.address, 5) as connection:
+            connection.sendall(f"{command}\\r\\n".encode())
+            return connection.recv(99)
+    def acquire(self, key, lease_s, wait_s):
+        if int(self.ask("INCR calls")[1:]) < 10:
+            raise ConnectionError("no leader yet")
+        return key if self.ask(f"SET {key} 1 NX PX {round(lease_s * 1000)}").startswith(b"+") else None
+    def release(self, lock):
+        self.ask(f"DEL {lock}")
+"""
+
+
+def test_a_run_begins_only_when_a_service_with_an_open_port_grants_locks(tmp_path):
+    (tmp_path / "electing.py").write_text(ELECTING)
+    image = f"image: {{name: '{team.redis_image()}', port: 6379, command: --protected-mode no --save ''}}"
+    (tmp_path / "s.yaml").write_text(f"library: electing\n{image}\ntime_limit: 3s\nchecks: [errors]\n{team.WORKLOAD}")
+    code, _ = team.fencepost(tmp_path, "run", "s.yaml")
+    assert code == 0
+    assert "no leader yet" not in (tmp_path / "store/latest/history.jsonl").read_text()
