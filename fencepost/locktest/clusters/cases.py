@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from checker import run_warnings
+from checker.claims.unexpected_exceptions import CLAIM as ERRORS
 from checker.faults.fault_scope import FOREVER, nanoseconds
 from checker.operations import Operation, refused
+from checker.timeline import NANOSECONDS
 from cluster import systems
 from cluster.places.base import Capability
 from cluster.places.networks import privileges
@@ -18,7 +21,7 @@ from fencepost.locktest.cases.requirements import Evidence, Requirement
 from fencepost.locktest.cases.server_cases import CLUSTER_NODES, is_clustered
 from fencepost.locktest.clusters import faults, lock_states
 from fencepost.locktest.clusters.faults import Aim, ClusterFault
-from fencepost.locktest.clusters.rounds import ClusterScript, Placement, Round
+from fencepost.locktest.clusters.rounds import FAILOVER_S, ClusterScript, Placement, Round
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces, with_nodes
 from fencepost.scenario import Scenario, fault_plan
 from nemesis import kinds
@@ -93,6 +96,16 @@ class ClusterCase:
         round = self.script.rounds[0]
         return _interrupted(evidence.calls(round.served), evidence.calls(round.settled))
 
+    def failover_s(self, evidence: Evidence) -> float:
+        """Return how long the other nodes took to answer for the spare key and the held ones; infinite if they did not.
+
+        A held lock that gets no answer is left out if the spare key is served: a quorum of votes cannot always tell.
+        """
+        round = self.script.rounds[0]
+        asks = [key.id(lock_states.ASK_DURING) for key in round.keys]
+        served, *held = (_answer_s(evidence.calls(step)) for step in (round.served, *asks))
+        return max([served, *filter(math.isfinite, held)])
+
 
 class Plan:
     """The cluster cases of a lock, whose cluster has the scenario fields `base`."""
@@ -122,18 +135,25 @@ class Plan:
         replicas = [one for one in self.nodes if roles.get(one) == REPLICA and roles.get(node) == PRIMARY]
         return faults.aim_at(node, self.nodes, replicas)
 
-    def shared(self, planned: Planned, roles: Roles) -> ClusterCase:
+    def _placements(self, fault: ClusterFault) -> list[Placement]:
+        raced = fault is faults.NONE and lock_states.RACED.applies(self.subject)
+        return [*self.placements, *[Placement(lock_states.RACED, inside=True)] * raced]
+
+    def shared(self, planned: Planned, roles: Roles, failover_s: float = FAILOVER_S) -> ClusterCase:
         """Return the case with all lock states, for a cluster whose nodes now have these `roles`."""
         fault, aim = planned.fault, self.aim(planned.target, roles)
-        script = ClusterScript(self.subject, self.base)
-        requires = list(self._requirements(script.add_round(fault, aim, self.placements), roles.get(aim.node)))
+        script = ClusterScript(self.subject, self.base, failover_s)
+        requires = list(self._requirements(script.add_round(fault, aim, self._placements(fault)), roles.get(aim.node)))
         if planned.target in self.roles and roles.get(aim.node) != planned.target:
             requires.insert(0, lambda _: f"no node reported the role {planned.target}")
         title = fault.title.format(f"the {roles[aim.node]} {aim.node}" if aim.node in roles else aim.node)
         # A lock that may be lost with a node may also lose a release, and then stays held.
         promised = not fault.deposes or not {"failover", "minority"}.isdisjoint(self.subject.promises.survives)
         promised &= not fault.shifts_clock or self.subject.promises.clock != "wall"
-        case = Case(fault.row, title, script.scenario(planned.name), promised=promised, requires=tuple(requires))
+        scenario = script.scenario(planned.name)
+        if fault is not faults.NONE:  # `errors` judges calls before any fault, and this cluster has had some
+            scenario = replace(scenario, checks=tuple(one for one in scenario.checks if one != ERRORS))
+        case = Case(fault.row, title, scenario, promised=promised, requires=tuple(requires))
         return ClusterCase(case, script)
 
     def alone(self, planned: Planned, placement: Placement | None, roles: Roles, copies: int = 1) -> Case:
@@ -143,7 +163,7 @@ class Plan:
         leader, so each node gets its turn.
         """
         fault = planned.fault
-        placements = self.placements
+        placements = self._placements(fault)
         if placement is not None:  # a sharded service has several copies already
             placements = [placement] * max(self.placements.count(placement), 1 if placement.state.symmetric else copies)
         if fault.untargeted:
@@ -208,6 +228,12 @@ def _interrupted(calls: Sequence[Operation], settled: Sequence[Operation]) -> bo
     """Return whether a step that began with the fault needed a retry, or took much longer than a `settled` one."""
     usual_ns = min(map(_took_ns, settled), default=0)
     return len(calls) > 1 or any(_took_ns(one) >= max(INTERRUPTED_NS, 3 * usual_ns) for one in calls)
+
+
+def _answer_s(calls: Sequence[Operation]) -> float:
+    """Return the seconds from a step's first acquire to its grant or refusal; infinite if it got neither."""
+    answers = (one.completion for one in calls if one.outcome == "ok" or refused(one))
+    return next(((one.time - calls[0].invoke.time) / NANOSECONDS for one in answers if one is not None), math.inf)
 
 
 def _took_ns(call: Operation) -> int:

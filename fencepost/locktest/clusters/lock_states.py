@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from fencepost.locktest.clusters.rounds import FAILOVER_S, RECOVERY_S, Key, LockState, Placement
+from fencepost.locktest.clusters.rounds import FAILOVER_S, RECOVERY_S, ClusterScript, Key, LockState, Placement
 from fencepost.locktest.lock_under_test import LockUnderTest
 from nemesis.step_signals import STARTED
 
@@ -14,6 +14,8 @@ ASK_DURING, ASK_AFTER = "during", "after"
 QUEUE_S = 0.4
 #: With this many keys, each of three shards has one in 24 runs of 25.
 SHARDED_COPIES = 8
+#: How often clients of all nodes ask at the same moment, and how long the winner holds the lock.
+RACES, RACE_HOLD_S = 30, 0.05
 
 
 def _held(key: Key) -> None:
@@ -24,7 +26,7 @@ def _held(key: Key) -> None:
         key.release(own, round.healed, at_s=1)
         key.release(rival, ())
         return
-    key.await_in_fault(key.ask(ASK_DURING, key.witness, round.struck, round.over), key.witness)
+    key.await_in_fault(key.ask_in_fault(ASK_DURING, key.witness), key.witness)
     key.release(rival, ())
     asked = (key.ask(ASK_AFTER, key.rival, round.healed),)
     key.question(own, asked)
@@ -79,6 +81,15 @@ def _contended(key: Key) -> None:
         key.turns(name, lane, round.warm, 1000, hold_s=0.15, retry_s=retry_s, until=(round.over,))
 
 
+def _raced(key: Key) -> None:
+    round = key.round
+    answered: Sequence[str] = round.struck
+    for number in range(1, RACES + 1):
+        lanes = enumerate((key.holder, key.rival, key.witness), 1)
+        answered = [key.turns(f"race{number}-{place}", lane, answered, hold_s=RACE_HOLD_S) for place, lane in lanes]
+    round.awaited += answered
+
+
 def _gone(key: Key) -> None:
     round, lease_s = key.round, key.subject.lease_s
     own, lane = key.set_up(), round.lane(1, process=True)
@@ -103,12 +114,17 @@ def _expires(subject: LockUnderTest) -> bool:
     return _can_refuse(subject) and subject.promises.lease == "ends"
 
 
+def _past_failover_s(script: ClusterScript) -> float:
+    """Return a lease that outlasts a failover. It is no longer, because the run must wait for a lost grant to end."""
+    return min(FAILOVER_S, script.fault_s)
+
+
 HELD = LockState("held", "a lock is held", _held, lease_s=lambda script: script.fault_s + FAILOVER_S)
-GRANTED = LockState("granted", "a lock is being granted", _granted, _can_refuse, lease_s=lambda _: FAILOVER_S)
+GRANTED = LockState("granted", "a lock is being granted", _granted, _can_refuse, lease_s=_past_failover_s)
 RENEWED = LockState("renewed", "a lock is renewed", _renewed, lambda lock: _expires(lock) and lock.can("renew"))
 EXPIRING = LockState("expiring", "a lock expires", _expiring, _expires)
 LATE = LockState("late", "a lock is released after its lease", _released_late, _expires)
-RELEASED = LockState("released", "a lock is being released", _released, _can_refuse, lease_s=lambda _: FAILOVER_S)
+RELEASED = LockState("released", "a lock is being released", _released, _can_refuse, lease_s=_past_failover_s)
 WAITED_FOR = LockState("waited", "a client waits for a lock", _waited_for, _can_refuse)
 GONE = LockState(
     "gone",
@@ -118,9 +134,11 @@ GONE = LockState(
     symmetric=True,
 )
 CONTENDED = LockState("contended", "clients contend for a lock", _contended, symmetric=True)
+#: Only the case without a fault has it. If that case missed a race between nodes, the next fault would be blamed.
+RACED = LockState("raced", "clients ask for a free lock at the same moment", _raced, _can_refuse, symmetric=True)
 
 #: The simplest first: a failure is attributed to the first state that shows it.
-STATES = (HELD, GRANTED, RENEWED, EXPIRING, LATE, RELEASED, WAITED_FOR, GONE, CONTENDED)
+STATES = (HELD, GRANTED, RENEWED, EXPIRING, LATE, RELEASED, WAITED_FOR, GONE, RACED, CONTENDED)
 
 
 def placements(subject: LockUnderTest, *, short: bool = False, sharded: bool = False) -> list[Placement]:
@@ -129,7 +147,7 @@ def placements(subject: LockUnderTest, *, short: bool = False, sharded: bool = F
     Without threads each key takes three processes, and a semaphore's takes a caller per permit, so those get fewer.
     So does a `short` test.
     """
-    states = [state for state in STATES if state.applies(subject)]
+    states = [state for state in STATES if state.applies(subject) and state is not RACED]
     threads = "thread" in subject.adapter.usages()
     if subject.promises.permits > 1 or (short and not threads):
         states = [state for state in states if state in (HELD, GRANTED)]

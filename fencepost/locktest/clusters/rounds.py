@@ -33,8 +33,8 @@ from nemesis.spec import FaultSpec
 from nemesis.step_signals import HEALED, STARTED
 from workloads.spec import ANSWER, Step
 
-#: How long a fault waits for the other nodes to serve, and how long a healed cluster may take. MongoDB's default
-#: election timeout is 10 s.
+#: How long a fault waits at most for the other nodes to serve, and how long a healed cluster may take. MongoDB's
+#: default election timeout is 10 s.
 FAILOVER_S, RECOVERY_S = 15, 30
 #: Each turn is two writes. That is enough for a service that is configured to take a snapshot every 100.
 SNAPSHOT_TURNS = 60
@@ -73,11 +73,15 @@ class LockState:
 
 
 class ClusterScript:
-    """The steps and faults of a scenario with one or more rounds. `base` has the cluster's fields."""
+    """The steps and faults of a scenario with one or more rounds.
 
-    def __init__(self, subject: LockUnderTest, base: Scenario) -> None:
+    `base` has the cluster's fields. A fault waits `failover_s` seconds for the other nodes to serve.
+    """
+
+    def __init__(self, subject: LockUnderTest, base: Scenario, failover_s: float = FAILOVER_S) -> None:
         self.subject = subject
         self.base = base
+        self.failover_s = failover_s
         self.steps: list[Step] = []
         self.faults: list[FaultSpec] = []
         self.rounds: list[Round] = []
@@ -88,7 +92,7 @@ class ClusterScript:
         self.seats = [*nodes] * math.ceil(ROLES / len(nodes))
         self.expiry_s = subject.expiry_s(subject.lease_s)
         #: The most that one round's fault lasts.
-        self.fault_s = FAILOVER_S + self.expiry_s + 2
+        self.fault_s = failover_s + self.expiry_s + 2
 
     def add_round(self, fault: ClusterFault, aim: Aim, placements: Sequence[Placement], delay_s: float = 0) -> Round:
         """Add a round after the previous one. Its fault starts `delay_s` seconds after the locks are set up."""
@@ -202,7 +206,7 @@ class Round:
         prepared = tuple(self.prepared) or self.warm
         if not self.fault_ids:
             spare.turns("begin", spare.rival, prepared)
-        spare.turns("served", spare.rival, self.struck, retry_s=RECOVERY_S if fault.for_s else FAILOVER_S)
+        spare.turns("served", spare.rival, self.struck, retry_s=RECOVERY_S if fault.for_s else script.failover_s)
         waited = spare.turns("lease-passed", spare.rival, (self.served,), at_s=script.expiry_s + MARGIN_S)
         last = spare.turns("over", spare.rival, (waited, *self.awaited))
         spare.turns("recovered", self.lane(0), (*self.healed, last), retry_s=RECOVERY_S)
@@ -316,9 +320,14 @@ class Key:
         round = self.round
         return self.acquire(name, lane, round.struck, at_s=at_s, retry_s=round.script.fault_s, until=(round.over,))
 
-    def ask(self, name: str, lane: Lane, after: Sequence[str], *until: str) -> str:
+    def ask(self, name: str, lane: Lane, after: Sequence[str]) -> str:
         """Add a step that tries to acquire the lock until it gets an answer, and releases it if it was granted."""
-        return self.turns(name, lane, after, retry_s=RECOVERY_S, until=(ANSWER, *until))
+        return self.turns(name, lane, after, retry_s=RECOVERY_S, until=(ANSWER,))
+
+    def ask_in_fault(self, name: str, lane: Lane) -> str:
+        """Add such a step that starts with the fault, and gives up when the fault ends."""
+        round = self.round
+        return self.turns(name, lane, round.struck, retry_s=round.script.fault_s, until=(ANSWER, round.over))
 
     def await_in_fault(self, step: str, lane: Lane) -> None:
         """Keep the fault in effect until the step has finished, unless the fault takes its client's node away."""

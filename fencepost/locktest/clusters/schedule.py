@@ -6,14 +6,17 @@
 - Once a fault has exposed a violation, its other targets are skipped.
 - If the leader is unknown, each node gets its turn. The leader can evade that by moving, which shows: no turn
   interrupted the other nodes. If another fault did interrupt them, there is a leader, and the fault is repeated.
+- Some faults stop a correct service for as long as they last. Once isolation and kills have shown how fast the service
+  fails over, later faults wait only twice as long. A case that then lacks evidence is repeated with the full wait.
 """
 
 from __future__ import annotations
 
 import contextlib
 import itertools
+import math
 from collections import Counter
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import replace
 
 from checker import Verdict
@@ -26,7 +29,7 @@ from fencepost.locktest.cases.requirements import Evidence
 from fencepost.locktest.clusters import faults, lock_states, worker
 from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned, Roles, cluster_of
 from fencepost.locktest.clusters.faults import ClusterFault
-from fencepost.locktest.clusters.rounds import Placement
+from fencepost.locktest.clusters.rounds import FAILOVER_S, Placement
 from fencepost.locktest.guarantee_states import state_of
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import State
@@ -43,6 +46,8 @@ REPEATS_MAX = 4
 PASSES_MAX = 3
 #: A race that one key misses is repeated on this many.
 RACE_COPIES = 4
+#: The shortest wait for a failover. Elections have random timeouts, and can need several rounds.
+FAILOVER_S_MIN = 5
 
 
 async def run(subject: LockUnderTest, executor: Executor, findings: Findings, wanted: Callable[[Case], bool]) -> None:
@@ -62,7 +67,11 @@ class _Schedule:
         self._first_roles: Roles = {}
         self._violated: set[ClusterFault] = set()
         self._interrupting: set[ClusterFault] = set()
+        #: The seconds that the other nodes took to serve, by case.
+        self._failovers: dict[Planned, float] = {}
         self._repeats = 0
+        #: The faults whose case lacked evidence again when it was repeated.
+        self._unexercised: set[ClusterFault] = set()
         self._confirmations: Counter[Cause] = Counter()
 
     async def run(self) -> None:
@@ -87,11 +96,13 @@ class _Schedule:
     async def _run(self, planned: Planned) -> bool:
         """Run one case, twice if its result is unclear. Return whether a cluster could be started."""
         try:
-            built, attempt = await self._attempt(planned)
-            if state_of(attempt)[0] in (State.UNKNOWN, State.ERROR) or attempt.unmet is not None:
+            built, attempt = await self._attempt(planned, patience_s(self._failovers, self._selected))
+            unmet = attempt.unmet is not None and planned.fault not in self._unexercised
+            if state_of(attempt)[0] in (State.UNKNOWN, State.ERROR) or unmet:
                 self._repeats += 1
                 if self._repeats <= REPEATS_MAX:
-                    built, attempt = await self._attempt(planned)
+                    built, attempt = await self._attempt(planned, FAILOVER_S)
+                    self._unexercised |= {planned.fault} if unmet and attempt.unmet is not None else set()
         except PlaceError as problem:
             failure = f"the cluster did not start: {problem}"
 
@@ -110,14 +121,15 @@ class _Schedule:
         elif planned.fault.deposes and attempt.history is not None and attempt.outcome.results is not None:
             evidence = Evidence(attempt.history, attempt.outcome.results, attempt.outcome.folder.wire)
             self._interrupting |= {planned.fault} if built.interrupted(evidence) else set()
+            self._failovers[planned] = built.failover_s(evidence)
         return True
 
-    async def _attempt(self, planned: Planned) -> tuple[ClusterCase, Attempt]:
+    async def _attempt(self, planned: Planned, failover_s: float) -> tuple[ClusterCase, Attempt]:
         """Run a case on the shared cluster, starting one if there is none. Raises PlaceError if that fails."""
         cluster = self._cluster or await self._start()
         roles = await cluster.roles()
         self._first_roles = self._first_roles or roles
-        built = self._plan.shared(planned, roles)
+        built = self._plan.shared(planned, roles, failover_s)
         attempt = await self._executor.run(built.case, cluster.record)
         state, _ = state_of(attempt)
         skewed = state is State.NOT_PROMISED and planned.fault.shifts_clock
@@ -146,6 +158,15 @@ class _Schedule:
             attempt = await self._executor.run(case, _on_own_cluster)
             if cause.claim in attempt.violated:
                 self._findings.confirmed[cause] = attempt
+
+
+def patience_s(failovers: Mapping[Planned, float], selected: Iterable[Planned]) -> float:
+    """Return the seconds that the next fault waits for the other nodes to serve, given the `failovers` so far."""
+    measuring = [one for one in selected if one.fault in (faults.ISOLATE, faults.KILLED)]
+    if {one.fault for one in measuring} != {faults.ISOLATE, faults.KILLED}:
+        return FAILOVER_S
+    slowest_s = max(failovers.get(one, math.inf) for one in measuring)
+    return math.ceil(min(FAILOVER_S, max(FAILOVER_S_MIN, 2 * slowest_s)))
 
 
 async def _on_own_cluster(scenario: Scenario, folder: RunFolder) -> str | None:

@@ -1,5 +1,7 @@
 """Which cluster cases a lock gets, and that each is a valid scenario."""
 
+from collections import defaultdict
+
 import pytest
 
 from fencepost.locktest.clusters import faults, lock_states
@@ -80,3 +82,22 @@ def test_holders_and_rivals_are_on_both_sides_of_a_split():
     clients = {step.id: step.client for step in built.case.scenario.workload.steps}
     assert (clients["granted-own"], clients["granted-rival"]) == (1, 2)
     assert (clients["granted-outside-own"], clients["granted-outside-rival"]) == (2, 1)
+
+
+def test_clients_of_all_nodes_race_in_the_case_without_a_fault():
+    plan = plan_of("nats-kv")
+    races = {
+        fault: [step for step in plan.shared(Planned(fault, None), {}).script.steps if step.id.startswith("raced-race")]
+        for fault in (faults.NONE, faults.RESTART_ALL)
+    }
+    assert not races[faults.RESTART_ALL]
+    together = defaultdict(set)
+    for step in races[faults.NONE]:
+        together[step.after].add(step.client % len(plan.nodes))
+    assert list(together.values()) == [{0, 1, 2}] * lock_states.RACES
+
+
+def test_exceptions_are_judged_only_on_a_cluster_that_has_had_no_fault():
+    plan = plan_of("etcd-lock")
+    judged = [one.fault for one in plan.planned() if "errors" in plan.shared(one, {}).case.scenario.checks]
+    assert judged == [faults.NONE] == [plan.planned()[0].fault]

@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import json
+import math
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from pathlib import Path
@@ -12,9 +13,11 @@ import pytest
 
 from checker.history import History
 from cluster.errors import PlaceError
+from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases.requirements import Evidence
 from fencepost.locktest.clusters import faults, schedule
 from fencepost.locktest.clusters.cases import Plan, Planned
+from fencepost.locktest.clusters.rounds import FAILOVER_S
 from fencepost.locktest.lock_under_test import subject_of, with_nodes
 from fencepost.locktest.scheduler import Findings
 from fencepost.run_folder import RunFolder
@@ -100,8 +103,31 @@ async def test_a_cluster_that_does_not_start_is_tried_once(run, monkeypatch):
     assert happened == ["kill.n1"]
 
 
-def kill(action):
-    return f"nemesis kill {json.dumps({'fault': 'f1', 'action': action, 'targets': ['n1']})}"
+@pytest.mark.parametrize(
+    ("seconds", "patience_s"),
+    [
+        ((0.1, 0.1), schedule.FAILOVER_S_MIN),
+        ((0.1, 3.2), 7),
+        ((11, 0.1), FAILOVER_S),
+        ((math.inf, 0.1), FAILOVER_S),  # the other nodes did not serve
+        ((0.1,), FAILOVER_S),  # the kill is yet to come
+    ],
+)
+def test_later_faults_wait_twice_as_long_as_the_slowest_failover(seconds, patience_s):
+    selected = [Planned(fault, "n1") for fault in (faults.ISOLATE, faults.KILLED, faults.DEAF)]
+    failovers = dict(zip(selected, seconds, strict=False))
+    assert schedule.patience_s(failovers, selected) == patience_s
+    assert schedule.patience_s(failovers, selected[1:]) == FAILOVER_S
+
+
+async def test_a_fault_that_lacks_evidence_twice_is_not_repeated_on_other_nodes(run, monkeypatch):
+    monkeypatch.setattr(Attempt, "unmet", "no failover")
+    happened, _ = await run(("cluster.kill.n", "cluster.split.n1"), {})
+    assert happened[1:] == ["kill.n1", "kill.n1", "kill.n2", "kill.n3", "split.n1", "split.n1"]
+
+
+def kill(action, kind="kill", id="f1"):
+    return f"nemesis {kind} {json.dumps({'fault': id, 'action': action, 'targets': ['n1']})}"
 
 
 def asks(step, copies, outcome, process=1):
@@ -138,3 +164,17 @@ def test_a_failover_counts_only_if_the_held_keys_were_served_without_the_target(
     lines = [asks("own", 1, "ok", 0), kill("inject"), kill("injected"), *during, kill("heal"), kill("healed")]
     history = History.of(script.events("\n".join([*lines, asks("after", 1, after)])))
     assert (case.unmet(Evidence(history, None, Path())) is None) is reached
+
+
+@pytest.mark.parametrize("caught_up", [False, True])
+def test_a_lag_counts_only_if_it_lasts_until_the_kill(caught_up):
+    subject = subject_of(for_test("mongodb", LockTestSpec()))
+    case = Plan(subject, with_nodes(subject.base, 3)).shared(Planned(faults.LAGGING, "leader"), {"n1": "leader"}).case
+    begins, ends = (
+        [kill(one, "partition", "f0") for one in both] for both in (("inject", "injected"), ("heal", "healed"))
+    )
+    killed = [kill("inject"), kill("injected")]
+    lines = [*begins, asks("own", 1, "ok", 0), *([*ends, *killed] if caught_up else [*killed, *ends])]
+    lines += [asks("during", 1, "fail held"), kill("heal"), kill("healed"), asks("after", 1, "fail held")]
+    history = History.of(script.events("\n".join(lines)))
+    assert (case.unmet(Evidence(history, None, Path())) is None) is not caught_up
