@@ -46,4 +46,6 @@ def describe_fault(planned: PlannedFault) -> str:
     what = " ".join(filter(None, [spec.fault, spec.shape, f"of {target}" if target else None]))
     if spec.cuts is not None:
         what += " " + " ".join(f"{source}→{sink}" for source, sink in spec.cuts)
+    if spec.after:  # its times are known only once the steps have run
+        return f"{planned.id} {what}, after {spec.after[0]}{' and others' * (len(spec.after) > 1)}"
     return f"{planned.id} {what}, {planned.start_ns / 1e9:g} s to {planned.end_ns / 1e9:g} s"

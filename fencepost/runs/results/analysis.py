@@ -12,7 +12,7 @@ from fencepost.atomic_files import write_text
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
-from fencepost.scenario import Scenario
+from fencepost.scenario import Scenario, suite_file
 
 logger = logging.getLogger(__name__)
 
@@ -20,9 +20,9 @@ logger = logging.getLogger(__name__)
 def replay_command(scenario: Scenario, folder: RunFolder) -> str:
     """Return the command that repeats the run with the same overrides.
 
-    A scenario without a file is repeated from its copy in the run directory.
+    A scenario without a file of its own, such as one that a suite derives, is repeated from the run directory's copy.
     """
-    if scenario.path is None:
+    if scenario.path is None or suite_file.is_suite(scenario.path):
         return command_hints.command(["repro", str(folder.scenario)])
     arguments = ["run", str(scenario.path), "--place", scenario.place]
     if scenario.hosts is not None:

@@ -16,6 +16,8 @@ from fencepost import scenario as scenarios
 from fencepost.commands.adapter_options import adapter_scenario, scenario_or_adapter
 from fencepost.exits import UserError
 from fencepost.locktest.lock_under_test import subject_of
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results import analysis
 from fencepost.scenario import ScenarioError, adapters, fault_plan, suite_file
 from fencepost.scenario.lock_test import LockTestSpec
 from tests.fencepost.clusters.team import WORKLOAD
@@ -64,6 +66,14 @@ def test_every_command_gets_the_adapters_containers(library):
         *(entry.load() for entry in suite_file.load(Path("suite.yaml")).entries),
     ]
     assert {(one.place, one.system, one.node_names()) for one in found} == {("docker", "tcp", SERVICES)}
+
+
+def test_a_run_that_a_suite_derives_is_repeated_from_its_stored_scenario():
+    Path("suite.yaml").write_text("scenarios: [{scenario: mutex-kills, library: own}, {fuzz: own}]")
+    folder = RunFolder(Path("run"))
+    derived = [entry.load() for entry in suite_file.load(Path("suite.yaml")).entries]
+    assert {analysis.replay_command(one, folder).split()[-1] for one in derived} == {str(folder.scenario)}
+    assert "s.yaml" in analysis.replay_command(load(), folder).split()
 
 
 def test_the_option_replaces_the_files_and_keeps_the_rest():
