@@ -75,9 +75,10 @@ def _released_late(key: Key) -> None:
 
 
 def _contended(key: Key) -> None:
-    round = key.round
+    round, script = key.round, key.round.script
+    # Some libraries raise if the lease has ended, however often the release is retried.
+    retry_s = script.expiry_s if key.subject.promises.lease == "ends" else script.fault_s + RECOVERY_S
     for name, lane in (("holder", key.holder), ("rival", key.rival), ("witness", key.witness)):
-        retry_s = round.script.fault_s + RECOVERY_S
         key.turns(name, lane, round.warm, 1000, hold_s=0.15, retry_s=retry_s, until=(round.over,))
 
 

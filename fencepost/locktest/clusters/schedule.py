@@ -5,7 +5,7 @@
 - A violation or an unclear result may mean that the cluster's state is damaged, so the next case gets a new cluster.
 - Once a fault has exposed a violation, its other targets are skipped.
 - If the leader is unknown, each node gets its turn. The leader can evade that by moving, which shows: no turn
-  interrupted the other nodes. If another fault did interrupt them, there is a leader, and the fault is repeated.
+  interrupted the other nodes. If half of the faults did interrupt them, there is a leader, and the rest are repeated.
 - Some faults stop a correct service for as long as they last. Once isolation and kills have shown how fast the service
   fails over, later faults wait only twice as long. A case that then lacks evidence is repeated with the full wait.
 """
@@ -85,13 +85,21 @@ class _Schedule:
                     findings.skipped += not self._wanted(case)
                 elif not await self._run(planned):
                     return
-            passes = range(2, PASSES_MAX + 1) if self._interrupting and not self._plan.roles else ()
+            passes = range(2, PASSES_MAX + 1) if self._has_unknown_leader() else ()
             for number, (planned, case) in itertools.product(passes, self._selected.items()):
                 missed = planned.fault.deposes and planned.fault not in self._interrupting | self._violated
                 if missed and self._wanted(case):
                     findings.planned += 1
                     if not await self._run(replace(planned, repeat=number)):
                         return
+
+    def _has_unknown_leader(self) -> bool:
+        """Return whether the service seems to have a leader that it does not report.
+
+        One slow call proves little, and a lagging node interrupts any service, because it must catch up.
+        """
+        telling = {one.fault for one in self._failovers if one.fault is not faults.LAGGING}
+        return not self._plan.roles and 0 < len(telling) <= 2 * len(telling & self._interrupting)
 
     async def _run(self, planned: Planned) -> bool:
         """Run one case, twice if its result is unclear. Return whether a cluster could be started."""

@@ -94,6 +94,13 @@ async def test_a_fault_that_the_leader_evaded_is_repeated(run, interrupting, rep
     assert happened[7:] == repeated
 
 
+@pytest.mark.parametrize("interrupting", ["lagging.*", "kill.n1"])
+async def test_a_service_without_a_leader_gets_one_pass(run, interrupting):
+    only = tuple(f"cluster.{fault}.n" for fault in ("kill", "isolate", "pause", "lagging"))
+    happened, _ = await run(only, {interrupting: INTERRUPTED})
+    assert len(happened[1:]) == 3 * len(only)
+
+
 async def test_a_cluster_that_does_not_start_is_tried_once(run, monkeypatch):
     async def refuse(_):
         raise PlaceError("no image")
