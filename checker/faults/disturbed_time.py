@@ -63,15 +63,17 @@ class DisturbedTime:
         """Return whether a call raised after a server fault, when its node had not answered any client again.
 
         How long a node may take to rejoin is a matter for the rules of recovery, and not for the client's library.
+        A service may elect a leader for each shard or key, so the same holds while all calls on the key have raised.
         """
         if call.reason is not Reason.RAISED:
             return False
         healed = max((one.end for one in self.faults.during(call, since=0) if one.clients is None), default=None)
-        return healed is not None and not any(
-            other.node == call.node and other.outcome == "ok" and healed <= other.invoke.time
-            for other in self.operations
-            if other.last_time <= call.invoke.time and other.f == "acquire"
-        )
+        if healed is None:
+            return False
+        since = [one for one in self.operations if one.f == "acquire" and healed <= one.last_time <= call.invoke.time]
+        if {one.reason for one in since if one.key == call.key} == {Reason.RAISED}:
+            return True
+        return not any(one.node == call.node and one.outcome == "ok" and healed <= one.invoke.time for one in since)
 
     def judge(self, check: Callable[[DisturbedTime], ClaimResult]) -> ClaimResult:
         """Return the result of `check`, changed to `unknown` if suspected stalls explain all of its violations."""

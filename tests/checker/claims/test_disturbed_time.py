@@ -105,6 +105,8 @@ def test_a_wait_without_a_limit_does_not_hang_while_the_lock_is_held():
         ("", "info raised ReadTimeout", "valid"),
         ("2 acquire b wait_ms=0\n2 ok", "info raised ReadTimeout", "valid"),
         ("1 acquire b wait_ms=0\n1 ok", "info raised ReadTimeout", "invalid"),
+        ("1 acquire b wait_ms=0\n1 ok\n2 acquire a wait_ms=0\n2 info raised Down", "info raised ReadTimeout", "valid"),
+        ("1 acquire b wait_ms=0\n1 ok\n2 acquire a wait_ms=0\n2 fail held", "info raised ReadTimeout", "invalid"),
         ("", "fail held", "invalid"),
     ],
 )
