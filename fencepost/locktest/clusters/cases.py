@@ -82,10 +82,11 @@ class Planned:
 
 @dataclass(frozen=True, slots=True)
 class ClusterCase:
-    """A case, and the script that says what its keys and steps are for."""
+    """A case, the script that says what its keys and steps are for, and the roles that it was built for."""
 
     case: Case
     script: ClusterScript
+    roles: Roles
 
     def placement(self, key: str | None) -> Placement | None:
         """Return what a key of the case's history, whose name has a prefix, was for."""
@@ -154,13 +155,15 @@ class Plan:
         if fault is not faults.NONE:  # `errors` judges calls before any fault, and this cluster has had some
             scenario = replace(scenario, checks=tuple(one for one in scenario.checks if one != ERRORS))
         case = Case(fault.row, title, scenario, promised=promised, requires=tuple(requires))
-        return ClusterCase(case, script)
+        return ClusterCase(case, script, roles)
 
-    def alone(self, planned: Planned, placement: Placement | None, roles: Roles, copies: int = 1) -> Case:
+    def alone(
+        self, planned: Planned, placement: Placement | None, roles: Roles, copies: int = 1, order: Sequence[str] = ()
+    ) -> Case:
         """Return the case that repeats a failure on a fresh cluster, whose nodes start with these `roles`.
 
         It has one lock state on `copies` keys, or all states if `placement` is None. A fresh cluster may elect any
-        leader, so each node gets its turn.
+        leader, so each node gets its turn, in this `order`.
         """
         fault = planned.fault
         placements = self._placements(fault)
@@ -171,13 +174,25 @@ class Plan:
         elif planned.target in fault_plan.roles(self.base):
             aims, who = [self.aim(planned.target, roles)], f"the {planned.target}"
         else:
-            aims, who = [self.aim(node, {}) for node in self.nodes], "each node in turn"
+            aims, who = [self.aim(node, {}) for node in order or self.nodes], "each node in turn"
         script = ClusterScript(self.subject, self.base)
         for aim in aims:
             script.add_round(fault, aim, placements)
         state = "locks are in use" if placement is None else placement.state.title
         name = f"cluster.{fault.name}.{'all' if placement is None else placement.state.name}.alone"
         return Case(fault.row, f"{state}, and {fault.title.format(who)}", script.scenario(name))
+
+    def orders(self, node: str, roles: Roles, fresh: Roles) -> list[list[str]]:
+        """Return two orders in which to repeat a fault that hit `node`, on a cluster that starts with `fresh` roles.
+
+        Both begin with the node that is as far from the leader as `node` was. They go opposite ways, because a service
+        that passes its leadership along the list would give every turn of one order the same role.
+        """
+        then, now = (
+            next((place for place, one in enumerate(self.nodes) if of.get(one) == LEADER), 0) for of in (roles, fresh)
+        )
+        first, count = self.nodes.index(node) - then + now, len(self.nodes)
+        return [[self.nodes[(first + way * turn) % count] for turn in range(count)] for way in (1, -1)]
 
     def _requirements(self, round: Round, role: str | None) -> Iterator[Requirement]:
         held = [key for key in round.keys if key.placement == Placement(lock_states.HELD, inside=True)]

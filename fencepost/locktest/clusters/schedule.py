@@ -3,6 +3,8 @@
 - Only one cluster runs at a time, after the test's other cases. Their many clients would starve its nodes, and a
   Compose project with fixed addresses cannot run twice.
 - A violation or an unclear result may mean that the cluster's state is damaged, so the next case gets a new cluster.
+- Too many holders, or another safety violation, is a failure even if no fresh cluster repeats it: the history is proof,
+  and many bugs of a cluster are races. Only a test that has seen its forked clients misbehave doubts that.
 - Once a fault has exposed a violation, its other targets are skipped.
 - If the leader is unknown, each node gets its turn. The leader can evade that by moving, which shows: no turn
   interrupted the other nodes. If half of the faults did interrupt them, there is a leader, and the rest are repeated.
@@ -21,7 +23,7 @@ from dataclasses import replace
 
 from checker import Verdict
 from checker.claims import fencing
-from checker.severity import worst_first
+from checker.severity import is_safety, worst_first
 from cluster.errors import PlaceError
 from fencepost.locktest.case_executor import Attempt, Executor
 from fencepost.locktest.cases.case_scenario import Case
@@ -73,6 +75,10 @@ class _Schedule:
         #: The faults whose case lacked evidence again when it was repeated.
         self._unexercised: set[ClusterFault] = set()
         self._confirmations: Counter[Cause] = Counter()
+        #: The causes whose only evidence so far is from a shared cluster.
+        self._unrepeated: set[Cause] = set()
+        doubted = (one for one in findings.by_cause if one.promised and findings.root_of(one) is None)
+        self._distrusts_forks = plan.subject.forks and any(is_safety(one.claim) for one in doubted)
 
     async def run(self) -> None:
         findings = self._findings
@@ -125,7 +131,10 @@ class _Schedule:
             cause, placement = attribute(attempt, built, planned.fault, self._findings.by_cause.keys())
             self._findings.by_cause[cause].append(attempt)
             if cause.promised:
-                await self._confirm(cause, planned, placement)
+                await self._confirm(cause, planned, built, placement)
+                if is_safety(cause.claim) and not self._findings.root_of(cause) and not self._distrusts_forks:
+                    self._findings.confirmed[cause] = attempt
+                    self._unrepeated.add(cause)
         elif planned.fault.deposes and attempt.history is not None and attempt.outcome.results is not None:
             evidence = Evidence(attempt.history, attempt.outcome.results, attempt.outcome.folder.wire)
             self._interrupting |= {planned.fault} if built.interrupted(evidence) else set()
@@ -155,17 +164,20 @@ class _Schedule:
         self._cluster = cluster
         return cluster
 
-    async def _confirm(self, cause: Cause, planned: Planned, placement: Placement | None) -> None:
+    async def _confirm(self, cause: Cause, planned: Planned, built: ClusterCase, placement: Placement | None) -> None:
         """Try to repeat a violation with its lock state on one key, then on several, and then with all states."""
-        alone = [(placement, 1)] * (2 if planned.fault.deposes else 1)  # the leader may evade every turn
-        for tried, copies in (*alone, (placement, RACE_COPIES), (None, 1)):
-            if self._findings.root_of(cause) or self._confirmations[cause] >= CONFIRMATIONS_MAX:
+        order, reverse = self._plan.orders(built.script.rounds[0].aim.node, built.roles, self._first_roles)
+        alone = [(placement, 1, order), *[(placement, 1, reverse)] * planned.fault.deposes]
+        for tried, copies, nodes in (*alone, (placement, RACE_COPIES, order), (None, 1, order)):
+            settled = self._findings.root_of(cause) not in {None, *self._unrepeated}
+            if settled or self._confirmations[cause] >= CONFIRMATIONS_MAX:
                 return
             self._confirmations[cause] += 1
-            case = self._plan.alone(planned, tried, self._first_roles, copies)
+            case = self._plan.alone(planned, tried, self._first_roles, copies, nodes)
             attempt = await self._executor.run(case, _on_own_cluster)
             if cause.claim in attempt.violated:
                 self._findings.confirmed[cause] = attempt
+                self._unrepeated.discard(cause)
 
 
 def patience_s(failovers: Mapping[Planned, float], selected: Iterable[Planned]) -> float:
@@ -202,7 +214,7 @@ def attribute(
         origin = faults.FORWARD.row if fault.shifts_clock and not gone else origin
         return Cause(claim, origin, None, promised=built.case.promised, faultless=fault is faults.NONE and not gone)
 
-    if claim == fencing.CLAIM:
+    if claim == fencing.CLAIM and built.script.subject.promises.tokens != "per-key":
         placements = [Placement(lock_states.HELD, inside=True)]  # the shortest script that has grants on every node
     placement = next((one for one in placements if cause_in(one) in known), next(iter(placements), None))
     return cause_in(placement), placement

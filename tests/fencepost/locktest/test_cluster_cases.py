@@ -101,3 +101,9 @@ def test_exceptions_are_judged_only_on_a_cluster_that_has_had_no_fault():
     plan = plan_of("etcd-lock")
     judged = [one.fault for one in plan.planned() if "errors" in plan.shared(one, {}).case.scenario.checks]
     assert judged == [faults.NONE] == [plan.planned()[0].fault]
+
+
+def test_a_confirmation_begins_with_the_node_that_has_the_same_place_after_the_leader():
+    plan = plan_of("etcd-lock")
+    assert plan.orders("n3", {"n2": "leader"}, {"n1": "leader"}) == [["n2", "n3", "n1"], ["n2", "n1", "n3"]]
+    assert plan.orders("n3", {}, {}) == [["n3", "n1", "n2"], ["n3", "n2", "n1"]]

@@ -19,6 +19,7 @@ from fencepost.locktest.clusters import faults, schedule
 from fencepost.locktest.clusters.cases import Plan, Planned
 from fencepost.locktest.clusters.rounds import FAILOVER_S
 from fencepost.locktest.lock_under_test import subject_of, with_nodes
+from fencepost.locktest.root_causes import Cause
 from fencepost.locktest.scheduler import Findings
 from fencepost.run_folder import RunFolder
 from fencepost.scenario.lock_test import LockTestSpec
@@ -44,13 +45,16 @@ def run(tmp_path, monkeypatch):
     async def started(*_):
         yield SimpleNamespace(start=start, roles=roles, record=None)
 
-    async def run(only, histories, **promises):
+    async def run(only, histories, findings=None, **promises):
         async def execute(case, _):
             happened.append(case.name.removeprefix("cluster."))
             text = next((text for name, text in histories.items() if fnmatchcase(happened[-1], name)), FINE)
             return attempt(case, text, tmp_path / str(next(numbers)))
 
-        subject, findings = subject_of(for_test("pottery", LockTestSpec(thorough=True, only=only))), Findings()
+        subject, findings = (
+            subject_of(for_test("pottery", LockTestSpec(thorough=True, only=only))),
+            findings or Findings(),
+        )
         subject = replace(subject, promises=replace(subject.promises, **promises))
         await schedule.run(subject, SimpleNamespace(folder=RunFolder(tmp_path), run=execute), findings, lambda _: True)
         return happened, findings
@@ -69,10 +73,23 @@ async def test_cases_share_a_cluster_until_one_fails_and_is_confirmed_alone(run)
     assert findings.confirmed[cause].case.name == "cluster.kill.held.alone"
 
 
-async def test_a_violation_that_no_fresh_cluster_repeats_is_not_confirmed(run):
+async def test_two_holders_are_a_failure_even_if_no_fresh_cluster_repeats_them(run):
     happened, findings = await run(("cluster.kill.n1",), {"kill.n1": TWO_HOLDERS})
     assert happened[2:] == [*["kill.held.alone"] * 3, "kill.all.alone"]
-    assert (len(findings.by_cause), findings.confirmed) == (1, {})
+    assert [one.case.name for one in findings.confirmed.values()] == ["cluster.kill.n1"]
+
+
+async def test_a_later_case_still_provides_the_short_run(run):
+    histories = dict.fromkeys(("kill.n1", "pause.n1", "pause.held.alone"), TWO_HOLDERS)
+    _, findings = await run(("cluster.kill.n1", "cluster.pause.n1"), histories)
+    assert [one.case.name for one in findings.confirmed.values()] == ["cluster.pause.held.alone"]
+
+
+async def test_unrepeated_holders_stay_in_doubt_if_forked_clients_have_misbehaved_before(run):
+    earlier = Findings()
+    earlier.by_cause[Cause("mutual-exclusion", "no fault", None, promised=True)] = []
+    _, findings = await run(("cluster.kill.n1",), {"kill.n1": TWO_HOLDERS}, earlier)
+    assert (len(findings.by_cause), findings.confirmed) == (2, {})
 
 
 @pytest.mark.parametrize(("clock", "failures"), [("monotonic", 2), ("wall", 1)])
