@@ -46,8 +46,9 @@ def locate(blame: Blame, run: RunFolder, root: Path) -> Source | None:
             did = f"sent {label(requests[-1], run)}, the last request of {whose}"
         elif marked := [one for one in during if one.kind != line_trace.LINE]:
             entry, did = marked[-1], f"did the last I/O of {whose}"
-        else:
-            entry, did = during[-1] if during else None, f"was the last line of {whose}"
+        else:  # the harness asks for the token when the call is over
+            lines = [one for one in during if all(function != "token" for *_, function in one.frames)]
+            entry, did = lines[-1] if lines else None, f"was the last line of {whose}"
     return Source(did, tuple(_frame(*one, root) for one in entry.frames)) if entry and entry.frames else None
 
 
