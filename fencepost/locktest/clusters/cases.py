@@ -143,7 +143,7 @@ class Plan:
     def shared(self, planned: Planned, roles: Roles, failover_s: float = FAILOVER_S) -> ClusterCase:
         """Return the case with all lock states, for a cluster whose nodes now have these `roles`."""
         fault, aim = planned.fault, self.aim(planned.target, roles)
-        script = ClusterScript(self.subject, self.base, failover_s)
+        script = ClusterScript(self.subject, self.base, FAILOVER_S if fault.min_s else failover_s)
         requires = list(self._requirements(script.add_round(fault, aim, self._placements(fault)), roles.get(aim.node)))
         if planned.target in self.roles and roles.get(aim.node) != planned.target:
             requires.insert(0, lambda _: f"no node reported the role {planned.target}")

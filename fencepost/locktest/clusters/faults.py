@@ -18,6 +18,8 @@ ISOLATED, PAUSED, SLOW, CLIENTS_SPLIT, PAIRS = "node isolated", "node paused", "
 JUMP_NS = 60 * 10**9
 #: Several retries and timer ticks fit into one round trip, but common election timeouts do not.
 DELAY_MS = 200
+#: Failure detectors commonly give up on a silent peer after 5 or 10 s.
+LONG_S = 12
 
 
 class Aim(NamedTuple):
@@ -71,9 +73,11 @@ class ClusterFault:
     fails_over: bool = False
     #: If not 0, no majority may be left, so the fault ends after this many seconds instead of waiting for service.
     for_s: float = 0
+    #: The least seconds that it lasts once the other nodes have served.
+    min_s: float = 0
     #: Whether nodes restart from their data, which should then include a snapshot.
     restarts: bool = False
-    #: Whether it affects all nodes alike.
+    #: Whether one case suffices, instead of one for each node.
     untargeted: bool = False
     shifts_clock: bool = False
 
@@ -137,6 +141,13 @@ DEAF = replace(
 SPLIT = ClusterFault(
     "split", CLIENTS_SPLIT, "{} is cut off together with its clients", _split, deposes=True, fails_over=True
 )
+LONG_SPLIT = replace(
+    SPLIT,
+    name="long-split",
+    title=f"a node and its clients are cut off for {LONG_S} s",
+    min_s=LONG_S,
+    untargeted=True,
+)
 APART = ClusterFault(
     "clients-apart",
     CLIENTS_SPLIT,
@@ -170,8 +181,8 @@ FORWARD, BACK = _jump("forward", JUMP_NS), _jump("back", -JUMP_NS)
 
 #: In the order in which they run. Clock jumps come last, because some servers distrust their clock long afterwards.
 FAULTS = (
-    *(NONE, RESTART_ALL, ISOLATE, SLOWED, KILLED, LAGGING, STOPPED, MUTE, DEAF, SPLIT, APART, RESTART_MAJORITY),
-    *(FORWARD, BACK),
+    *(NONE, RESTART_ALL, ISOLATE, SLOWED, KILLED, LAGGING, STOPPED, MUTE, DEAF, SPLIT, LONG_SPLIT, APART),
+    *(RESTART_MAJORITY, FORWARD, BACK),
 )
 #: What depends most on the client library, and on how it asks the server to replicate. Without the first, a bug that
 #: needs no fault would be blamed on one.

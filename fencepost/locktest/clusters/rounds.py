@@ -24,7 +24,7 @@ from typing import Any, NamedTuple
 from checker.bounds import CALL_S
 from cluster import systems
 from cluster.systems.base import client_nodes
-from fencepost.locktest.clusters.faults import SPLIT, Aim, ClusterFault
+from fencepost.locktest.clusters.faults import LONG_SPLIT, SPLIT, Aim, ClusterFault
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.scenario import Scenario
 from nemesis.faults.clients import client_name
@@ -136,7 +136,7 @@ class Round:
         seats = script.seats
         self.seat = seats.index(aim.node) if aim.node in seats else 0
         self._lost = {seat for seat, node in enumerate(seats) if node == aim.node and fault.deposes}
-        self._lost |= {self.seat} if fault is SPLIT else set()
+        self._lost |= {self.seat} if fault in (SPLIT, LONG_SPLIT) else set()
         #: The signals that the fault waits for before it starts, and before it ends.
         self.prepared: list[str] = []
         self.awaited: list[str] = []
@@ -207,7 +207,8 @@ class Round:
         if not self.fault_ids:
             spare.turns("begin", spare.rival, prepared)
         spare.turns("served", spare.rival, self.struck, retry_s=RECOVERY_S if fault.for_s else script.failover_s)
-        waited = spare.turns("lease-passed", spare.rival, (self.served,), at_s=script.expiry_s + MARGIN_S)
+        wait_s = max(script.expiry_s + MARGIN_S, fault.min_s)
+        waited = spare.turns("lease-passed", spare.rival, (self.served,), at_s=wait_s)
         last = spare.turns("over", spare.rival, (waited, *self.awaited))
         spare.turns("recovered", self.lane(0), (*self.healed, last), retry_s=RECOVERY_S)
         self._strike(prepared, delay_s)

@@ -94,7 +94,7 @@ class _Schedule:
             passes = range(2, PASSES_MAX + 1) if self._has_unknown_leader() else ()
             for number, (planned, case) in itertools.product(passes, self._selected.items()):
                 missed = planned.fault.deposes and planned.fault not in self._interrupting | self._violated
-                if missed and self._wanted(case):
+                if missed and planned.target is not None and self._wanted(case):
                     findings.planned += 1
                     if not await self._run(replace(planned, repeat=number)):
                         return
@@ -104,7 +104,7 @@ class _Schedule:
 
         One slow call proves little, and a lagging node interrupts any service, because it must catch up.
         """
-        telling = {one.fault for one in self._failovers if one.fault is not faults.LAGGING}
+        telling = {one.fault for one in self._failovers if one.target is not None and one.fault is not faults.LAGGING}
         return not self._plan.roles and 0 < len(telling) <= 2 * len(telling & self._interrupting)
 
     async def _run(self, planned: Planned) -> bool:

@@ -107,3 +107,11 @@ def test_a_confirmation_begins_with_the_node_that_has_the_same_place_after_the_l
     plan = plan_of("etcd-lock")
     assert plan.orders("n3", {"n2": "leader"}, {"n1": "leader"}) == [["n2", "n3", "n1"], ["n2", "n1", "n3"]]
     assert plan.orders("n3", {}, {}) == [["n3", "n1", "n2"], ["n3", "n2", "n1"]]
+
+
+def test_a_short_wait_for_failovers_does_not_shorten_the_long_split():
+    plan = plan_of("etcd-lock", thorough=True)
+    (planned,) = (one for one in plan.planned() if one.fault is faults.LONG_SPLIT)
+    built = plan.shared(planned, {}, failover_s=1)
+    (wait,) = (step for step in built.script.steps if step.id == built.script.rounds[0].settled)
+    assert faults.LONG_S * 10**9 <= wait.at_ns < built.case.scenario.nemesis[-1].for_ns
