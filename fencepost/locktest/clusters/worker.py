@@ -18,8 +18,8 @@ from pathlib import Path
 from subprocess import DEVNULL
 from typing import Any
 
+from checker.claims.catalog import EXCLUSION
 from checker.history import Event
-from checker.severity import is_safety
 from cluster.errors import PlaceError
 from cluster.libraries import fork_launcher
 from cluster.libraries.fork_launcher import Launcher, shared_launcher
@@ -144,7 +144,7 @@ class _Cluster:
         return {}
 
     async def record(self, scenario: Scenario, folder: RunFolder) -> None:
-        """Run a case. A violation skips the final phase, and a safety violation also the remaining rounds."""
+        """Run a case. A violation skips the final phase, and too many holders also the remaining rounds."""
         interrupts = Interrupts()
 
         def observe(event: Event) -> None:
@@ -152,7 +152,7 @@ class _Cluster:
             steps_over = event.f == "phase" and value.get("name") == "recovery"
             if steps_over or (self.service is None and value.get("action") == "healed"):
                 violated = StoredRun(folder).judge().violated
-                if any(steps_over or is_safety(claim) for claim in violated):
+                if any(steps_over or claim in EXCLUSION for claim in violated):
                     interrupts.stop_early("the steps showed a violation")
 
         fork_launcher.current.set(self.launcher)
