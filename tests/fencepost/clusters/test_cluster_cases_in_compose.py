@@ -55,3 +55,14 @@ def test_a_failure_on_the_shared_cluster_is_confirmed_alone(tmp_path):
     (failure,) = broken["failures"]
     assert (failure["claim"], failure["cases"]) == ("fencing", ["cluster.restart-all"])
     assert failure["folder"].endswith(".alone")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("service", "bug", "case"), [("backup", "b1", "cluster.lagging"), ("quorum", "b3", "cluster.long-split")]
+)
+def test_services_of_other_designs_fail_only_with_their_bug(service, bug, case, tmp_path):
+    folder = black_box.PROJECT.with_name("unseen_locks") / "clusters" / service
+    command = [sys.executable, "-m", "fencepost", "test", f"{service}_client", "-k", case, f"--store={tmp_path}"]
+    codes = [subprocess.call(command, cwd=folder, env={**os.environ, "BUG": one}) for one in ("", bug)]
+    assert codes == [0, 1]
