@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
@@ -78,6 +78,20 @@ class CitedOperation:
         return {name: getattr(self, name) for name in self.__slots__}
 
 
+def describe_cuts(cuts: Sequence[tuple[str, str]], targets: Sequence[str]) -> str | None:
+    """Return words such as "n1 cannot send to n2, n3" if all cuts between the `targets` are one node's; else None.
+
+    The targets of explicit cuts are the nodes on both sides, so they alone do not say which one was cut off.
+    """
+    links = {link for link in cuts if set(link) <= set(targets)}
+    node = next((one for one in targets if links and all(one in link for link in links)), None)
+    unreached, unheard = ({link[1 - end] for link in links if link[end] == node} for end in (0, 1))
+    if node is None or (unreached and unheard and unreached != unheard):
+        return None
+    verb = "is cut off from" if unreached == unheard else "cannot send to" if unreached else "cannot receive from"
+    return f"{node} {verb} {', '.join(sorted(unreached | unheard))}"
+
+
 @dataclass(frozen=True, slots=True)
 class Fault:
     """A fault of the nemesis, active from its injection until its healing is complete.
@@ -107,6 +121,8 @@ class Fault:
 
     def describe(self) -> str:
         where = f" of {', '.join(self.targets)}" if self.targets else ""
+        if self.kind == "partition" and (cut_off := describe_cuts(self.cuts, self.targets)) is not None:
+            where = f" in which {cut_off}"
         until = "not healed" if self.end_s is None else f"to {self.end_s:.3f} s"
         return f"{self.kind}{where} ({self.id}, {self.start_s:.3f} s {until})"
 

@@ -213,7 +213,8 @@ def _what_happened(clash: Overlap, operations: _Cited, narrator: FindingBuilder)
         sentence = f"{_who(rival, narrator)} acquired {key} while {' and '.join(holders)} held it"
         seen: dict[str, Any] = {"holder": holder.index, "rival": rival.index}
         lease_end = earlier._replace(given_up=NEVER).over(begun)
-        if lease_end < NEVER and not clash.beside:
+        renewed_later = all(since > later.shown for since, _ in earlier.leases)
+        if lease_end < NEVER and not clash.beside and not renewed_later:
             left_s = seen["lease_left_s"] = (lease_end[0] - later.shown[0]) / NANOSECONDS
             left = f"{left_s:.1f} s" if left_s >= 1 else f"{left_s * 1000:.0f} ms" if left_s >= 0.001 else "under 1 ms"
             sentence += f", with {left} of its lease left"

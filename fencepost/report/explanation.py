@@ -214,7 +214,7 @@ def explain(claim: str, finding: Finding, view: HistoryView, wire: Sequence[Reco
     ]
     reigns = [reign for reign in leaders(view.timeline, last) if reign.time <= end and reign.end >= start]
     for position, fault in enumerate(faults[:FAULTS_MAX]):
-        what = describe_fault(fault.kind, fault.targets, fault.shape).rstrip(".")
+        what = fault.cut_off or describe_fault(fault.kind, fault.targets, fault.shape).rstrip(".")
         until = "" if fault.healed is None or fault.healed > end else f", until {fault.healed / 1e9:.3f} s"
         scene.add_step(fault.start, what, f"{until}.", -10 - position)
     for place, reign in enumerate(reigns):
@@ -376,7 +376,7 @@ def _chosen_steps(steps: list[tuple[Step, int]]) -> list[tuple[Step, int]]:
 def _fault_rows(faults: Sequence[plot_data.Fault], last: int, numbers: Mapping[int, int]) -> list[Row]:
     rows = []
     for position, fault in enumerate(faults[:FAULTS_MAX]):
-        text = describe_fault(fault.kind, fault.targets, fault.shape).rstrip(".")
+        text = fault.cut_off or describe_fault(fault.kind, fault.targets, fault.shape).rstrip(".")
         end = last if fault.healed is None else fault.healed
         bar = Bar(Kind.FAULT, fault.start, end, text, numbers.get(-10 - position))
         rows.append(Row("fault", (bar,)))

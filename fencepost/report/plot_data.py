@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from checker.timeline import Timeline
+from checker.verdict import describe_cuts
 from fencepost.report.call_pairing import Call, Ending
 from fencepost.report.key_lanes import Lane
 
@@ -112,20 +113,21 @@ class Fault:
     detail: str
     evidence: str
     state: str
+    #: Which node explicit cuts have cut off, in words; None if the shape or the targets say it.
+    cut_off: str | None = None
 
 
 def faults(timeline: Timeline) -> list[Fault]:
     """Return the faults in order of their start."""
-    found = []
+    found, cuts = [], {one.id: one.cuts for one in timeline.faults if one.kind == "partition"}
     for one in timeline.logged:
         detail = dict(timeline.details.get(one.id, {}))
         shape = str(detail.pop("shape", None) or "")
         evidence = "; then: ".join(filter(None, (one.evidence, one.healing_evidence)))
         state = "took effect" if one.injected else "skipped" if one.skipped else "not confirmed"
         targets = ", ".join(one.targets)
-        found.append(
-            Fault(one.id, one.kind, one.start_ns, one.end_ns, targets, shape, format_value(detail), evidence, state)
-        )
+        words = format_value(detail), evidence, state, describe_cuts(cuts.get(one.id, ()), one.targets)
+        found.append(Fault(one.id, one.kind, one.start_ns, one.end_ns, targets, shape, *words))
     return found
 
 

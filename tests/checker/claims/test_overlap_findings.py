@@ -5,6 +5,7 @@ import pytest
 import checker
 from checker import Options, Promises
 from checker.severity import harm_of, headline_of
+from checker.verdict import describe_cuts
 from tests.checker import script
 
 CLIENTS = 'nemesis phase {"name": "main", "clients": 3}\n'
@@ -55,3 +56,24 @@ def test_an_exempt_overlap_names_the_declaration_behind_it():
     text = f"0 acquire a\n0 ok\n{kill % 'injected'}{kill % 'healed'}1 acquire a\n1 ok"
     (warning,) = check(text, survives=(), declared_by="the system redis").warnings
     assert "the system redis declares survives: []" in warning
+
+
+def test_a_later_renewal_does_not_count_as_lease_left():
+    text = "0 acquire a lease_ms=3000\n0 ok 1\n@ 1\n1 acquire a\n1 ok 2\n@ 2\n0 renew a 1 lease_ms=3000\n0 ok"
+    found = finding(text)
+    assert found.data.get("lease_left_s", 0) <= 2
+
+
+@pytest.mark.parametrize(
+    ("cuts", "words"),
+    [
+        ("ab ba bc cb", "b is cut off from a, c"),
+        ("ba bc", "b cannot send to a, c"),
+        ("ab cb", "b cannot receive from a, c"),
+        ("ab ba bc cb xa xc", "b is cut off from a, c"),  # x is a client
+        ("ab bc", None),
+        ("ab ba bc cb ac ca", None),
+    ],
+)
+def test_explicit_cuts_name_the_node_that_they_cut_off(cuts, words):
+    assert describe_cuts([tuple(link) for link in cuts.split()], ("a", "b", "c")) == words
