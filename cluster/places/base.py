@@ -332,6 +332,12 @@ class SupportsDiscovery(Protocol):
 
 
 @runtime_checkable
+class SupportsOtherServices(Protocol):
+    async def other_services(self) -> Mapping[str, str]:
+        """Return the address of each running service that is not a node, by name. Raises PlaceError."""
+
+
+@runtime_checkable
 class SupportsLeaderProbe(Protocol):
     async def probe_leader(self, node: str, timeout: float) -> NodeStatus | None:
         """Return the node's answer to the user's `leader` probe; None if there is no probe. Raises NodeUnreachable."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from cluster import places, systems
 from cluster.concurrency import all_of
@@ -17,6 +17,7 @@ from cluster.places.base import (
     Place,
     SupportsDiscovery,
     SupportsLeaderProbe,
+    SupportsOtherServices,
 )
 from cluster.places.proxies.client_proxies import ClientProxies
 from cluster.places.simulation_options import SupportsSimulationOptions
@@ -87,8 +88,23 @@ class Service:
         if not ready.complete:
             problems = [f"the cluster did not become ready: {ready.describe()}", *self.contract.breaches()]
             slow = ready.seconds >= ready_budget_s(self._scenario)
-            raise PhaseError(
-                "; ".join(problems) + "\nif it needs more time, set `ready_timeout` in the scenario" * slow
+            raise PhaseError("; ".join(problems) + (await self._remedy(ready.missing) if slow else ""))
+        if self.owns_nodes and isinstance(self.place, SupportsOtherServices):
+            await self._note_other_services(self.place)
+
+    async def _remedy(self, unready: Collection[str]) -> str:
+        remedy = "\nif it needs more time, set `ready_timeout` in the scenario or the adapter"
+        if self._scenario.deployment is None or not isinstance(self.place, SupportsDiscovery):
+            return remedy
+        directory = await self.place.directory()
+        ports = [label for label in (directory.others if directory else ()) if label.rpartition(":")[0] in unready]
+        return remedy + f"\nif clients use one of {', '.join(ports)}, set `port` in `compose` or `image`" * bool(ports)
+
+    async def _note_other_services(self, place: SupportsOtherServices) -> None:
+        if names := ", ".join(sorted(await place.other_services())):
+            self.notices.append(
+                f"these services are not nodes, so they were never killed, paused or delayed: {names}."
+                " To test a store's own faults, list it in `services`"
             )
 
     async def start(self) -> None:

@@ -83,6 +83,10 @@ class Agents:
         self._cuts.set_links(links)
         await self._apply()
 
+    def set_backends(self, addresses: Iterable[str]) -> None:
+        """Name the services that a node loses whenever it cannot hear a majority of the nodes."""
+        self._cuts.backends = frozenset(addresses)
+
     async def cut_ports(self, cuts: Iterable[PortCut]) -> None:
         """Block exactly these ports on their links, in addition to fully cut links. Raises PlaceError."""
         self._cuts.set_ports(cuts)

@@ -62,6 +62,8 @@ class Blocked:
     `lost` drops all packets. `mute` drops new connections and data (a one-way cut). `lost_at` and `mute_at` do the same
     for (address, port). `away` lists clients, which have no filter of their own, so their traffic with the node's port
     is dropped in both directions. `thinned` holds (address, loss rate out of `WHOLE`) for independent random loss.
+    `backends` have no filter either. All their packets are dropped except those to the node's port, so the node loses
+    its database while a load balancer still reaches it.
     """
 
     lost: frozenset[str] = field(default_factory=frozenset)
@@ -70,6 +72,7 @@ class Blocked:
     lost_at: frozenset[tuple[str, int]] = field(default_factory=frozenset)
     mute_at: frozenset[tuple[str, int]] = field(default_factory=frozenset)
     thinned: frozenset[tuple[str, int]] = field(default_factory=frozenset)
+    backends: frozenset[str] = field(default_factory=frozenset)
 
     def __bool__(self) -> bool:
         return any(asdict(self).values())
@@ -224,6 +227,12 @@ table inet {name} {{
   set mute_at6 {{ type ipv6_addr . inet_service; flags timeout; }}
   set thinned4 {{ type ipv4_addr; flags timeout; }}
   set thinned6 {{ type ipv6_addr; flags timeout; }}
+  set backends4 {{ type ipv4_addr; flags timeout; }}
+  set backends6 {{ type ipv6_addr; flags timeout; }}
+  chain backend {{
+    tcp dport {node_port} return
+    meta l4proto {{ tcp, udp }} drop
+  }}
   chain thin {{
   }}
   chain mute {{
@@ -252,6 +261,8 @@ table inet {name} {{
     ip6 saddr @mute6 jump mute
     ip saddr @away4 tcp dport {node_port} drop
     ip6 saddr @away6 tcp dport {node_port} drop
+    ip saddr @backends4 jump backend
+    ip6 saddr @backends6 jump backend
     meta l4proto {{ tcp, udp }} jump ports
     ip saddr @thinned4 jump thin
     ip6 saddr @thinned6 jump thin
@@ -335,6 +346,7 @@ class _Chains:
         `family` is 0 for IPv4, 1 for IPv6. `payload` is the u32 expression that matches TCP packets with data.
         """
         lost, mute, away = (_by_family(who)[family] for who in (blocked.lost, blocked.mute, blocked.away))
+        backends = _by_family(blocked.backends)[family]
         lines = [
             "*filter",
             *(f":{chain} - [0:0]" for chain in self.names),
@@ -349,6 +361,8 @@ class _Chains:
             *(f"-A {self._input} -s {address} -j {self._mute}" for address in mute),
             *(f"-A {self._input} -s {address} -p tcp --dport {self._node_port} -j DROP" for address in away),
             *(f"-A {self._away} -d {address} -p tcp --sport {self._node_port} -j DROP" for address in away),
+            *(f"-A {self._input} -s {address} -p tcp ! --dport {self._node_port} -j DROP" for address in backends),
+            *(f"-A {self._input} -s {address} -p udp -j DROP" for address in backends),
             *(f"-A {self._input} {packets} -j DROP" for packets in _of_ports(blocked.lost_at, family)),
             *(f"-A {self._input} {packets} -j {self._mute}" for packets in _of_ports(blocked.mute_at, family)),
             "COMMIT",

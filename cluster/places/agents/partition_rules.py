@@ -20,6 +20,8 @@ class Cuts:
         self._port_cuts: frozenset[PortCut] = frozenset()
         self._clients: dict[str, frozenset[str]] = {}
         self._losses: dict[Link, float] = {}
+        #: The addresses of the other services that nodes may depend on. They stay on the side of the majority.
+        self.backends: frozenset[str] = frozenset()
 
     def __bool__(self) -> bool:
         return bool(self._links or self._port_cuts or self._clients or self._losses)
@@ -91,4 +93,5 @@ class Cuts:
                 for link, share in self._losses.items()
                 if link.target == name
             ),
+            self.backends if 2 * len(silent) >= len(self._ports) else frozenset(),
         )

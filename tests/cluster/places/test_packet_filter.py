@@ -19,8 +19,9 @@ BLOCKED = Blocked(
     frozenset({"192.0.2.2", "2001:db8::2"}),
     lost_at=frozenset({("192.0.2.3", 4321), ("2001:db8::3", 4321)}),
     mute_at=frozenset({("192.0.2.4", 4321), ("2001:db8::4", 4321)}),
+    backends=frozenset({"192.0.2.5", "2001:db8::5"}),
 )
-ADDRESSES = {*BLOCKED.lost, *BLOCKED.mute, *(address for address, _ in BLOCKED.lost_at | BLOCKED.mute_at)}
+ADDRESSES = {*BLOCKED.lost, *BLOCKED.mute, *BLOCKED.backends, *(one for one, _ in BLOCKED.lost_at | BLOCKED.mute_at)}
 
 pytestmark = needs(None if os.geteuid() == 0 else "only root may filter packets")
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import time
 import uuid
 
@@ -14,6 +15,7 @@ from cluster.places.docker import clock
 from cluster.places.docker.compose.place import ComposePlace
 from cluster.places.docker.engine import NODE_ROLE
 from cluster.readiness import await_ready
+from cluster.systems.base import Address
 from cluster.systems.redis import Redis
 from cluster.systems.server import ask
 from tests.cluster.systems import server_clocks
@@ -76,6 +78,29 @@ async def test_a_project_keeps_its_settings_and_its_faults(tmp_path, monkeypatch
     assert not any((tmp_path / "data").iterdir())
     assert not (tmp_path / "absent").exists()
     assert "Redis server v=" in (tmp_path / "run/services/setup/node.log").read_text()
+
+
+async def test_an_isolated_node_loses_its_store_but_stays_reachable_for_a_load_balancer(tmp_path):
+    service = {"image": team.redis_image(), "command": "--protected-mode no --save ''"}
+    (tmp_path / "compose.yaml").write_text(json.dumps({"services": dict.fromkeys(("a", "b", "c", "store"), service)}))
+    deployment = Deployment((str(tmp_path / "compose.yaml"),), services=("a", "b", "c"))
+    place = ComposePlace(Redis(), ("a", "b", "c"), tmp_path / "run", deployment)
+
+    async def reaches(source, target):
+        await ask(source, PATIENCE_S, b"SET k v\r\n", until=b"\n")
+        copy = f"MIGRATE {target.host} {target.port} k 0 2000 COPY REPLACE\r\n"
+        return await ask(source, PATIENCE_S, copy.encode(), until=b"\n") == b"+OK\r\n"
+
+    await place.start()
+    try:
+        await serving(place)
+        a, b, store = place.address("a"), place.address("b"), Address((await place.other_services())["store"], 6379)
+        await place.set_cuts(link for other in "bc" for link in (Link("a", other), Link(other, "a")))
+        assert [await reaches(*pair) for pair in ((a, store), (b, store), (store, a))] == [False, True, True]
+        await place.set_cuts([Link("a", "b"), Link("b", "a")])
+        assert await reaches(a, store)
+    finally:
+        await place.close()
 
 
 async def serving(place):

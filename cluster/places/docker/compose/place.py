@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import tarfile
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from copy import deepcopy
 from pathlib import Path
 
@@ -137,11 +137,23 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         return self._status_addresses.get(node) or self.client_address(node)
 
     async def directory(self) -> Directory:
+        nodes = {node: network.inner for node, network in self._networks.by_node.items()}
+        return directory_of(nodes, await self._running_hosts(), reachable=self._networks.direct)
+
+    async def other_services(self) -> dict[str, str]:
+        names = {name for name, *_ in self._others}
+        return {host.service: host.address for host in await self._running_hosts() if host.service in names}
+
+    async def set_cuts(self, links: Iterable[Link]) -> None:
+        # Stateless replicas never talk to each other, so cutting only their links would show nothing.
+        self._agents.set_backends((await self.other_services()).values())
+        await super().set_cuts(links)
+
+    async def _running_hosts(self) -> list[Host]:
         if self._hosts is None:
             assert self._engine is not None
             self._hosts = await self._engine.call("the containers could not be inspected", self._inspect_hosts)
-        nodes = {node: network.inner for node, network in self._networks.by_node.items()}
-        return directory_of(nodes, self._hosts, reachable=self._networks.direct)
+        return self._hosts
 
     def _inspect_hosts(self) -> list[Host]:
         agents = [(self._services[node], network.container) for node, network in self._networks.by_node.items()]
