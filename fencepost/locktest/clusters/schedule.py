@@ -131,10 +131,10 @@ class _Schedule:
             cause, placement = attribute(attempt, built, planned.fault, self._findings.by_cause.keys())
             self._findings.by_cause[cause].append(attempt)
             if cause.promised:
-                await self._confirm(cause, planned, built, placement)
                 if is_safety(cause.claim) and not self._findings.root_of(cause) and not self._distrusts_forks:
-                    self._findings.confirmed[cause] = attempt
+                    self._findings.confirmed[cause] = attempt  # at once, in case the test is interrupted
                     self._unrepeated.add(cause)
+                await self._confirm(cause, planned, built, placement)
         elif planned.fault.deposes and attempt.history is not None and attempt.outcome.results is not None:
             evidence = Evidence(attempt.history, attempt.outcome.results, attempt.outcome.folder.wire)
             self._interrupting |= {planned.fault} if built.interrupted(evidence) else set()
