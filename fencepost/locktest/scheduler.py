@@ -118,6 +118,8 @@ class Scheduler:
         self._starved = self._unclear = 0
         self._group = asyncio.TaskGroup()
         self._traces: dict[str, asyncio.Task[Attempt]] = {}
+        #: The confirmation of each case's violation, by the case's name.
+        self._reruns: dict[str, asyncio.Task[None]] = {}
         self._open: dict[asyncio.Task[Attempt], Case] = {}
         self._wanted: Callable[[Case], bool] = lambda _: True
 
@@ -140,10 +142,24 @@ class Scheduler:
     async def _unusable(self) -> str | None:
         """Return the reason if the lock fails even without faults, which makes further cases pointless; else None."""
         state, reason = state_of(await self._traces[baseline_cases.ACQUIRE.name])
-        if state in (State.NOT_EXERCISED, State.ERROR, State.BROKEN):
+        if state in (State.NOT_EXERCISED, State.ERROR):
+            return reason
+        if state is State.BROKEN and await self._fails(baseline_cases.ACQUIRE):
             return reason
         contended = await self._traces.get(baseline_cases.REFUSED.name, self._traces[baseline_cases.WAIT.name])
         return None if set(contended.violated).isdisjoint(EXCLUSION) else state_of(contended)[1]
+
+    async def _fails(self, situation: Situation) -> bool:
+        """Return whether a situation fails without any fault.
+
+        A lesser violation that no rerun repeats is a race. Other cases may expose that better, so they must still run.
+        """
+        attempt = await self._traces[situation.name]
+        rerun = self._reruns.get(attempt.case.name)
+        if rerun is None or not set(attempt.violated).isdisjoint(EXCLUSION):
+            return bool(attempt.violated)
+        await asyncio.wait({rerun})
+        return self._findings.is_confirmed(attempt) or self._findings.contradiction is not None
 
     def wants(self, case: Case) -> bool:
         """Return whether a case is still worth running after what has been found."""
@@ -186,13 +202,13 @@ class Scheduler:
 
     async def _enumerate(self, situation: Situation) -> None:
         self._findings.protocol[situation] = await self._requests(situation)
-        if not (await self._traces[situation.name]).violated:  # or every fault would be blamed for what needs none
+        if not await self._fails(situation):  # or every fault would be blamed for what needs none
             needed = (situation, baseline_cases.ACQUIRE, baseline_cases.WAIT)
             self._start_all(traced_cases.cases(self._subject, situation, await self._all_requests(needed)))
 
     async def _combine(self, situations: Sequence[Situation]) -> None:
         traces = await self._all_requests(situations)
-        sound = [one for one in situations if not (await self._traces[one.name]).violated]
+        sound = [one for one in situations if not await self._fails(one)]
         self._start_all(combined_cases.cases(self._subject, {one: traced_cases.marked(one, traces) for one in sound}))
 
     async def _all_requests(self, situations: Iterable[Situation]) -> traced_cases.Traces:
@@ -215,7 +231,7 @@ class Scheduler:
             cause = root_causes.cause_of(attempt)
             self._findings.by_cause[cause].append(attempt)
             if case.promised:
-                self._spawn(self._confirm(cause, case))
+                self._reruns[case.name] = self._group.create_task(self._confirm(cause, case))
         elif state_of(attempt)[0] is State.HELD:
             self._start_all(case.then)
         return attempt

@@ -4,7 +4,7 @@
   Compose project with fixed addresses cannot run twice.
 - A violation or an unclear result may mean that the cluster's state is damaged, so the next case gets a new cluster.
 - Too many holders, or another safety violation, is a failure even if no fresh cluster repeats it: the history is proof,
-  and many bugs of a cluster are races. Only a test that has seen its forked clients misbehave doubts that.
+  and many bugs of a cluster are races. It stays in doubt if an earlier case had too many holders only with forks.
 - Once a fault has exposed a violation, its other targets are skipped.
 - If the leader is unknown, each node gets its turn. The leader can evade that by moving, which shows: no turn
   interrupted the other nodes. If half of the faults did interrupt them, there is a leader, and the rest are repeated.
@@ -23,6 +23,7 @@ from dataclasses import replace
 
 from checker import Verdict
 from checker.claims import fencing
+from checker.claims.catalog import EXCLUSION
 from checker.severity import is_safety, worst_first
 from cluster.errors import PlaceError
 from fencepost.locktest.case_executor import Attempt, Executor
@@ -78,7 +79,7 @@ class _Schedule:
         #: The causes whose only evidence so far is from a shared cluster.
         self._unrepeated: set[Cause] = set()
         doubted = (one for one in findings.by_cause if one.promised and findings.root_of(one) is None)
-        self._distrusts_forks = plan.subject.forks and any(is_safety(one.claim) for one in doubted)
+        self._distrusts_forks = plan.subject.forks and any(one.claim in EXCLUSION for one in doubted)
 
     async def run(self) -> None:
         findings = self._findings

@@ -124,3 +124,10 @@ def test_a_violation_that_does_not_recur_is_unknown_and_ends_nothing(tmp_path):
 
 def test_a_basic_check_without_a_verdict_is_not_a_pass(tmp_path):
     assert result_of(tmp_path, {}, [CheckResult("a lock", "raised", CheckStatus.UNKNOWN)]).exit_code == 2
+
+
+@pytest.mark.parametrize(("first_acquires", "goes_on"), [([SLOW], True), (SLOW, False)])
+def test_only_a_confirmed_failure_of_the_first_acquire_ends_the_test(first_acquires, goes_on, tmp_path):
+    result = result_of(tmp_path, {"acquire": first_acquires})
+    assert any(case.name.startswith("acquire.") for case in result.cases) is goes_on
+    assert result.exit_code != 0
