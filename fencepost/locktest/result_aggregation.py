@@ -136,6 +136,6 @@ def _notes(findings: Findings) -> Iterator[str]:
     yield from (f"{one.tried}: {one.found}" for one in findings.basics if one.mark is CheckStatus.NOTE)
     for cause, attempt in findings.confirmed.items():
         if any(attempt is one for one in findings.by_cause[cause]):
-            yield f"{attempt.case.name} violated {cause.claim}, but no fresh cluster did; its repro may need many runs"
+            yield f"{attempt.case.name} was not repeated on a fresh cluster, so its repro may need several runs"
     if count := sum(starved(one) and not one.violated for one in findings.attempts):
         yield f"the machine was too busy during {counted(count, 'case')}, which can hide a violation; lower --jobs"
