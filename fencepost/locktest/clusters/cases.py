@@ -197,6 +197,10 @@ class Plan:
     def _requirements(self, round: Round, role: str | None) -> Iterator[Requirement]:
         held = [key for key in round.keys if key.placement == Placement(lock_states.HELD, inside=True)]
         yield _all_faults_took_effect
+        for key in round.keys:
+            if key.placement is not None and key.placement.state is lock_states.RACED:
+                races = [step.id for step in round.script.steps if step.key == key.name and step.id is not None]
+                yield requirements.contended(races)
         if round.fault.before(round.aim):
             yield _still_lagging
         yield requirements.granted(held[0].id("own"), "the holder")

@@ -116,7 +116,7 @@ def _expires(subject: LockUnderTest) -> bool:
 
 
 def _past_failover_s(script: ClusterScript) -> float:
-    """Return a lease that outlasts a failover. It is no longer, because the run must wait for a lost grant to end."""
+    """Return a lease that just outlasts a failover. The run must wait for a lost grant's lease to end."""
     return min(FAILOVER_S, script.fault_s)
 
 

@@ -202,3 +202,13 @@ def test_a_lag_counts_only_if_it_lasts_until_the_kill(caught_up):
     lines += [asks("during", 1, "fail held"), kill("heal"), kill("healed"), asks("after", 1, "fail held")]
     history = History.of(script.events("\n".join(lines)))
     assert (case.unmet(Evidence(history, None, Path())) is None) is not caught_up
+
+
+@pytest.mark.parametrize("together", [True, False])
+def test_the_case_without_a_fault_counts_only_if_its_clients_raced(together):
+    subject = subject_of(for_test("mongodb", LockTestSpec()))
+    case = Plan(subject, with_nodes(subject.base, 3)).shared(Planned(faults.NONE, None), {}).case
+    first, second = (f'{n} acquire k9 step="raced-race1-{n}"' for n in (1, 2))
+    race = [first, second, "1 ok", "2 fail held"] if together else [first, "1 ok", second, "2 fail held"]
+    history = History.of(script.events("\n".join([asks("own", 1, "ok", 0), *race, asks("after", 1, "fail held")])))
+    assert (case.unmet(Evidence(history, None, Path())) is None) is together
