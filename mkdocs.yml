@@ -43,8 +43,6 @@ nav:
   - Internals:
       - internals/architecture.md
       - internals/checker.md
-      - internals/kill-matrix.md
-      - internals/shrinking.md
   - Results:
       - findings.md
       - figures.md

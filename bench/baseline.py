@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 ROOT = Path(__file__).parents[1]
-REVISION = "40f672ab"
 
 
 class Usage(NamedTuple):
@@ -27,12 +26,15 @@ class Usage(NamedTuple):
 
 
 def add_option(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--against", default=REVISION, help=f"a git revision or another checkout (default: {REVISION})")
+    parser.add_argument("--against", help="also measure this git revision or checkout")
 
 
 @contextmanager
-def checkout(against: str) -> Iterator[Path]:
-    """Yield a directory with the code of `against`, with its bytecode cached as in an installed package."""
+def checkout(against: str | None) -> Iterator[Path | None]:
+    """Yield a directory with the code of `against`, if any, with its bytecode cached as in an installed package."""
+    if against is None:
+        yield None
+        return
     with tempfile.TemporaryDirectory() as folder:
         tree = Path(against).resolve() if Path(against, "fencepost").is_dir() else Path(folder)
         if tree == Path(folder):

@@ -1,5 +1,5 @@
-"""CPU time and peak memory of `fencepost check --fields` on text logs, compared with an earlier revision, and how
-quickly it refuses bad input. In the sparse log, 1% of the lines are grants or releases; in the dense log, all are.
+"""CPU time and peak memory of `fencepost check --fields` on text logs, and how quickly it refuses bad input. In the
+sparse log, 1% of the lines are grants or releases; in the dense log, all are.
 
 python -m bench.logs [--against REVISION|DIR] [--scale SHARE]
 
@@ -64,11 +64,12 @@ def main(arguments: list[str] | None = None) -> None:
     baseline.add_option(parser)
     parser.add_argument("--scale", type=float, default=1.0, help="multiplies the number of lines")
     chosen = parser.parse_args(arguments or [])
-    print(f"{'':<28}{'now':>17}{'before':>19}{'ratios':>14}")
+    if chosen.against:
+        print(f"{'':<28}{'now':>17}{'before':>19}{'ratios':>14}")
     with baseline.checkout(chosen.against) as earlier:
         for name, spacing, sizes, compared in LOGS:
             for size in sizes:
-                count, trees = round(size * chosen.scale), [ROOT, earlier] if size == compared else [ROOT]
+                count, trees = round(size * chosen.scale), [ROOT, earlier] if earlier and size == compared else [ROOT]
                 _print(f"{name}, {count:,} lines", *_measure(trees, _lines(count, spacing), 1))
     _print("refused: a 100 MB line", *_measure([ROOT], ["x" * 1_000_000] * 100, 254))
     _print("refused: runaway pattern", *_measure([ROOT], ["a" * 80 + "!\n"] * 1000, 254, pattern="(a|aa)+$"))

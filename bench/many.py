@@ -1,6 +1,5 @@
-"""`fencepost check` on a directory of 102 Jepsen logs of a cas register, with timeouts, compared with an earlier
-revision. That revision needs a command for each history, so its time is extrapolated from five; it is also timed on all
-of them within one process. The other figures are the minimum of three runs.
+"""`fencepost check` on a directory of 102 generated Jepsen logs of a cas register, on one key-value history, and
+`validate` on a long scenario. Each figure is the minimum of three runs.
 
 python -m bench.many [--against REVISION|DIR]
 """
@@ -8,7 +7,6 @@ python -m bench.many [--against REVISION|DIR]
 from __future__ import annotations
 
 import argparse
-import json
 import random
 import sys
 import tempfile
@@ -20,15 +18,7 @@ from bench.baseline import ROOT
 from checker.formats import edn
 from checker.search import Call
 
-HISTORIES, SAMPLE, RUNS = 102, 5, 3
-
-_IN_ONE_PROCESS = """
-import pathlib
-from fencepost.histories import check, external_formats
-reading = external_formats.reading("auto", [], [], None, "lock", "cas-register", False, 60, 2000)
-for path in sorted(pathlib.Path("logs").iterdir()):
-    print(check.check(check.request(path, None, None, False, reading), False)[0].verdict)
-"""
+HISTORIES, RUNS = 102, 3
 
 _SCENARIO = """place: sim
 time_limit: 3600s
@@ -68,35 +58,25 @@ def _least(tree: Path, arguments: Sequence[str], folder: Path, expected: int) ->
     return runs[0]._replace(wall_s=min(run.wall_s for run in runs), cpu_s=min(run.cpu_s for run in runs))
 
 
-def _print(name: str, now: baseline.Usage, wall_s: float, cpu_s: float) -> None:
-    print(f"{name:<30}{now.wall_s:>6.2f} s{now.cpu_s:>6.2f} s{wall_s:>8.2f} s{cpu_s:>6.2f} s{cpu_s / now.cpu_s:>8.1f}")
-
-
 def main(arguments: list[str] | None = None) -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     baseline.add_option(parser)
     against, check = parser.parse_args(arguments or []).against, ["-m", "fencepost", "check", "--model"]
-    print(f"{'':<30}{'now: wall':>8}{'CPU':>7}{'before':>10}{'CPU':>8}{'ratio':>8}")
+    rows = {
+        f"{HISTORIES} histories": ([*check, "cas-register", "logs"], 1),
+        "key-value, 50 clients": ([*check, "key-value", "kv.log"], 0),
+        "validate, 1,700 steps": (["-m", "fencepost", "validate", "long.yaml"], 0),
+    }
+    print(f"{'':<30}{'wall':>8}{'CPU':>8}")
     with baseline.checkout(against) as earlier, tempfile.TemporaryDirectory() as name:
         _write(folder := Path(name))
-        now = _least(ROOT, [*check, "cas-register", "logs", "--json"], folder, 1)
-        found = json.loads(now.output)["histories"]
-        each = [
-            baseline.run(earlier, [*check, "cas-register", one["path"]], folder, one["exit_code"])
-            for one in found[:SAMPLE]
-        ]
-        totals = (sum(run[part] for run in each) * HISTORIES / SAMPLE for part in (0, 1))
-        _print(f"{HISTORIES} histories", now, *totals)
-        before = baseline.run(earlier, ["-c", _IN_ONE_PROCESS], folder, 0)
-        if before.output.split() != [one["verdict"] for one in found]:
-            raise SystemExit("the revisions disagree about a verdict")
-        _print("  before, in one process", now, before.wall_s, before.cpu_s)
-        for row, command in {
-            "key-value, 50 clients": [*check, "key-value", "kv.log"],
-            "validate, 1,700 steps": ["-m", "fencepost", "validate", "long.yaml"],
-        }.items():
-            before = _least(earlier, command, folder, 0)
-            _print(row, _least(ROOT, command, folder, 0), before.wall_s, before.cpu_s)
+        for row, (command, exit_code) in rows.items():
+            now = _least(ROOT, command, folder, exit_code)
+            line = f"{row:<30}{now.wall_s:>6.2f} s{now.cpu_s:>6.2f} s"
+            if earlier:
+                before = _least(earlier, command, folder, exit_code)
+                line += f"   {against} needs {before.cpu_s / now.cpu_s:.1f} times the CPU"
+            print(line)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 """How far and how quickly each mutant's failure shrinks. The goal: at most 3 faults, 12 operations and 3 nodes in 2
 minutes.
 
-python -m bench.shrinking [--out docs/internals/shrinking.md [--resume]] [--scenario FILE] [MUTANT...]
+python -m bench.shrinking [--out bench/shrinking.md [--resume]] [--scenario FILE] [MUTANT...]
 
 It shrinks the run that found the mutant in the kill matrix, or the first failing run of another scenario, on one core,
 until the goal is reached or two CPU minutes have passed. Wall-clock seconds are also given, to show the machine's load.
@@ -35,7 +35,7 @@ SIMPLER = MappingProxyType({"older-term-commit": "short-reigns", "vote-not-persi
 SEEDS_MAX = 30
 
 #: The kill matrix, which names the run to shrink for each mutant.
-MATRIX = Path(__file__).parents[1] / "docs" / "internals" / "kill-matrix.json"
+MATRIX = Path(__file__).with_name("kill-matrix.json")
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +67,7 @@ class Row:
 
 
 def found(mutant: str) -> Scenario | None:
-    """Return the run that found the mutant according to `docs/internals/kill-matrix.json`."""
+    """Return the run that found the mutant according to `bench/kill-matrix.json`."""
     for row in json.loads(MATRIX.read_text(encoding="utf-8"))["rows"]:
         for hunt in row["hunts"]:
             if row["mutant"] == mutant and hunt["claims"] not in ([], ["harness"]):

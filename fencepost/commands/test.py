@@ -97,6 +97,7 @@ def run_test(
     """Test a lock by injecting each fault at each of its requests.
 
     Needs only an adapter. Says whether the lock is safe, and names the request and the line behind each failure.
+    On a cluster, such as a Compose project (--compose), it also restarts, pauses and partitions the nodes.
     """
     for path in filter(None, (junit_file, html_file, markdown_file)):
         # If this test is killed or refused, a CI server would publish the earlier result as its own.

@@ -85,7 +85,7 @@ def test_the_suite_can_be_loaded(tmp_path: Path) -> None:
         (FAULTS, "Triggers", MOMENT_FIELDS),
         (GUIDE, "Checks", CLAIMS),
         (GUIDE, "Coverage", MINIMUM_KEYS),
-        (DOCS / "internals/kill-matrix.md", "The kill matrix", [*TARGETED_SCENARIOS]),
+        (ROOT / "bench/kill-matrix.md", "The kill matrix", [*TARGETED_SCENARIOS]),
         (PYTHON, "`checker`", checker.__all__),
         (PYTHON, "`checker.search`", search.__all__),
         (PLACES, "Places", places.names()),

@@ -2,7 +2,7 @@ suite: nightly
 description: >-
   Every lockd scenario once, then again with fresh seeds until the time is up (--for), favouring those that take longest
   to find a bug; and a planted bug that must be found.
-# The weights are those at the end of docs/internals/kill-matrix.md.
+# The weights are those at the end of bench/kill-matrix.md.
 scenarios:
   - {scenario: mutex-kills, weight: 2}
   - {scenario: mutex-partitions, weight: 5}
