@@ -9,7 +9,7 @@ INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no
 # Let Python cache bytecode: each node and command is a process, and takes twice as long to start without it.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test test-fast test-all needs lint bench lock lowest clean
+.PHONY: demo test test-fast test-slow test-all needs lint bench lock lowest clean
 
 demo: .venv/runtime
 	$(BIN)/fencepost run workloads/scenarios/demo.yaml
@@ -21,6 +21,10 @@ test: needs
 # The tests that need no servers, containers or browser; tests/fast lists them as pytest arguments.
 test-fast: .venv/development
 	$(BIN)/python -m pytest -m "not slow and not containers" --numprocesses auto --dist loadgroup @tests/fast
+
+# The slow tests of one area; CONTRIBUTING.md lists the groups.
+test-slow: needs
+	$(BIN)/python -m pytest -rs --slow-group="$(GROUP)" --numprocesses 4 --dist worksteal
 
 test-all: needs
 	$(BIN)/python -m pytest

@@ -4,11 +4,13 @@ bench, docs        benchmarks print what they say; commands, examples and tables
 compatibility      what earlier releases stored, and what was written against them
 fuzz               random input for whatever reads bytes from outside; `corpus` has what was found
 test_layout        this map, and the rule on imports below
+test_slow_groups   every slow test is in a group
 
 What several suites use lies here at the top:
 
 conftest           what holds for all tests
 fast               the tests that need no servers, containers or browser, as pytest arguments
+slow_groups        the slow tests by area
 needs              the Debian packages that tests need; `install-needs` brings them
 needed             marks for what a machine may lack
 patience           waiting for what has to come

@@ -8,6 +8,8 @@ from collections.abc import Generator
 import pytest
 from hypothesis import HealthCheck, settings
 
+from tests.slow_groups import GROUPS, group_of
+
 # What tests share asserts as well, and says as much when that fails.
 pytest.register_assert_rewrite("tests.checker", "tests.cluster", "tests.fencepost", "tests.nemesis")
 
@@ -29,12 +31,25 @@ def long_budgets(monkeypatch: pytest.MonkeyPatch) -> None:
     budgets.lengthen(monkeypatch.setattr)
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Side by side, a file's tests stay together, and so do those with containers, which come first: they take
-    longest. Any of those may be the one that has to build an image."""
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--slow-group", choices=list(GROUPS), help="run only the slow tests of this area")
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Select a group of slow tests, and say which tests share a worker under `--dist loadgroup`.
+
+    A file's tests stay together, and so do those with containers, which come first because they take longest. Any of
+    those may be the one that has to build an image.
+    """
+    if group := config.getoption("--slow-group"):
+        chosen = {item for item in items if item.get_closest_marker("slow") and group_of(item.nodeid) == group}
+        config.hook.pytest_deselected(items=[item for item in items if item not in chosen])
+        items[:] = [item for item in items if item in chosen]
     for item in items:
         contained = item.get_closest_marker("containers") is not None
-        item.add_marker(pytest.mark.xdist_group("containers" if contained else item.path.name))
+        # Test hosts have their own records, so `fencepost clean` in another test leaves them alone.
+        worker = ("hosts" if group_of(item.nodeid) == "ssh" else "containers") if contained else item.path.name
+        item.add_marker(pytest.mark.xdist_group(worker))
         if contained and item.get_closest_marker("timeout") is None:
             item.add_marker(pytest.mark.timeout(1200))
     items.sort(key=lambda item: item.get_closest_marker("containers") is None)

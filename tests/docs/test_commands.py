@@ -64,7 +64,7 @@ def understand(line: str) -> None:
             parse(command_line(app), rest)
         case ["lockd", *rest]:
             parse(command_line(lockd.app), rest)
-        case ["make", target]:
+        case ["make", target, *_]:
             assert re.search(rf"^{target}:", (ROOT / "Makefile").read_text(), re.MULTILINE)
         case [program, *_]:
             assert program in OTHER_PROGRAMS

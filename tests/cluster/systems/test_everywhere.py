@@ -1,4 +1,4 @@
-"""Debian's servers at every place: they serve, survive a partition, and also work as `servers:`."""
+"""Debian's servers at each place: they serve, survive a partition, and also work as `servers:`."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def made(where: str, name: str, folder: Path) -> Iterator[Place]:
         yield LocalPlace(systems.create(name), nodes, folder)
     elif where == "docker":
         DockerPlace.prepare(print)
-        yield DockerPlace(systems.create(name, version=ssh_hosts.image(servers=name != "redis")), nodes, folder)
+        yield DockerPlace(systems.create(name, version=ssh_hosts.image()), nodes, folder)
     else:
         with ssh_hosts.lab(folder / "lab", len(nodes), servers=name != "redis") as lab:
             place = SshPlace(systems.create(name), nodes, folder / "run", hosts=lab.hosts)
@@ -53,7 +53,7 @@ def made(where: str, name: str, folder: Path) -> Iterator[Place]:
 
 def cells() -> Iterator[object]:
     for where in ("local", "docker", "ssh"):
-        for name in SERVERS:
+        for name in ["redis"] if where == "docker" else SERVERS:  # `test_fault_contract` runs the others in Docker
             marks = [] if (where, name) in QUICK else [pytest.mark.slow]
             if where != "local":
                 marks.append(pytest.mark.containers)

@@ -20,7 +20,7 @@ from tests.patience import PATIENCE_S, until
 
 pytestmark = [pytest.mark.containers, pytest.mark.timeout(900)]
 
-KILLS = 20
+KILLS = len(STAGES)
 REDIS = "image: {name: IMAGE, command: --protected-mode no --save '' --requirepass $PW}\nauth: {password: $PW}"
 
 

@@ -18,6 +18,8 @@ from tests.needed import needs
 SCENARIOS = Path(workloads.__file__).parent / "scenarios"
 #: An ensemble can't form through proxies, so there these are refused before anything starts.
 ON_ZOOKEEPER = ("read-write", "semaphore")
+#: Leaves out the scenarios that repeat the faults of others for many minutes.
+TIME_LIMIT_NS_MAX = 90 * 10**9
 
 
 def ends(files: list[Path], network: str, jobs: int, store: Path) -> dict[str, tuple[str, str]]:
@@ -29,20 +31,18 @@ def ends(files: list[Path], network: str, jobs: int, store: Path) -> dict[str, t
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(2 * 3600)
+@pytest.mark.timeout(1800)
 @needs(privileges.unsupported())
-def test_every_shipped_scenario_ends_alike_on_both_networks(tmp_path: Path) -> None:
-    longest_first = sorted(SCENARIOS.glob("*.yaml"), key=lambda file: -scenario.load(file).time_limit_ns)
-    ended = {}
-    for network in NAMES:
-        ended[network] = ends(longest_first, network, 2, tmp_path / network)
-        # Too little happened in these, which is no verdict: they get the machine for themselves.
-        if short := [SCENARIOS / f"{name}.yaml" for name, end in ended[network].items() if end[0] == "coverage"]:
-            ended[network] |= ends(short, network, 1, tmp_path / network)
-    for name in ON_ZOOKEEPER:
-        assert "need addresses of their own" in ended["proxies"].pop(name)[1]
+@pytest.mark.parametrize("network", NAMES)
+def test_every_shipped_scenario_ends_alike_on_both_networks(network: str, tmp_path: Path) -> None:
+    limits_ns = {file: scenario.load(file).time_limit_ns for file in SCENARIOS.glob("*.yaml")}
+    files = sorted((file for file in limits_ns if limits_ns[file] <= TIME_LIMIT_NS_MAX), key=limits_ns.__getitem__)
+    ended = ends(files[::-1], network, 2, tmp_path)
+    # Too little happened in these, which is no verdict: they run again, one at a time.
+    if short := [SCENARIOS / f"{name}.yaml" for name, end in ended.items() if end[0] == "coverage"]:
+        ended |= ends(short, network, 1, tmp_path)
+    for name in ON_ZOOKEEPER if network == "proxies" else ():
+        assert "need addresses of their own" in ended.pop(name)[1]
     # To pass is to violate exactly what the scenario expects. Whether a clock that jumps meets a holder, and so makes a
     # claim unknown, is chance on either network.
-    assert [
-        (network, name, end) for network in NAMES for name, end in ended[network].items() if end[0] != "passed"
-    ] == []
+    assert {name: end for name, end in ended.items() if end[0] != "passed"} == {}

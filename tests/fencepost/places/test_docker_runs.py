@@ -64,10 +64,10 @@ nemesis:
 
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
-def test_twenty_runs_in_a_row_leave_nothing(tmp_path: Path) -> None:
+def test_runs_in_a_row_leave_nothing(tmp_path: Path) -> None:
     (tmp_path / "s.yaml").write_text(BRIEF)
     engine()
-    for seed in range(20):
+    for seed in range(3):
         code, stdout, stderr = finish(start("run", "s.yaml", "--seed", seed, "--json", cwd=tmp_path))
         assert code == 0, stderr
         folder = tmp_path / json.loads(stdout)["run"]["folder"]

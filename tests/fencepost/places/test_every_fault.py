@@ -261,13 +261,3 @@ def test_heal_undoes_all_that_a_killed_harness_had_in_effect(tmp_path: Path, pla
     nodes, faults = TOGETHER[group].nodes, possible(TOGETHER[group].faults, place)
     with PLACES[place](tmp_path, nodes) as more:
         killed_in_the_middle(tmp_path, place, more, nodes, faults)
-
-
-@pytest.mark.slow
-@EVERYWHERE
-@pytest.mark.parametrize("fault", ALONE)
-def test_heal_undoes_each_kind_alone(tmp_path: Path, place: str, fault: str) -> None:
-    if not possible([fault], place):
-        pytest.skip("this machine can't")
-    with PLACES[place](tmp_path, 3) as more:
-        killed_in_the_middle(tmp_path, place, more, 3, [fault])

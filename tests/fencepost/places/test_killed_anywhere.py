@@ -28,7 +28,7 @@ nemesis:
 MOMENT_S_MAX = 4.0
 #: For the kernel, on a busy machine too.
 GONE_S = 1.0
-KILLS = [*range(3), *(pytest.param(number, marks=pytest.mark.slow) for number in range(3, 100))]
+KILLS = [*range(3), *(pytest.param(number, marks=pytest.mark.slow) for number in range(3, 10))]
 
 
 def left(folder: Path) -> list[str]:

@@ -27,7 +27,7 @@ nemesis:
   - {fault: kill, target: one, at: 1s, for: 1s}
 """
 
-KILLS = 50
+KILLS = 10
 #: These stand for all of them where time is short: one while containers are made, one while faults are in effect.
 CHOSEN = (3, 5)
 

@@ -1,0 +1,36 @@
+"""Every slow test runs in some group, and contributors can find that group."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from tests.slow_groups import GROUPS, group_of
+
+TESTS = Path(__file__).parent
+
+
+def test_every_file_with_slow_tests_has_a_group():
+    slow = [file for file in TESTS.rglob("test_*.py") if re.search(r"mark\.slow\b", file.read_text("utf-8"))]
+    assert slow
+    assert [file for file in slow if group_of(file.relative_to(TESTS).as_posix()) is None] == []
+
+
+@pytest.mark.parametrize(
+    ("test_id", "group"),
+    [
+        ("tests/cluster/systems/test_a.py::test_it[etcd-ssh]", "ssh"),
+        ("tests/fencepost/places/test_a.py::test_it[ssh]", "ssh"),
+        ("tests/cluster/systems/test_a.py::test_it[etcd-docker]", "servers-in-docker"),
+        ("tests/cluster/systems/test_a.py::test_it[etcd-local]", "servers"),
+        ("tests/new_area/test_a.py::test_it", None),
+    ],
+)
+def test_a_test_belongs_to_the_first_group_that_matches(test_id, group):
+    assert group_of(test_id) == group
+
+
+def test_the_contributors_guide_lists_every_group():
+    assert set(re.findall(r"(?m)^\| `([a-z-]+)` \|", (TESTS.parent / "CONTRIBUTING.md").read_text("utf-8"))) == set(
+        GROUPS
+    )
