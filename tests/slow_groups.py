@@ -4,6 +4,10 @@ from fnmatch import fnmatchcase
 
 #: Patterns for the start of a test's ID, without `tests/`. A test belongs to the first group that matches.
 GROUPS = {
+    "smoke": (
+        "fencepost/locktest/test_command.py::test_a_whole_test_",
+        "fencepost/clusters/test_cluster_cases_in_compose.py::test_a_failure_on_the_shared_cluster_",
+    ),
     "ssh": ("cluster/places/ssh/", "fencepost/places/test_ssh_runs.py", "*[[-]ssh]"),
     "servers-in-docker": ("cluster/systems/*-docker]", "cluster/systems/*::test_containers_"),
     "servers": ("cluster/systems/",),

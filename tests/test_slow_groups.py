@@ -11,7 +11,7 @@ TESTS = Path(__file__).parent
 
 
 def test_every_file_with_slow_tests_has_a_group():
-    slow = [file for file in TESTS.rglob("test_*.py") if re.search(r"mark\.slow\b", file.read_text("utf-8"))]
+    slow = [file for file in TESTS.glob("*/**/test_*.py") if re.search(r"mark\.slow\b", file.read_text("utf-8"))]
     assert slow
     assert [file for file in slow if group_of(file.relative_to(TESTS).as_posix()) is None] == []
 
@@ -28,6 +28,12 @@ def test_every_file_with_slow_tests_has_a_group():
 )
 def test_a_test_belongs_to_the_first_group_that_matches(test_id, group):
     assert group_of(test_id) == group
+
+
+@pytest.mark.parametrize("start", GROUPS["smoke"])
+def test_the_slow_tests_that_ci_runs_exist(start):
+    file, _, name = start.partition("::")
+    assert f"@pytest.mark.slow\ndef {name}" in (TESTS / file).read_text("utf-8")
 
 
 def test_the_contributors_guide_lists_every_group():

@@ -17,8 +17,6 @@ from cluster.places.docker import image_build
 from cluster.places.docker.engine import RUN_LABEL
 from tests.docker_engine import engine
 
-pytestmark = pytest.mark.containers
-
 
 def test_the_content_is_the_package_and_what_nodes_import() -> None:
     found = content.read()
@@ -77,6 +75,7 @@ def test_an_import_that_nobody_provides_is_told_of(monkeypatch: pytest.MonkeyPat
         content.read()
 
 
+@pytest.mark.containers
 def test_an_image_that_is_there_is_not_built_again() -> None:
     client, said = engine(), list[str]()
     image = image_build.ensure(client, said.append)
@@ -84,6 +83,7 @@ def test_an_image_that_is_there_is_not_built_again() -> None:
     assert image not in image_build.outdated(client)
 
 
+@pytest.mark.containers
 def test_the_image_runs_every_part_of_a_node() -> None:
     image = image_build.ensure(engine(), print)
 
@@ -100,6 +100,7 @@ def test_the_image_runs_every_part_of_a_node() -> None:
     assert len(tools.splitlines()) == 4
 
 
+@pytest.mark.containers
 def test_a_base_that_can_be_had_nowhere_is_told_of(monkeypatch: pytest.MonkeyPatch) -> None:
     said = list[str]()
     monkeypatch.setattr(image_build, "bases", lambda _: [])

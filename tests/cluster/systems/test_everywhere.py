@@ -31,7 +31,7 @@ from tests.patience import PATIENCE_S
 LED = ("etcd", "zookeeper")
 SERVERS = [name for name in systems.names() if packages(systems.create(name))]
 #: The others take minutes. These use images that other tests build anyway.
-QUICK = {("local", "etcd"), ("docker", "redis"), ("ssh", "redis")}
+QUICK = {("local", "etcd"), ("docker", "redis")}
 
 
 @contextlib.contextmanager

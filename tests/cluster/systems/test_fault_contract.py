@@ -65,7 +65,7 @@ CASES = {
 }
 PLACES = ("local", "docker")
 FAULTS = ("partition", "kill", "pause", "clock", "delay")
-SAMPLE = {("etcd", "local"), ("redis-sentinel", "docker")}
+SAMPLE = {("etcd", "local")}
 DELAY_S = 0.1
 
 

@@ -37,6 +37,7 @@ def on_both_images(folder, *words):
     return [process.returncode for process in started], outputs
 
 
+@pytest.mark.slow
 def test_a_restart_exposes_a_token_counter_that_snapshots_lack(tmp_path, monkeypatch):
     monkeypatch.setenv("LOCKD_IMAGE", "unused")
     subject = subject_of(for_test(ADAPTER, LockTestSpec(lease_ms=2000)))

@@ -27,7 +27,7 @@ services:
 """
 
 
-@pytest.fixture(params=["installed", "current"])
+@pytest.fixture(params=["installed", pytest.param("current", marks=pytest.mark.slow)])
 def compose(request, monkeypatch):
     if request.param == "current":
         use_current_compose(monkeypatch)

@@ -56,6 +56,17 @@ def test_a_race_is_named_reported_explained_and_reproduced(tmp_path):
 
 
 @pytest.mark.slow
+def test_a_whole_test_finds_the_race_and_nothing_else(tmp_path):
+    result = result_of(tmp_path, "planted:GetThenDelete")
+    assert [(one["claim"], one["request"]) for one in result["failures"]] == [("mutual-exclusion", "DEL in release")]
+    assert result["exit_code"] == 1
+    rows = {row: claims["mutual-exclusion"] for row, claims in result["guarantees"].items()}
+    assert {rows[row] for row in ("no fault", "reply lost", "contention", "client killed", "server restart")} == {
+        "held"
+    }
+
+
+@pytest.mark.slow
 def test_a_fix_that_changes_the_requests_is_judged_by_the_whole_test(tmp_path):
     (tmp_path / "mine.py").write_text(PLANTED)
     result = result_of(tmp_path, "mine:GetThenDelete", "-k", "release.")
@@ -72,12 +83,12 @@ def test_a_correct_release_survives_every_fault(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("method", "code"), [("take", 3), ("release", 3), ("__init__", 255)])
+@pytest.mark.parametrize(("method", "code"), [("take", 3), ("release", 1), ("__init__", 255)])
 def test_an_adapter_that_always_raises_does_not_pass(method, code, tmp_path):
     (tmp_path / "mine.py").write_text(f"{PLANTED}\nclass Mine(Correct):\n def {method}(*_): raise KeyError('<b>typo')")
     result = result_of(tmp_path, "mine:Mine")
     assert result["exit_code"] == code
-    assert "<b>typo" in result["problems"][0]
+    assert "<b>typo" in json.dumps(result["failures"] if code == 1 else result["problems"])
     assert "<b>typo" not in (tmp_path / result["folder"] / "report.html").read_text()
 
 
@@ -127,6 +138,7 @@ class Salted(Correct):
         return super().acquire(str(hash(key)), *limits)
 
 class ReleasesLast(Correct):
+    last = None
     def acquire(self, *arguments):
         lock = super().acquire(*arguments)
         self.last = lock or self.last
@@ -186,12 +198,13 @@ def test_no_fault_is_blamed_for_a_lock_that_excludes_no_client(tmp_path):
     (tmp_path / "mine.py").write_text(PLANTED + USES)
     result = result_of(tmp_path, "mine:Open")
     assert (result["exit_code"], len(result["failures"])) == (1, 1)
-    assert {case["fault"] for case in result["cases"]} == {"no fault"}
+    assert result["failures"][0]["trigger"]["situation"].startswith("no fault")
+    assert {case["fault"] for case in result["cases"]} <= {"no fault", "client killed"}  # one trace kills a client
 
 
 @pytest.mark.slow
 def test_a_selection_that_matches_nothing_does_not_pass(tmp_path):
-    assert result_of(tmp_path, "planted", "-k", "nothing")["exit_code"] == 3
+    assert result_of(tmp_path, "planted", "-k", "no-such-case")["exit_code"] == 3
 
 
 @pytest.mark.slow

@@ -111,6 +111,7 @@ def killed(tmp_path: Path) -> Iterator[Path]:
             docker_engine.remove(engine(), run)
 
 
+@pytest.mark.slow
 def test_a_harness_that_is_killed_leaves_nothing(tmp_path: Path) -> None:
     engine()
     (tmp_path / "s.yaml").write_text(LASTING)

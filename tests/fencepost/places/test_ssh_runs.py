@@ -13,7 +13,7 @@ import yaml
 
 from cluster.places.ssh import cleanup_records
 from tests import ssh_hosts
-from tests.fencepost.remote_runs import LASTING, actions, faults_shown, shortened
+from tests.fencepost.remote_runs import LASTING, actions, faults_shown
 from tests.fencepost.started import ROOT, finish, history_has, start
 from tests.patience import until
 from tests.ssh_hosts import Lab
@@ -38,10 +38,9 @@ def hosts(lab: Lab, tmp_path: Path) -> Iterator[Path]:
     assert cleanup_records.find() == []
 
 
-def run_demo(tmp_path: Path, hosts: Path, *, whole: bool) -> None:
+@pytest.mark.slow
+def test_the_demo_is_valid_on_hosts_and_every_fault_has_evidence(tmp_path: Path, hosts: Path) -> None:
     scenario = yaml.safe_load((ROOT / "workloads" / "scenarios" / "demo.yaml").read_text())
-    if not whole:
-        scenario = shortened(ROOT / "workloads" / "scenarios" / "demo.yaml")
     (tmp_path / "demo.yaml").write_text(yaml.safe_dump(scenario))
     process = start("run", "demo.yaml", "--place", "ssh", "--hosts", hosts, "--json", cwd=tmp_path, long_budgets=True)
     code, stdout, stderr = finish(process, SECONDS)
@@ -49,22 +48,12 @@ def run_demo(tmp_path: Path, hosts: Path, *, whole: bool) -> None:
     assert (code, document["verdict"]) == (0, "valid"), stderr
     folder = (tmp_path / document["run"]["folder"]).resolve()
     assert document["coverage"]["faults"] == faults_shown(folder)
-    if whole:
-        assert document["coverage"]["faults"] == len(scenario["nemesis"])
+    assert document["coverage"]["faults"] == len(scenario["nemesis"])
     assert {path.name for path in (folder / "nodes").iterdir() if path.is_dir()} == {"n1", "n2", "n3", "n4", "n5"}
     for node in ("n1", "n2", "n3", "n4", "n5"):
         assert "event=started" in (folder / "nodes" / node / "node.log").read_text()
         assert "filtering with nft" in (folder / "nodes" / node / "agent.log").read_text()
         assert any((folder / "nodes" / node / "data").iterdir())
-
-
-def test_the_demo_is_valid_on_hosts_and_every_fault_has_evidence(tmp_path: Path, hosts: Path) -> None:
-    run_demo(tmp_path, hosts, whole=False)
-
-
-@pytest.mark.slow
-def test_the_whole_demo_is_valid_on_hosts(tmp_path: Path, hosts: Path) -> None:
-    run_demo(tmp_path, hosts, whole=True)
 
 
 class Lasting:
@@ -175,6 +164,7 @@ def test_a_run_whose_connections_were_lost_heals_by_itself(lasting: Lasting, lab
     assert not [value for value in told if "no probe passed" in value["evidence"]]
 
 
+@pytest.mark.slow
 def test_doctor_tells_of_each_host(lab: Lab, hosts: Path, tmp_path: Path) -> None:
     code, stdout, stderr = finish(start("doctor", "--hosts", hosts, "--json", cwd=tmp_path), SECONDS)
     assert code == 0, stderr
