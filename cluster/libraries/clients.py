@@ -273,6 +273,13 @@ class LibraryClients:
         self._down -= set(names)
         await all_of(self._start(name) for name in names)
 
+    async def use_lease(self, lease_s: float) -> None:
+        """Restart the clients whose adapters were given another `server.lease_s`. Raises PlaceError."""
+        names = [name for name, server in self._servers.items() if server.lease_s != lease_s]
+        self._servers = {name: replace(server, lease_s=lease_s) for name, server in self._servers.items()}
+        await self.kill(names)
+        await self.restart(names)
+
     async def discard(self, name: str) -> None:
         """Replace the client's process. If the new one does not start, `connect` tries again."""
         await self.kill([name])

@@ -99,8 +99,6 @@ def try_adapter(
         promises = adapters.promised(found)
     except (UnknownNameError, PromiseError) as problem:
         raise UserError(str(problem)) from problem
-    if found.makes_locks:
-        raise UserError(f"{library} is a function, whose locks accept no wait timeout; `try` needs an adapter class")
     scenario = adapter_scenario(library, LockTestSpec(), system, compose)
     scenario = replace(scenario, version=INSTALLED if installed else None)
     promises = adapters.promises(scenario) or promises

@@ -3,6 +3,9 @@
 Most adapter mistakes show without any fault: an exception instead of None, seconds confused with milliseconds, a lock
 that is not exclusive. Each check uses its own key, so a stuck lock does not affect the others. Timings are reported,
 but count as wrong only if a busy machine cannot explain them.
+
+An adapter may take its lease from each call or from `server.lease_s`, so the two always agree. The clients are
+restarted between the checks that need a lease to outlast them and those that wait for one to end.
 """
 
 from __future__ import annotations
@@ -15,11 +18,12 @@ from enum import StrEnum
 
 from checker import Promises
 from checker.claims import acquire_timeouts, availability, mutual_exclusion
-from checker.error_reasons import GAVE_UP, HELD, RAISED
+from checker.error_reasons import GAVE_UP, HELD, RAISED, REASON, Reason
 from checker.faults.exemptions import RENEWED_WITH_LEFT
 from checker.operations import STEPPED_DOWN
 from checker.promises import OF_SEVERAL, Lease, missing
 from cluster.errors import PlaceError
+from cluster.libraries.adapter_metadata import Adapter
 from cluster.libraries.clients import LibraryClient, LibraryClients
 from cluster.systems.base import UNABLE, NodeUnreachable, Outcome
 
@@ -72,17 +76,26 @@ class CheckResult:
     promise: str | None = None
 
 
+def first_lease_s(adapter: Adapter, short_lease_s: float = SHORT_LEASE_S) -> float:
+    """Return the lease of the first checks. A candidate may have to wait for its predecessor's lease to expire."""
+    return short_lease_s if adapter.form == "election" else max(LONG_LEASE_S, short_lease_s)
+
+
 class AdapterChecks:
     """Runs the checks on clients that have already started.
 
-    Afterwards `lease` is the observed expiry behaviour, as a value of `Promises.lease`, or None if it is unknown.
+    `short_lease_s` is the lease of the checks that wait for an expiry. Afterwards `lease` is the observed expiry
+    behaviour, as a value of `Promises.lease`, or None if it is unknown.
     """
 
-    def __init__(self, clients: LibraryClients, promises: Promises) -> None:
+    def __init__(self, clients: LibraryClients, promises: Promises, short_lease_s: float = SHORT_LEASE_S) -> None:
         self._clients = clients
         self._promises = promises
         self._unpromised = clients.adapter.unpromised
         self._timely = "timely" not in self._unpromised and not clients.adapter.makes_locks
+        self._election = clients.adapter.form == "election"
+        self._short_s = short_lease_s
+        self._lease_s = first_lease_s(clients.adapter, short_lease_s)
         self._keys = 0
         self._tokens: list[int] = []
         self._acquired = False
@@ -91,6 +104,7 @@ class AdapterChecks:
 
     async def run(self) -> AsyncIterator[CheckResult]:
         """Yield the result of each check. Stop early if even a free lock cannot be acquired."""
+        await self._use_lease(self._lease_s)
         first = await self._free_lock()
         if self._promises.permits > 1 and self._acquired:
             yield self._permits()
@@ -104,14 +118,23 @@ class AdapterChecks:
             self._waiter_is_served,
             self._second_release,
             self._renewal,
+            *([self._readers] if self._promises.shared else []),
             self._lease,
             self._dead_waiter,
-            *([self._readers] if self._promises.shared else []),
         ):
             async for answer in question():
                 yield answer
         if self._tokens:
             yield self._increase()
+
+    async def blocks(self) -> bool:
+        """Return whether an acquire that is asked not to wait is still waiting when the holder releases the lock."""
+        await self._use_lease(self._lease_s)
+        return (await self._contend(await self._key(), wait_s=0))[0] is None
+
+    async def _use_lease(self, lease_s: float) -> None:
+        self._lease_s = lease_s
+        await self._clients.use_lease(lease_s)
 
     async def _free_lock(self) -> CheckResult:
         key = await self._key()
@@ -252,15 +275,16 @@ class AdapterChecks:
 
     async def _lease(self) -> AsyncIterator[CheckResult]:
         """Check whether an unreleased lock expires and, if not, whether it ends when its client is killed."""
-        key, what = await self._key(), f"an unreleased lock (lease {SHORT_LEASE_S:g} s)"
-        before = time.monotonic()
-        first, _ = await self._acquire(0, key, lease_s=SHORT_LEASE_S)
-        late_s = SHORT_LEASE_S * (self._promises.expiry_factor or 1) + LATE_S
+        await self._use_lease(self._short_s)
+        before = time.monotonic()  # other permits that ignore the lease of their call may expire first
+        key, what = await self._key(lasting=True), f"an unreleased lock (lease {self._short_s:g} s)"
+        first, _ = await self._acquire(0, key)
+        late_s = self._short_s * (self._promises.expiry_factor or 1) + LATE_S
         free, answer = await self._free_after(before, key, late_s)
         if unclear := _unclear(what, first, answer):
             yield unclear
             return
-        if free is not None and free < SHORT_LEASE_S * 0.9:
+        if free is not None and free < self._short_s * 0.9:
             yield self._overlap(what, f"was granted to another client after {free:.1f} s, before it expired")
             return
         if free is not None:
@@ -274,6 +298,7 @@ class AdapterChecks:
             elif lost.type == "ok":
                 yield CheckResult("the holder of the expired lock", "is told that it has lost the lock")
             return
+        await self._client(1)
         before = time.monotonic()
         await self._clients.kill([CLIENTS[0]])
         budget_s = max(
@@ -288,7 +313,7 @@ class AdapterChecks:
             yield self._promised(what, f"stays held, even {budget_s:g} s after its client is killed")
         else:
             # A renewed lock has part of its lease left. One that ends at once was tied to its connection.
-            seems: Lease = "session" if free < SHORT_LEASE_S * RENEWED_WITH_LEFT else "renewed"
+            seems: Lease = "session" if free < self._short_s * RENEWED_WITH_LEFT else "renewed"
             self.lease = self._promises.lease if self._promises.lease in ("renewed", "session") else seems
             yield self._promised(
                 what, f"stays while its client lives, and ends {free:.1f} s after the client is killed"
@@ -308,10 +333,16 @@ class AdapterChecks:
     async def _free_after(self, since: float, key: str, budget_s: float) -> tuple[float | None, Outcome]:
         """Return the seconds from `since` until another client acquires the lock (None if never), and its last answer.
 
-        It asks for the holder's lease, because some locks require all clients of a key to agree on one.
+        An acquire that can only block is ended with its process, and counts as refused. A second one follows within
+        the budget, because a waiter need not notice an expiry.
         """
+        may_block = not self._timely and not self._election
         while True:
-            outcome, _ = await self._acquire(1, key, lease_s=SHORT_LEASE_S)
+            left_s = since + budget_s - time.monotonic()
+            timeout_s = max(BLOCKED_S, left_s - BLOCKED_S) if may_block else TIMEOUT_S
+            outcome, _ = await self._acquire(1, key, timeout_s=timeout_s)
+            if may_block and (outcome.value or {}).get(REASON) == Reason.TIMEOUT:
+                outcome = Outcome("info", error=GAVE_UP)
             seconds = time.monotonic() - since
             if outcome.type == "ok":
                 await self._release(1, key, outcome)
@@ -322,6 +353,7 @@ class AdapterChecks:
 
     async def _dead_waiter(self) -> AsyncIterator[CheckResult]:
         key, what = await self._key(), "a waiter that is killed"
+        await self._client(1)  # a client that is killed while it restarts stays down
         first, _ = await self._acquire(0, key)
         waiting = asyncio.create_task(self._acquire(1, key, wait_s=PATIENCE_S))
         await asyncio.sleep(0.5)
@@ -379,11 +411,15 @@ class AdapterChecks:
 
     # ---- calls
 
-    async def _key(self, end: str = "") -> str:
-        """Return a fresh key that admits exactly one more holder: a semaphore's other permits are taken first."""
+    async def _key(self, end: str = "", *, lasting: bool = False) -> str:
+        """Return a fresh key that admits exactly one more holder: a semaphore's other permits are taken first.
+
+        With `lasting` they ask for the long lease, so that the last permit is the first to expire.
+        """
         self._keys += 1
         key = f"try-{self._keys}-{time.time_ns()}{end}"
-        taken = [(await self._acquire(CROWD, key))[0].type for _ in range(self._promises.permits - 1)]
+        lease_s = max(LONG_LEASE_S * lasting, self._lease_s)
+        taken = [(await self._acquire(CROWD, key, lease_s=lease_s))[0].type for _ in range(self._promises.permits - 1)]
         self._crowd = taken.count("ok")
         return key
 
@@ -399,27 +435,33 @@ class AdapterChecks:
     def _too_many(self) -> str:
         return "TWO CLIENTS" if self._promises.permits == 1 else f"{self._promises.permits + 1} CLIENTS"
 
-    async def _client(self, number: int) -> LibraryClient:
+    async def _client(self, number: int, timeout_s: float = TIMEOUT_S) -> LibraryClient:
         """Connect to a client, waiting for its process if it is restarting."""
         deadline = time.monotonic() + 3 * TIMEOUT_S
         while True:
             try:
-                return await self._clients.connect(CLIENTS[number], TIMEOUT_S)
+                return await self._clients.connect(CLIENTS[number], timeout_s)
             except NodeUnreachable as problem:
                 if time.monotonic() > deadline:
                     raise PlaceError(f"{CLIENTS[number]} did not restart: {problem}") from problem
                 await asyncio.sleep(POLL_S)
 
     async def _acquire(
-        self, number: int, key: str, *, lease_s: float = LONG_LEASE_S, wait_s: float | None = None, shared: bool = False
+        self,
+        number: int,
+        key: str,
+        *,
+        lease_s: float = 0,
+        wait_s: float | None = None,
+        shared: bool = False,
+        timeout_s: float = TIMEOUT_S,
     ) -> tuple[Outcome, float]:
-        client, before = await self._client(number), time.monotonic()
-        if self._clients.adapter.form == "election":
-            lease_s = SHORT_LEASE_S  # a successor may have to wait for it to expire
+        client, before = await self._client(number, timeout_s), time.monotonic()
+        if self._election:
             # Polling would fail: a candidate may have to watch the lease for its whole duration.
             wait_s = PATIENCE_S if wait_s is None else wait_s
         acquire = client.acquire_shared if shared else client.acquire
-        outcome = await acquire(key, round(lease_s * 1000), round((wait_s or 0) * 1000))
+        outcome = await acquire(key, round((lease_s or self._lease_s) * 1000), round((wait_s or 0) * 1000))
         if outcome.type == "ok" and (token := (outcome.value or {}).get("token")) is not None:
             self._tokens.append(token)
         if client.gone:

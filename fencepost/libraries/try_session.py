@@ -11,7 +11,7 @@ from cluster.errors import PlaceError
 from cluster.libraries.clients import LibraryClients
 from cluster.systems.base import node_counts
 from cluster.systems.server import missing
-from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S
+from fencepost.libraries.adapter_checks import CLIENTS, first_lease_s
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import record
 from fencepost.runs.service_under_test import Service
@@ -35,7 +35,9 @@ async def open_session(
         if (lacking := missing(system)) is not None:
             raise PlaceError(lacking)
         scenario = replace(scenario, nodes=node_counts(system).least)
-    workload = replace(scenario.workload, clients=len(CLIENTS), lease_ms=round(SHORT_LEASE_S * 1000))
+    adapter = adapters.for_scenario(scenario)
+    assert adapter is not None
+    workload = replace(scenario.workload, clients=len(CLIENTS), lease_ms=round(first_lease_s(adapter) * 1000))
     service = Service(replace(scenario, workload=workload), folder)
     try:
         say(f"starting {scenario.system if scenario.deployment is None else ', '.join(scenario.node_names())}")

@@ -1,7 +1,8 @@
-"""What `fencepost try` concludes about an unreleased lock, in virtual time."""
+"""What `fencepost try` concludes about leases and about locks that block, in virtual time."""
 
 from __future__ import annotations
 
+import asyncio
 import math
 import re
 from collections.abc import Callable, Collection
@@ -17,7 +18,7 @@ from fencepost.libraries.adapter_checks import CheckStatus
 
 
 class Clients:
-    """All clients and their server. A lock lasts `lasts_s`, or until `outlives_s` after a client is killed."""
+    """All clients and their server. A lock lasts `lasts_s` (0: its lease), or `outlives_s` past a client's kill."""
 
     gone = False
 
@@ -26,16 +27,26 @@ class Clients:
         self.until: dict[str, float] = {}
         self.leases: dict[str, int] = {}
         self.raises: Callable[[bool], bool] = lambda _: False
+        self.waits: Callable[[int], bool] = lambda _: False
 
     async def connect(self, name: str, timeout: float) -> Clients:
+        self.timeout_s = timeout
         return self
 
+    async def use_lease(self, lease_s: float) -> None:
+        self.lease_s = lease_s
+
     async def acquire(self, key: str, lease_ms: int, wait_ms: int) -> Outcome:
+        limit = self.now() + self.timeout_s + wait_ms / 1000
+        while self.waits(wait_ms) and self.now() < self.until.get(key, 0):
+            if self.now() > limit:
+                return Outcome("info", {"reason": "timeout"}, "timeout")
+            await asyncio.sleep(0.05)
         if self.now() < self.until.get(key, 0):
             if self.raises(lease_ms != self.leases[key]):
                 return Outcome("info", error="raised LeaseSettingsMismatch: no")
             return Outcome("fail", error="held")
-        self.until[key], self.leases[key] = self.now() + self.lasts_s, lease_ms
+        self.until[key], self.leases[key] = self.now() + (self.lasts_s or self.lease_s), lease_ms
         return Outcome("ok", {"grant": 1})
 
     async def release(self, key: str, grant: int) -> Outcome:
@@ -55,23 +66,53 @@ class Clients:
 
 
 @pytest.fixture
-def unreleased(monkeypatch):
-    """Return a function that runs the checks, and returns the one about an unreleased lock."""
+def checked(monkeypatch):
+    """Return a function that runs the checks, and returns their results, and whether the lock can only block."""
     loop = VirtualLoop()
     monkeypatch.setattr(adapter_checks, "time", SimpleNamespace(monotonic=loop.time, time_ns=lambda: loop.now))
 
-    def check(promised, lasts_s, outlives_s, **attributes):
+    def check(promised, lasts_s, outlives_s, unpromised=(), **attributes):
         clients = Clients(loop.time, lasts_s, outlives_s)
-        vars(clients).update(attributes, adapter=SimpleNamespace(unpromised=(), makes_locks=False, form="calls"))
+        vars(clients).update(
+            attributes, adapter=SimpleNamespace(unpromised=unpromised, makes_locks=False, form="calls")
+        )
         tried = adapter_checks.AdapterChecks(clients, Promises.of({"lease": promised}))
 
         async def answers():
-            return [one async for one in tried.run() if one.tried.startswith("an unreleased lock")]
+            blocks = await tried.blocks()
+            return [one async for one in tried.run()], blocks
 
-        (answer,) = loop.run_until_complete(answers())
+        return loop.run_until_complete(answers())
+
+    return check
+
+
+@pytest.fixture
+def unreleased(checked):
+    def check(*arguments, **attributes):
+        (answer,) = (one for one in checked(*arguments, **attributes)[0] if one.tried.startswith("an unreleased lock"))
         return answer
 
     return check
+
+
+@pytest.mark.parametrize("can_try", [False, True])
+@pytest.mark.parametrize(
+    ("promised", "lasts_s", "outlives_s"),
+    [("ends", 0, math.inf), ("session", math.inf, 1), ("never", math.inf, math.inf)],
+)
+def test_a_correct_lock_that_blocks_and_has_one_lease_per_client_is_fine(
+    checked, can_try, promised, lasts_s, outlives_s
+):
+    answers, blocks = checked(promised, lasts_s, outlives_s, ["timely"], waits=lambda ms: ms or not can_try)
+    # This double frees the lock at any release.
+    assert {one.mark for one in answers if "second release" not in one.tried} == {CheckStatus.FINE}
+    assert blocks is not can_try
+
+
+def test_a_blocking_lock_that_never_expires_contradicts_its_promise(unreleased):
+    answer = unreleased("ends", math.inf, math.inf, ["timely"], waits=lambda _: True)
+    assert (answer.mark, answer.promise) == (CheckStatus.WRONG, "lease")
 
 
 @pytest.mark.parametrize(
