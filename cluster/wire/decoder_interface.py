@@ -30,6 +30,8 @@ class Message:
     label: str
     offset: int = 0
     channel: int | None = 0
+    #: Whether it is a Redis command after MULTI, up to and including EXEC.
+    in_transaction: bool = False
 
 
 class Decoder(Protocol):

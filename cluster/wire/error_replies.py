@@ -1,29 +1,63 @@
-"""Makes one request fail with its protocol's error reply, as a server without a leader or out of memory does.
+"""Makes one request fail with its protocol's error reply, as a server that is busy or has no leader does.
 
 The request is never executed, and its connection stays usable. Where the server keeps state that an error changes, such
 as a transaction, the request is replaced by one that the server itself rejects. Elsewhere the reply is made up here.
+
+Each reply is one that the real server gives to that request, because clients choose what to do by its code or its
+text. A request to which the server has no such reply cannot be made to fail.
 """
 
 from __future__ import annotations
 
+import json
+import re
 import struct
 from collections.abc import Callable
+from http import HTTPStatus
 from typing import NamedTuple
 
 import hpack
 
 from cluster.wire import resp
-from cluster.wire.decoder_interface import Decoder
+from cluster.wire.decoder_interface import Decoder, Message
 from cluster.wire.http import Http1, Http2
 from cluster.wire.mongodb import MongoDB
 from cluster.wire.sql import MySQL, PostgreSQL
 from cluster.wire.zookeeper import ZooKeeper
 
-TEXT = "error injected by fencepost"
+_BUSY = "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE."
+#: Redis commands that are answered even while a script runs, or that a subscriber needs.
+_ALLOWED_WHEN_BUSY = ("MULTI", "DISCARD", "WATCH", "UNWATCH", "AUTH", "HELLO", "RESET", "QUIT", "UNSUBSCRIBE")
 #: SQL statements that do not fail on an open connection, or whose failure would also end the transaction.
 _INFALLIBLE = ("BEGIN", "START", "COMMIT", "ROLLBACK", "SET", "RESET", "DISCARD", "DEALLOCATE", "SAVEPOINT", "RELEASE")
-_MYSQL_INTERRUPTED, _ZOOKEEPER_TIMEOUT, _GRPC_UNAVAILABLE, _MONGODB_OUT_OF_MEMORY = 1317, -7, 14, 146
+_GET_LOCK = re.compile(rb"\bget_lock\s*\(", re.IGNORECASE)
+_ONLY_GET_LOCK = re.compile(rb"select\s+(get_lock\s*\([^()]*\))[;\s]*\Z", re.IGNORECASE)
+#: The operations for which every ZooKeeper release checks an ACL. Most of its other error codes are made by clients.
+_NEED_PERMISSION = ("create", "delete", "getChildren", "getData", "setData", "setACL")
+_MYSQL_INTERRUPTED, _ZOOKEEPER_NO_AUTH, _GRPC_UNAVAILABLE, _MONGODB_INTERRUPTED = 1317, -102, 14, 11601
 _OP_MSG = 2013
+_NO_LEADER = "etcdserver: no leader"
+_JSON = "application/json"
+_STREAM_ERROR = {"grpc_code": 14, "http_code": 503, "message": _NO_LEADER, "http_status": "Service Unavailable"}
+_FAILURE = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure"}
+#: The status, content type and body, by a pattern for the head of a server's requests: etcd's gateway (streams and
+#: single calls), Consul, Kubernetes, S3, and any other.
+_HTTP_ERRORS = {
+    rb"\APOST /v3\w*/(watch|lease/keepalive|election/observe) ": (503, _JSON, json.dumps({"error": _STREAM_ERROR})),
+    rb"\APOST /v3\w*/": (503, _JSON, json.dumps({"error": _NO_LEADER, "message": _NO_LEADER, "code": 14})),
+    rb"\A\w+ /v1/(kv|session|txn)\b": (500, "text/plain", "No cluster leader"),
+    rb"\A\w+ /apis?/\S*/namespaces/": (
+        500,
+        _JSON,
+        json.dumps({**_FAILURE, "message": "etcdserver: request timed out", "code": 500}),
+    ),
+    rb"(?i)x-amz-": (
+        500,
+        "application/xml",
+        "<Error><Code>InternalError</Code><Message>We encountered an internal error.</Message></Error>",
+    ),
+    b"": (500, _JSON, json.dumps({"error": "error injected by fencepost"})),
+}
 
 
 class Substitute(NamedTuple):
@@ -34,25 +68,33 @@ class Substitute(NamedTuple):
     last: bool = False
 
 
-def substitute(decoder: Decoder | None, label: str, data: bytes, *, queued: bool) -> Substitute | None:
+def substitute(decoder: Decoder | None, request: Message, data: bytes, *, queued: bool) -> Substitute | None:
     """Return the substitute for the request at the start of `data`; None if it cannot be made to fail.
 
     `queued` means that an earlier request of the connection is still unanswered.
     """
     make, in_order = _PROTOCOLS.get(type(decoder), (None, False))
+    if request.in_transaction:
+        make = _redis_in_transaction
     try:
-        return None if make is None or (queued and in_order) else make(label, data)
+        return None if make is None or (queued and in_order) else make(request.label, data)
     except (ValueError, struct.error):  # the request began in an earlier chunk
         return None
 
 
 def _redis(label: str, data: bytes) -> Substitute | None:
+    return _replaced(label, data, "EVAL", f"return redis.error_reply('{_BUSY}')", "0")
+
+
+def _redis_in_transaction(label: str, data: bytes) -> Substitute | None:
+    """Send a command that Redis refuses to queue. As after any such error, EXEC then discards the transaction."""
+    return _replaced(label, data, *(("EXEC", "now") if label == "EXEC" else ("error-injected-by-fencepost",)))
+
+
+def _replaced(label: str, data: bytes, *words: str) -> Substitute | None:
     size = resp.length(data)
-    if size is None or not data.startswith(b"*") or label in ("MULTI", "DISCARD", "UNWATCH", "UNSUBSCRIBE"):
+    if size is None or not data.startswith(b"*") or label in _ALLOWED_WHEN_BUSY:
         return None
-    script = f"return redis.error_reply('OOM {TEXT}')"
-    # With a surplus argument, EXEC discards its transaction.
-    words = ("EXEC", "now") if label == "EXEC" else ("EVAL", script, "0")
     command = f"*{len(words)}\r\n" + "".join(f"${len(word)}\r\n{word}\r\n" for word in words)
     return Substitute(command.encode() + data[size:])
 
@@ -69,24 +111,31 @@ def _postgresql(label: str, data: bytes) -> Substitute | None:
     while kind not in (b"Q", b"S"):
         kind, size = struct.unpack_from(">cI", data, end)
         end += 1 + size
-    query = f"DO $$BEGIN RAISE '{TEXT}' USING errcode = 'out_of_memory'; END$$\0".encode()
+    query = b"DO $$BEGIN RAISE 'out of shared memory' USING errcode = 'out_of_memory'; END$$\0"
     return Substitute(b"Q" + struct.pack(">I", 4 + len(query)) + query + data[end:])
 
 
 def _mysql(label: str, data: bytes) -> Substitute | None:
+    """Interrupt a statement. An interrupted GET_LOCK is no error: it returns NULL, as ELT does for the index 0."""
     if not _is_statement(label) or len(data) != 4 + int.from_bytes(data[:3], "little"):
         return None
-    error = struct.pack("<BH", 255, _MYSQL_INTERRUPTED) + f"#70100{TEXT}".encode()
-    return Substitute(b"", len(error).to_bytes(3, "little") + b"\1" + error)
+    query, calls = _GET_LOCK.subn(b"ELT(0, ", data[4:])
+    if not calls or not label.endswith(" get_lock"):
+        error = struct.pack("<BH", 255, _MYSQL_INTERRUPTED) + b"#70100Query execution was interrupted"
+        return Substitute(b"", len(error).to_bytes(3, "little") + b"\1" + error)
+    if unnamed := _ONLY_GET_LOCK.search(data):  # the column is named after its expression
+        query = query.rstrip(b"; \t\r\n") + b" AS `%b`" % unnamed[1][:255].replace(b"`", b"``")
+    return Substitute(len(query).to_bytes(3, "little") + b"\0" + query)
 
 
 def _http1(label: str, data: bytes) -> Substitute | None:
     method = label.partition(" ")[0]
     if not data.startswith(method.encode()):
         return None
-    body = f'{{"error": "{TEXT}", "code": {_GRPC_UNAVAILABLE}, "message": "{TEXT}"}}'
-    head = "HTTP/1.1 500 Internal Server Error\r\nConnection: close\r\nContent-Type: application/json\r\n"
-    reply = f"{head}Content-Length: {len(body)}\r\n\r\n{'' if method == 'HEAD' else body}"
+    head = data.partition(b"\r\n\r\n")[0]
+    status, kind, body = next(reply for server, reply in _HTTP_ERRORS.items() if re.search(server, head))
+    lines = f"HTTP/1.1 {status} {HTTPStatus(status).phrase}", "Connection: close", f"Content-Type: {kind}"
+    reply = "\r\n".join((*lines, f"Content-Length: {len(body)}", "", "" if method == "HEAD" else body))
     return Substitute(b"", reply.encode(), last=True)
 
 
@@ -100,24 +149,25 @@ def _grpc(_label: str, data: bytes) -> Substitute | None:
 
     fields = {":status": "200", "content-type": "application/grpc", "grpc-status": str(_GRPC_UNAVAILABLE)}
     # Never indexed, so that the client's header table stays in step with the server's.
-    block = hpack.Encoder().encode([(name, value, True) for name, value in {**fields, "grpc-message": TEXT}.items()])
+    block = hpack.Encoder().encode([(*field, True) for field in {**fields, "grpc-message": _NO_LEADER}.items()])
     cancel, last_headers = frame(3, 0, struct.pack(">I", 8)), frame(1, 0x5, block)
     return Substitute(cancel + data[9 + size :], last_headers)
 
 
 def _zookeeper(label: str, data: bytes) -> Substitute | None:
     size, xid = struct.unpack_from(">Ii", data)
-    if label in ("connect", "closeSession") or xid <= 0 or len(data) < 4 + size:
+    if label not in _NEED_PERMISSION or xid <= 0 or len(data) < 4 + size:
         return None
-    return Substitute(data[4 + size :], struct.pack(">Iiqi", 16, xid, -1, _ZOOKEEPER_TIMEOUT))
+    return Substitute(data[4 + size :], struct.pack(">Iiqi", 16, xid, -1, _ZOOKEEPER_NO_AUTH))
 
 
 def _mongodb(label: str, data: bytes) -> Substitute | None:
     size, number, _, opcode = struct.unpack_from("<iiii", data)
     if opcode != _OP_MSG or len(data) < size or label in ("hello", "commitTransaction", "abortTransaction"):
         return None
-    fields = b"\1ok\0" + struct.pack("<d", 0) + b"\x10code\0" + struct.pack("<i", _MONGODB_OUT_OF_MEMORY)
-    fields += b"\2errmsg\0" + struct.pack("<i", len(TEXT) + 1) + TEXT.encode() + b"\0"
+    fields = b"\1ok\0" + struct.pack("<d", 0) + b"\x10code\0" + struct.pack("<i", _MONGODB_INTERRUPTED)
+    for name, text in ((b"errmsg", b"operation was interrupted"), (b"codeName", b"Interrupted")):
+        fields += b"\2%b\0%b%b\0" % (name, struct.pack("<i", len(text) + 1), text)
     body = bytes(5) + struct.pack("<i", len(fields) + 5) + fields + b"\0"  # no flags, and one section: a BSON document
     return Substitute(data[size:], struct.pack("<iiii", 16 + len(body), 0, number, _OP_MSG) + body)
 

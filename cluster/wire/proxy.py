@@ -172,7 +172,7 @@ class _Observer:
             if from_client:
                 if message.channel is not None:
                     data = chunk[message.offset :]
-                    error = substitute(self._decoder.detected, message.label, data, queued=bool(self._open))
+                    error = substitute(self._decoder.detected, message, data, queued=bool(self._open))
                 record = self._log.add("request", self._route, message.label, can_fail=error is not None)
                 if message.channel is not None:
                     self._open.append((message.channel, record.index))

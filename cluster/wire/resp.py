@@ -21,10 +21,14 @@ _PUBLISHED = (b"message", b"pmessage", b"smessage", b"invalidate")
 class Resp:
     def __init__(self) -> None:
         self._requests, self._replies = FrameBuffer(length), FrameBuffer(length)
+        self._in_transaction = False
 
     def requests(self, chunk: bytes) -> Iterator[Message]:
         for offset, frame in self._requests.feed(chunk):
-            yield Message(_command(*_parse(frame)[1][:2]), offset)
+            label = _command(*_parse(frame)[1][:2])
+            yield Message(label, offset, in_transaction=self._in_transaction)
+            if label in ("MULTI", "EXEC", "DISCARD", "RESET"):
+                self._in_transaction = label == "MULTI"
 
     def replies(self, chunk: bytes) -> Iterator[Message]:
         for offset, frame in self._replies.feed(chunk):

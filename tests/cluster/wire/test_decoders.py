@@ -137,12 +137,13 @@ def test_a_huge_message_is_not_buffered():
     ("protocol", "sent", "reply"),
     [
         ("grpc", h2(0, SECRET, 1), "error 14"),
-        ("mysql", mysql(0, b"\x03SELECT GET_LOCK('a', 0)"), "error 1317"),
+        ("mysql", mysql(0, b"\x03SELECT RELEASE_LOCK('a')"), "error 1317"),
         ("mysql", mysql(0, b"\x03COMMIT"), None),
-        ("zookeeper", zookeeper(">ii", 9, 2), "error -7"),
+        ("zookeeper", zookeeper(">ii", 9, 2), "error -102"),
         ("zookeeper", zookeeper(">ii", -2, 11), None),
-        ("mongodb", mongodb(9, 0, 2013, b"\0" + bson(insert=b"locks")), "error 146"),
+        ("mongodb", mongodb(9, 0, 2013, b"\0" + bson(insert=b"locks")), "error 11601"),
         ("http", b"DELETE /a HTTP/1.1\r\nHost: h\r\n\r\n", "500"),
+        ("http", b"POST /v3/kv/txn HTTP/1.1\r\nHost: h\r\n\r\n", "503"),
     ],
 )
 def test_a_made_up_error_reply_answers_its_request(protocol, sent, reply):
@@ -150,7 +151,7 @@ def test_a_made_up_error_reply_answers_its_request(protocol, sent, reply):
     for sender, data, _ in CONVERSATIONS[protocol][: 2 if protocol == "grpc" else None]:
         decoder.feed(data, from_client=sender == ">")
     (request,) = decoder.feed(sent, from_client=True)
-    error = substitute(decoder.detected, request.label, sent, queued=False)
+    error = substitute(decoder.detected, request, sent, queued=False)
     answers = error and decoder.feed(error.to_client, from_client=False)
     assert answers == (reply and [Message(reply, channel=request.channel)])
     assert error is None or sent not in error.to_server
