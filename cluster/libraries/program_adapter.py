@@ -22,9 +22,8 @@ from pathlib import Path
 from string import Template
 from typing import Any
 
-from cluster import code_identity, registry, venvs
+from cluster import code_identity, redaction, registry, secret_forms, venvs
 from cluster.code_identity import Subject
-from cluster.redaction import redact
 from cluster.venvs import cache
 
 RUNTIME = Path(__file__).with_name("runtime")
@@ -121,7 +120,14 @@ class Program:
                 "LOCK_LEASE_MS": str(math.ceil(server["lease_s"] * 1000)),
             }
         known = {**os.environ, **variables}
-        return {**{name: Template(value).safe_substitute(known) for name, value in self.env}, **variables}
+        own = {name: Template(value).safe_substitute(known) for name, value in self.env}
+        used = (name for _, value in self.env for name in Template(value).get_identifiers() if name in os.environ)
+        # A literal value is in the adapter, which is stored as it is.
+        expanded = ((name, own[name]) for name, value in self.env if own[name] != value)
+        for name, value in (*expanded, *((name, known[name]) for name in used)):
+            if secret_forms.is_clear(name, value):
+                redaction.register(value, suspected=True)
+        return own | variables
 
 
 def matches(pattern: str, folder: Path) -> list[str]:
@@ -232,7 +238,7 @@ def _run(program: Program, field: str, command: str, budget_s: float) -> str:
                 os.killpg(process.pid, signal.SIGKILL)
                 process.wait()
         log.seek(0)
-        output = redact(log.read().decode(errors="replace"))
+        output = redaction.redact(log.read().decode(errors="replace"))
     if code == 0:
         return output
     lines = output.splitlines()

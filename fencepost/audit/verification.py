@@ -82,10 +82,11 @@ def verify(folder: Path, signers: Path | None = None, identity: str | None = Non
         return Verification([f"{folder}: is not a complete audit ({problem})"])
     subject = statement.subject[0]
     found.facts.append(("subject", f"{subject.name} sha256:{subject.digest.get('sha256')}"))
+    secrets = stored_secrets.search([folder])
     found.facts += [
-        ("warning", f"{file.relative_to(folder)} {why}: {stored_secrets.ADVICE}")
-        for file, why in stored_secrets.find(folder)
+        ("warning", f"{file.relative_to(folder)} {why}: {stored_secrets.ADVICE}") for file, why in secrets.found
     ]
+    found.facts.append(("secrets", secrets.scope))
     if not found.problems:  # otherwise these are not the histories that the statement is about
         _derive(folder, statement, found)
     try:

@@ -59,9 +59,11 @@ def make_console(as_json: bool, *, quiet: bool = False, verbose: bool = False) -
     """Return the console for progress output. With `verbose`, also send the log to stderr."""
     from rich.console import Console
 
+    from cluster.redaction import MaskingFormatter
+
     if verbose:
         handler = logging.StreamHandler()
-        handler.setFormatter(logging.Formatter("%(levelname)-7s %(name)s: %(message)s"))
+        handler.setFormatter(MaskingFormatter("%(levelname)-7s %(name)s: %(message)s"))
         logging.getLogger().addHandler(handler)
         logging.getLogger().setLevel(logging.INFO)
     console = Console(stderr=as_json, quiet=quiet)

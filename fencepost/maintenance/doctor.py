@@ -24,12 +24,14 @@ from rich.text import Text
 
 import workloads
 from cluster import systems
+from cluster.container_spec import Deployment
 from cluster.errors import PlaceError
 from cluster.optional_dependencies import install_command
 from cluster.places import fuse_mount
 from cluster.places.agents.packet_filter import Blocked, Iptables, Nft, Step
 from cluster.places.docker import engine as docker_engine
 from cluster.places.docker import image_build
+from cluster.places.docker.compose import project as compose_project
 from cluster.places.networks import privileges
 from cluster.places.processes import faketime, vdso_clock
 from cluster.places.ssh import preflight
@@ -341,12 +343,26 @@ def _outputs(store: Path) -> list[Path]:
 
 
 def _secrets(outputs: Sequence[Path]) -> Check:
-    found = [f"{file} {why}" for output in outputs for file, why in stored_secrets.find(output)]
+    project = _register_project()
+    search = stored_secrets.search(outputs)
+    found = [f"{file} {why}" for file, why in search.found]
     if len(found) > SECRETS_SHOWN_MAX:
         found[SECRETS_SHOWN_MAX:] = [f"and {len(found) - SECRETS_SHOWN_MAX} more"]
-    says = indented("\n".join(found)) or "no private key or password file was found in the stored code"
+    says = indented("\n".join(found)) or f"none found; {search.scope}{project}"
     remedy = f"delete them; {stored_secrets.ADVICE}"
-    return Check("no secrets", not found, says, "earlier versions stored such files", remedy)
+    return Check("no secrets", not found, says, "needed to publish the output", remedy)
+
+
+def _register_project() -> str:
+    """Register the secrets of the Compose project in the current directory. Return a remark on it, if there is one."""
+    names = (f"{stem}.{suffix}" for stem in ("compose", "docker-compose") for suffix in ("yaml", "yml"))
+    if (file := next(filter(os.path.isfile, names), None)) is None:
+        return ""
+    try:
+        compose_project.load(Deployment((os.path.abspath(file),)))
+    except PlaceError:
+        return f"; {file} could not be loaded, so its secrets may be unknown"
+    return f"; the secrets of {file} are known"
 
 
 def _in_namespace(steps: Sequence[Step]) -> str | None:

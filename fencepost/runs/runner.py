@@ -22,6 +22,7 @@ from checker.live.safety_monitor import Alarm, Monitor
 from cluster import places, registry, systems, venvs
 from cluster.errors import PlaceError
 from cluster.quantities import parse_duration_ns
+from cluster.redaction import redact
 from cluster.registry import UnknownNameError
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import DISK_FULL_ERRORS, unwritable, write_json, write_text
@@ -358,6 +359,7 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
         failure = interrupts.failure
     breaches = () if run is None else (*run.service.contract.breaches(), *run.service.notices)
     if failure is not None:
+        failure = redact(failure)
         logger.error("the harness failed: %s", failure)
     for breach in breaches:
         logger.warning("%s", breach)

@@ -11,7 +11,7 @@ from typing import Any
 
 import yaml
 
-from cluster import redaction
+from cluster import redaction, secret_forms
 from cluster.container_spec import Deployment
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import replay_code_lookup
@@ -43,8 +43,8 @@ def with_variables(deployment: Deployment, resolved: dict[str, Any] | None = Non
     variables = dict(deployment.variables)
     for name in {"COMPOSE_PROFILES", *map("".join, found)}.intersection(os.environ).difference(_OF_THE_MACHINE):
         value = variables[name] = os.environ[name]
-        in_secret = value and any(value in one.replace("$$", "$") for one in secrets)
-        if in_secret or any(masking.in_variable(name, value)) or redaction.redact(value) != value:
+        in_secret = value and any(value in one for one in secrets)
+        if in_secret or any(secret_forms.in_variable(name, value)) or redaction.redact(value) != value:
             del variables[name]
     return replace(deployment, variables=tuple(sorted(variables.items())))
 

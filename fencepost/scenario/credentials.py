@@ -82,10 +82,11 @@ def read_server(item: Item) -> str:
 
 
 def resolve(servers: Sequence[str], auth: Auth, tls: Tls | None, system: object) -> tuple[list[Address], Access]:
-    """Return the servers' addresses and the credentials, and register the password for redaction.
+    """Return the servers' addresses and the credentials, and register the run's secrets for redaction.
 
     `auth` and `tls` override the credentials and TLS settings in the URLs of `servers`. Raises CredentialError.
     """
+    redaction.register_environment()
     server = system if isinstance(system, Server) else Server()
     parsed = [_server(text, f"servers[{position}]", server.usual_port) for position, text in enumerate(servers)]
     from_urls = {access for _, access in parsed} - {Access()}

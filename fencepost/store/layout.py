@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 
+from cluster.redaction import MaskingFormatter
 from fencepost.atomic_files import unwritable
 from fencepost.run_folder import RunFolder
 
@@ -103,7 +104,7 @@ class _LogFile(logging.FileHandler):
 def logging_to(path: Path, level: int = logging.DEBUG) -> Iterator[None]:
     """Write all log records to `path`, the run's harness.log, while the block runs."""
     handler = _LogFile(path, encoding="utf-8", errors="backslashreplace")
-    handler.setFormatter(logging.Formatter(LOG_FORMAT, datefmt="%Y-%m-%dT%H:%M:%S"))
+    handler.setFormatter(MaskingFormatter(LOG_FORMAT, datefmt="%Y-%m-%dT%H:%M:%S"))
     root = logging.getLogger()
     before = root.level
     root.addHandler(handler)

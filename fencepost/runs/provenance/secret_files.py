@@ -22,7 +22,7 @@ from cluster import redaction
 SEARCHED_BYTES_MAX = 50_000_000
 
 PRIVATE_KEY, PASSWORD_FILE = "looks like a private key", "looks like a file of passwords"
-HAS_PASSWORD = "contains the scenario's password"
+HAS_PASSWORD = "contains one of the run's secrets"
 
 _KEY_NAME = re.compile(r"id_(rsa|dsa|ecdsa|ed25519)(_sk)?|.*\.(key|p8|p12|pfx|ppk|jks|jceks|keystore|keytab)")
 _PASSWORD_NAME = re.compile(

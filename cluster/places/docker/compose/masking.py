@@ -1,40 +1,76 @@
-"""Masks the secrets in a resolved Compose project, so that it can be stored and published.
+"""Finds the secrets of a Compose project, and registers them, so that they are masked in all of a run's output.
 
-A secret is recognized by the name of its variable or option, or by its form. It is then masked wherever it occurs. A
-wrong suspicion only hides one value from the comparison of two runs, so the net is wide.
+They come from the resolved project, from the variables that were interpolated into it, from its `secrets`, and from
+the configuration files that it mounts. The stored project is masked with the same set as the logs.
 """
 
 from __future__ import annotations
 
+import contextlib
+import itertools
+import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
-from cluster import redaction
+from cluster import redaction, secret_forms
 from cluster.places.docker.compose.compose_cli import Document
 
-_WORDS = "pass|pwd|pw(?![a-z])|secret|token|key|auth|cred|salt|private|cookie|licen[cs]e|signature|encrypt|dsn"
-_NAME = re.compile(rf"(?i){_WORDS}")
-#: A number this short, or a switch, is a setting: MAX_KEYS=100, AUTH_ENABLED=true.
-_SETTING = re.compile(r"(?i)\d{0,3}|yes|no|true|false|on|off|none")
-_BEFORE = rf"""(?:{_WORDS})[\w.-]*["']?[=:] ?|--[\w.-]*(?:{_WORDS})[\w.-]* |requirepass |\s-a |Bearer |Basic """
-_IN_TEXT = (
-    re.compile(r"://(?:[^/\s:@]*:)?([^\s]+)@"),  # a URL's password or token
-    re.compile(rf"""(?i)(?:{_BEFORE})(?:"([^"]+)"|'([^']+)'|([^\s"'-][^\s"']*))"""),
-    re.compile(r"\s(?:-u|--user)[ =][^\s:]+:(\S+)"),
-    re.compile(r"(?:mysql|mariadb).*\s-p(\S+)"),
-    re.compile(r"(?s)(-----BEGIN [A-Z ]*PRIVATE KEY.*)"),
-    re.compile(r"(?<![\w/.:-])((?=[\w+-]*\d)(?=[\w+-]*[A-Za-z])[A-Za-z0-9+_]{24,}={0,2})"),  # a generated token
-)
-#: Shorter secrets are masked only as whole words.
-_SUBSTRING_MIN = 6
+#: A larger file is data, not a secret or a configuration.
+FILE_BYTES_MAX = 256_000
+#: Only this many files of a mounted directory are considered.
+MOUNTED_FILES_MAX = 200
+#: A shorter line of a secret, such as a brace, says nothing by itself.
+LINE_LENGTH_MIN = 8
+
+_SETTINGS_FILE = re.compile(r"(?i).*\.(conf|cnf|cfg|config|ini|env|hcl|json|properties|toml|ya?ml)|\.env\..*")
+_PASSWORD_FILE = re.compile(r"(?i)(.*[._-])?(password|passphrase|secret|token)(\.txt)?")
+_ASSIGNMENT = re.compile(r"""(?m)^[ \t]*(?:export +)?([\w.-]+) *[=:] *(?:"((?:\\.|[^"\\])*)"|'([^']*)'|(.*))""")
+_REFERENCE = re.compile(r"\$\{?([A-Za-z_]\w*)(?::?-([^${}]*)(?=\}))?\}?")
+_PUBLIC_PEM = re.compile(r"(?s)-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----|-----[A-Z ]+-----")
+
+
+def register_variables(files: Sequence[str], texts: Iterable[str], environment: Mapping[str, str]) -> dict[str, str]:
+    """Register the secret variables that the Compose files or `texts` refer to. Return all that Compose can see.
+
+    Call it before Compose runs, because its errors quote values.
+    """
+    dotenv = environment.get("COMPOSE_ENV_FILES", "").split(",") + [str(Path(one).with_name(".env")) for one in files]
+    variables = dict(environment)
+    for file in filter(None, dotenv if files else [*dotenv, ".env"]):
+        for name, double, single, bare in _ASSIGNMENT.findall(_text(Path(file))):
+            value = re.sub(r'\\(["\\$])', r"\1", double) or re.sub(r"\s+#.*", "", bare).strip()
+            expanded = _REFERENCE.sub(lambda use: variables.get(use[1]) or use[2] or use[0], value)
+            variables[name] = environment.get(name, single or expanded)
+    text = "\n".join([*texts, *(_text(Path(file)) for file in files)]).replace("$$", "")
+    for name, default in _REFERENCE.findall(text):
+        if secret_forms.is_suspect(name, value := variables.get(name) or default):
+            _register([value])
+    return variables
+
+
+def register(project: Document, variables: Mapping[str, str]) -> None:
+    """Register the secrets of a resolved project. `variables` are those that Compose could see."""
+    _register(secrets(project))
+    # A variable may also have come in through an included file or an `env_file`.
+    values = "\n".join(_strings(project)).replace("$$", "$")
+    for name, value in variables.items():
+        if len(value) >= secret_forms.CLEAR_LENGTH_MIN and value in values and secret_forms.is_suspect(name, value):
+            _register([value])
+    for secret in filter(None, (project.get("secrets") or {}).values()):
+        content = _text(_path(secret["file"])) if "file" in secret else variables.get(secret.get("environment"), "")
+        _register([content.strip(), *_lines(content), *secret_forms.in_settings(content)])
+    for file in _mounted_files(project):
+        if _PASSWORD_FILE.fullmatch(file.name):
+            _register(_text(file).splitlines())
+        elif _SETTINGS_FILE.fullmatch(file.name):
+            _register(secret_forms.in_settings(re.sub(r"(?m)^\s*#.*", "", _text(file))))
 
 
 def masked(project: Document) -> Document:
     """Return a copy of the project without its secrets and extension fields."""
-    found = sorted(set(secrets(project)), key=len, reverse=True)
-    forms = (re.escape(one) if len(one) >= _SUBSTRING_MIN else rf"(?<!\w){re.escape(one)}(?!\w)" for one in found)
-    pattern = re.compile("|".join(forms) or "(?!)")
+    _register(secrets(project))
 
     def copy(value: Any) -> Any:
         if isinstance(value, dict):
@@ -43,7 +79,7 @@ def masked(project: Document) -> Document:
             return [copy(one) for one in value]
         if value is None or isinstance(value, bool):
             return value
-        text = redaction.redact(pattern.sub(redaction.MASK, str(value)))
+        text = redaction.redact(str(value))
         return value if text == str(value) else text
 
     result: Document = copy(project)
@@ -51,9 +87,10 @@ def masked(project: Document) -> Document:
 
 
 def secrets(project: Document) -> Iterator[str]:
-    """Yield the values in the project that look like secrets, as Compose spells them."""
+    """Yield the values in the project that look like secrets, with `$` where Compose writes `$$`."""
     for config in (project.get("configs") or {}).values():
-        yield from filter(None, [(config or {}).get("content")])
+        if content := _literal((config or {}).get("content")):
+            yield from (content, *secret_forms.in_settings(content))
     for service in project["services"].values():
         build, check = service.get("build", {}), service.get("healthcheck", {})
         for pairs in (
@@ -63,19 +100,64 @@ def secrets(project: Document) -> Iterator[str]:
             service.get("logging", {}).get("options"),
         ):
             for name, value in (pairs or {}).items():
-                yield from in_variable(name, "" if value is None else str(value))
-        for line in (service.get("command"), service.get("entrypoint"), check.get("test"), build.get("context")):
-            yield from _in_text(" ".join(map(str, line)) if isinstance(line, list) else line or "")
+                yield from secret_forms.in_variable(name, _literal(value))
+        hooks = (hook.get("command") for kind in ("post_start", "pre_stop") for hook in service.get(kind, ()))
+        for line in (
+            service.get("command"),
+            service.get("entrypoint"),
+            check.get("test"),
+            build.get("context"),
+            *hooks,
+        ):
+            words = [_literal(word) for word in (line if isinstance(line, list) else [line])]
+            yield from secret_forms.in_command(" ".join(words))
+            # An argument may contain spaces and quotes.
+            for option, value in (*itertools.pairwise(words), *(word.partition("=")[::2] for word in words)):
+                if re.fullmatch(r"--[\w.-]+", option) and value[:1] != "-" and secret_forms.is_suspect(option, value):
+                    yield value
+    for volume in filter(None, (project.get("volumes") or {}).values()):
+        yield from secret_forms.in_settings(_literal((volume.get("driver_opts") or {}).get("o")))
 
 
-def in_variable(name: str, value: str) -> Iterator[str]:
-    """Yield the secrets in a variable's value."""
-    suspect = _NAME.search(name) and not name.upper().endswith(("_FILE", "_PATH", "_DIR"))
-    if (suspect and not _SETTING.fullmatch(value)) or redaction.is_secret(name, value):
-        yield value
-    yield from _in_text(value)
+def _register(values: Iterable[str]) -> None:
+    for value in values:
+        for one in (value, value.replace("$", "$$"), *(_lines(value) if "PRIVATE KEY" in value else ())):
+            redaction.register(one.strip(), suspected=True)
 
 
-def _in_text(text: str) -> Iterator[str]:
-    found = (group for pattern in _IN_TEXT for match in pattern.finditer(text) for group in match.groups() if group)
-    return (one for one in found if not _SETTING.fullmatch(one) and not one.startswith(("/", "$$")))
+def _lines(secret: str) -> list[str]:
+    """Return the lines of a secret, which a log may show one at a time."""
+    return [line for line in _PUBLIC_PEM.sub("", secret).splitlines() if len(line.strip()) >= LINE_LENGTH_MIN]
+
+
+def _mounted_files(project: Document) -> Iterator[Path]:
+    mounts = (mount for service in project["services"].values() for mount in service.get("volumes", ()))
+    sources = {mount["source"] for mount in mounts if mount["type"] == "bind"}
+    sources |= {config["file"] for config in (project.get("configs") or {}).values() if config and "file" in config}
+    for source in map(_path, sorted(sources)):
+        inside = (Path(parent, name) for parent, _, names in os.walk(source) for name in sorted(names))
+        yield from (source, *itertools.islice(inside, MOUNTED_FILES_MAX))
+
+
+def _strings(value: Any) -> Iterator[str]:
+    if isinstance(value, dict | list):
+        for one in value.values() if isinstance(value, dict) else value:
+            yield from _strings(one)
+    else:
+        yield str(value)
+
+
+def _literal(value: object) -> str:
+    return "" if value is None else str(value).replace("$$", "$")
+
+
+def _path(written: str) -> Path:
+    return Path(_literal(written))
+
+
+def _text(file: Path) -> str:
+    """Return the content of a small regular file, or "". Compose itself reports a file that it cannot read."""
+    with contextlib.suppress(OSError):
+        if file.is_file() and file.stat().st_size <= FILE_BYTES_MAX:
+            return file.read_text("utf-8-sig", "surrogateescape")
+    return ""

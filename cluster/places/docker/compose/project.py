@@ -9,11 +9,13 @@ from copy import deepcopy
 from pathlib import Path
 from typing import Any
 
-from cluster import redaction
 from cluster.container_spec import Deployment, split_reference
 from cluster.errors import PlaceError
-from cluster.places.docker.compose import compose_cli, images, isolation
+from cluster.places.docker.compose import compose_cli, images, isolation, masking
 from cluster.places.docker.compose.compose_cli import Document
+
+#: Each replica is a container on this machine.
+REPLICAS_MAX = 100
 
 _REPLICA_OF = "x-replica-of"
 
@@ -21,8 +23,11 @@ _REPLICA_OF = "x-replica-of"
 def load(deployment: Deployment, nodes: Sequence[str] = ("n1",)) -> Document:
     """Return the resolved project. Raises PlaceError, also if it cannot be isolated from the user's own containers."""
     environment = deployment.compose_environment()
+    files = with_override(deployment.files) if deployment.image is None else ()
+    texts = (*deployment.command, *(value for _, value in deployment.environment))
+    variables = masking.register_variables(files, texts, environment)
     if deployment.image is None:
-        project = compose_cli.resolve(with_override(deployment.files), None, environment)
+        project = compose_cli.resolve(files, None, environment)
     else:
         project = compose_cli.resolve(
             [], {"services": {node: _service(deployment, node) for node in nodes}}, environment
@@ -42,12 +47,10 @@ def load(deployment: Deployment, nodes: Sequence[str] = ("n1",)) -> Document:
             if name not in services and dependency.get("required") is False:
                 del service["depends_on"][name]
         service["volumes"] = [_long_mount(mount) for mount in service.get("volumes", ())]
-        for name, value in service.get("environment", {}).items():
-            if redaction.is_secret(name, str(value)):
-                redaction.register(str(value).replace("$$", "$"))
         if deployment.substitute and _repository(service) == split_reference(deployment.substitute)[0]:
             service["image"] = deployment.substitute
             service.pop("build", None)
+    masking.register(project, variables)
     _split_replicas(services)
     if hazards := list(isolation.hazards(project)):
         raise PlaceError(f"the Compose project cannot be isolated from the host: {'; '.join(hazards)}")
@@ -117,6 +120,8 @@ def _scale(service: Document) -> int:
 def _split_replicas(services: dict[str, Document]) -> None:
     """Replace each service that has replicas by NAME-1, NAME-2, ..., which all answer to NAME, as its replicas did."""
     for name in [name for name, service in services.items() if _scale(service) > 1]:
+        if _scale(services[name]) > REPLICAS_MAX:
+            raise PlaceError(f"the service {name} has {_scale(services[name]):,} replicas; the limit is {REPLICAS_MAX}")
         names = [f"{name}-{number}" for number in range(1, _scale(services[name]) + 1)]
         if taken := services.keys() & names:
             raise PlaceError(f"a replica of {name} would have the name of the service {min(taken)}")
