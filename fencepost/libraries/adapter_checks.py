@@ -341,7 +341,7 @@ class AdapterChecks:
             left_s = since + budget_s - time.monotonic()
             timeout_s = max(BLOCKED_S, left_s - BLOCKED_S) if may_block else TIMEOUT_S
             outcome, _ = await self._acquire(1, key, timeout_s=timeout_s)
-            if may_block and (outcome.value or {}).get(REASON) == Reason.TIMEOUT:
+            if may_block and (outcome.value or {}).get(REASON) == Reason.NO_ANSWER:
                 outcome = Outcome("info", error=GAVE_UP)
             seconds = time.monotonic() - since
             if outcome.type == "ok":

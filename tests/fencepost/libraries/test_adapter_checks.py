@@ -40,7 +40,7 @@ class Clients:
         limit = self.now() + self.timeout_s + wait_ms / 1000
         while self.waits(wait_ms) and self.now() < self.until.get(key, 0):
             if self.now() > limit:
-                return Outcome("info", {"reason": "timeout"}, "timeout")
+                return Outcome("info", {"reason": "no-answer"}, "no answer")
             await asyncio.sleep(0.05)
         if self.now() < self.until.get(key, 0):
             if self.raises(lease_ms != self.leases[key]):
