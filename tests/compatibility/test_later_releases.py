@@ -1,6 +1,6 @@
-"""What commits 15714a4 and 40f672ab offered and stored still works. Each wrote `stored/COMMIT`; never regenerate it.
+"""What the later releases offered and stored still works. Each wrote `stored/COMMIT`; never regenerate it.
 
-A stored project has scenarios, a store with findings and a journal, an accepted file, an audit and a recording.
+A stored project has scenarios, a store with findings and a journal, an accepted file and an audit.
 """
 
 import importlib
@@ -15,7 +15,9 @@ from nemesis.kinds import KINDS
 from tests.compatibility import interface
 from tests.compatibility.commands import STORED, fencepost, unpack
 
-THEN = {name: json.loads((STORED / name / "interface.json").read_text()) for name in ("15714a4", "40f672ab")}
+#: Each release, and the ID that it gave to the violation in `bad.yaml`.
+FINDINGS = {"15714a4": "f3bf0299", "40f672ab": "f3bf0299", "7190d06d": "fe9da992"}
+THEN = {name: json.loads((STORED / name / "interface.json").read_text()) for name in FINDINGS}
 each_release = pytest.mark.parametrize("release", THEN)
 
 
@@ -73,8 +75,8 @@ def test_a_stored_finding_is_still_known(project, option):
 
 
 @each_release
-def test_a_stored_finding_reproduces(project):
-    assert fencepost("repro", "store/findings/f3bf0299/repro.yaml", cwd=project).returncode == 1
+def test_a_stored_finding_reproduces(release, project):
+    assert fencepost("repro", f"store/findings/{FINDINGS[release]}/repro.yaml", cwd=project).returncode == 1
 
 
 @each_release
