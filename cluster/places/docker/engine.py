@@ -153,6 +153,19 @@ def resources(client: docker.DockerClient, run: str | None = None) -> list[RunRe
     ]
 
 
+def compose_project(run: str) -> str:
+    """Return the name of the run's Compose project."""
+    return f"fencepost-{run}"
+
+
+def hook_containers(client: docker.DockerClient, run: str) -> list[Container]:
+    """Return the containers of the run's `pre_start` hooks, which have only Compose's labels and outlive a failure."""
+    with explained("containers could not be listed"):
+        label = f"com.docker.compose.project={compose_project(run)}"
+        found = client.containers.list(all=True, filters={"label": label}, sparse=True)
+    return [one for one in found if RUN_LABEL not in one.attrs["Labels"]]
+
+
 def alive(client: docker.DockerClient, run: str, role: str) -> set[str]:
     """Return the names of the nodes that have a running or paused container labelled `role`. Raises PlaceError."""
     return {
@@ -195,7 +208,8 @@ def remove(client: docker.DockerClient, run: str) -> None:
         left = resources(client, run)
         if not left:
             return
-        problems = [*_remove_containers(left), *_remove_networks_and_volumes(left)]
+        problems = list(filter(None, map(_remove_container, hook_containers(client, run))))
+        problems += [*_remove_containers(left), *_remove_networks_and_volumes(left)]
     left = resources(client, run)
     if left:
         raise PlaceError(f"{left[0].what} could not be removed: {'; '.join(problems)}")

@@ -221,7 +221,7 @@ def test_replicas_become_nodes_that_share_the_services_name():
     )
     resolved = project.load(load().deployment)["services"]
     assert list(resolved["front"]["depends_on"]) == ["lock-1", "lock-2"]
-    assert resolved["lock-2"]["networks"]["default"]["aliases"] == ["lock"]
+    assert resolved["lock-2"]["networks"]["default"]["aliases"] == ["lock", "deploy-lock-2", "deploy_lock_2"]
 
 
 def test_the_published_port_is_the_clients():

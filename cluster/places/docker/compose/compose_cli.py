@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import json
 import os
 import signal
 import subprocess
@@ -25,17 +26,30 @@ Document = dict[str, Any]
 def command() -> tuple[str, ...]:
     for candidate in (("docker", "compose"), ("docker-compose",)):
         with contextlib.suppress(OSError, subprocess.CalledProcessError):
-            subprocess.run([*candidate, "version"], capture_output=True, check=True)
+            _version(candidate)
             return candidate
     raise PlaceError("`image:` and `compose:` need Docker Compose: install `docker compose` or `docker-compose`")
 
 
+@functools.cache
+def _version(program: tuple[str, ...]) -> bytes:
+    return subprocess.run([*program, "version"], capture_output=True, check=True).stdout
+
+
 def resolve(
-    files: Sequence[str], document: Document | None = None, environment: Mapping[str, str] | None = None
+    files: Sequence[str],
+    document: Document | None = None,
+    environment: Mapping[str, str] | None = None,
+    options: Sequence[str] = (),
 ) -> Document:
     """Return the project after Compose has merged and interpolated it. A literal `$` is `$$` in the result."""
-    arguments = [word for file in files or ["-"] for word in ("-f", file)]
-    resolved: Document = yaml.safe_load(run([*arguments, "config"], document, environment))
+    arguments = [*options, *(word for file in files or ["-"] for word in ("-f", file)), "config"]
+    # The Go Compose writes YAML 1.2, in which PyYAML takes strings such as = for other types. The others use PyYAML.
+    resolved: Document
+    if b"Docker Compose version" in _version(command()):
+        resolved = json.loads(run([*arguments, "--format", "json"], document, environment))
+    else:
+        resolved = yaml.safe_load(run(arguments, document, environment))
     return resolved
 
 

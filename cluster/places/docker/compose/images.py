@@ -49,6 +49,9 @@ def share_builds(project: Document, default_name: str) -> None:
     for service in project["services"].values():
         if "build" not in service and (builder := builders.get(_full_name(service.get("image", "")))):
             service["build"] = builder["build"]
+        for hook in service.get("pre_start", ()):
+            if builder := builders.get(_full_name(hook.get("image", ""))):
+                hook["image"] = reference(builder)
 
 
 def ensure(client: docker.DockerClient, project: Document, say: Callable[[str], object]) -> None:

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import tarfile
-import tempfile
 from collections.abc import Callable, Iterable, Sequence
 from copy import deepcopy
 from pathlib import Path
@@ -19,7 +17,7 @@ from cluster.places import node_names, ownership_markers
 from cluster.places.agents.network_agent import AGENT_PORT
 from cluster.places.base import Capability, Directory, Link, ProcessState
 from cluster.places.docker import engine, networks, node_image
-from cluster.places.docker.compose import compose_cli, images, isolation, masking, project
+from cluster.places.docker.compose import compose_cli, images, isolation, masking, mounts, project
 from cluster.places.docker.compose.compose_cli import Document
 from cluster.places.docker.compose.directory import Host, directory_of
 from cluster.places.docker.compose.leader_probe import LeaderTracker
@@ -27,6 +25,7 @@ from cluster.places.docker.container_settings import Containers
 from cluster.places.docker.node_base import ContainerNode
 from cluster.places.docker.place_base import AGENT, ContainerPlace
 from cluster.places.processes.reaper import MARK_VARIABLE
+from cluster.redaction import redact
 from cluster.systems.base import Address, NodeStatus, NodeUnreachable, System
 from cluster.systems.server import ask
 
@@ -96,7 +95,10 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         for node in self.nodes if Capability.CUT_CLIENTS in self._equipment else ():
             self._status_addresses[node] = await self._relays.enter_async_context(self._agents.route_from_inside(node))
         agents = {self._services[node]: (node, str(one.container.id)) for node, one in self._networks.by_node.items()}
-        derived, copies = isolation.derive(self._project, agents, self._networks.name, containers.labels())
+        filled = await containers.engine.call(
+            "a mount was not copied", mounts.fill_enclosing, containers, self._project
+        )
+        derived, copies = isolation.derive(self._project, agents, self._networks.name, containers.labels(), filled)
         # Compose 1 would wait for dependencies that it has not started.
         independent = {name: service | {"depends_on": {}} for name, service in derived["services"].items()}
         await self._up(derived | {"services": independent}, "--no-start")
@@ -104,13 +106,20 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         try:
             await self._up(derived, "--detach")
         except PlaceError as problem:
-            raise PlaceError("\n".join([str(problem), *await all_of(one.account() for one in created)])) from None
+            hooks = await containers.engine.call("a hook's output could not be read", self._hook_output, containers)
+            accounts = await all_of(one.account() for one in created)
+            raise PlaceError("\n".join([str(problem), *hooks, *accounts])) from None
+
+    def _hook_output(self, containers: Containers) -> list[str]:
+        logs = (one.logs() for one in engine.hook_containers(containers.engine.client, self.run))
+        tails = (redact(log.decode(errors="replace")).splitlines()[-compose_cli.ERROR_LINES_MAX :] for log in logs)
+        return [f"the hook printed: {line}" for tail in tails for line in tail]
 
     async def _up(self, document: Document, option: str) -> None:
         marks = {**ownership_markers.environment(self._folder), MARK_VARIABLE: self._reaper.mark}
-        await compose_cli.up(f"fencepost-{self.run}", document, option, marks)
+        await compose_cli.up(engine.compose_project(self.run), document, option, marks)
 
-    async def _adopt(self, containers: Containers, copies: Sequence[isolation.Copy]) -> list[ContainerNode]:
+    async def _adopt(self, containers: Containers, copies: Sequence[mounts.Copy]) -> list[ContainerNode]:
         """Copy the mounted files into the containers that Compose has created, and start following their logs."""
         call, created = containers.engine.call, []
         (found,) = await call("the containers", engine.resources, containers.engine.client, self.run)
@@ -119,7 +128,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
             if (service := labels.get(_SERVICE_LABEL)) is None:
                 continue
             for copy in (copy for copy in copies if copy.service == service):
-                await call(f"{copy.source} could not be copied", _copy_into, containers, container, copy)
+                await call(f"{copy.source} could not be copied", mounts.copy_into, containers, container, copy)
             if (node := labels.get(engine.NODE_LABEL)) is None:
                 created.append(ContainerNode(containers, service, self._folder / "services" / service, container))
                 self._others.append((service, container, created[-1]))
@@ -209,27 +218,3 @@ class ComposePlace(ContainerPlace[ContainerNode]):
             self._leader.close()
         await self._relays.aclose()
         await super().close()
-
-
-def _copy_into(containers: Containers, container: Container, copy: isolation.Copy) -> None:
-    """Copy a file or a directory's content, keeping owners and modes."""
-    container.reload()
-    if container.attrs["HostConfig"][
-        "ReadonlyRootfs"
-    ]:  # the engine copies nothing into it, but its volumes can be shared
-        create = containers.engine.client.containers.create
-        container = create(
-            container.attrs["Image"],
-            "unused",
-            volumes_from=[str(container.id)],
-            labels=containers.labels(),
-            network_mode="none",
-        )
-    with tempfile.TemporaryFile() as archive:
-        try:
-            with tarfile.open(fileobj=archive, mode="w") as files:
-                files.add(copy.source.resolve(), copy.target)
-        except OSError as problem:
-            raise PlaceError(f"the writable mount of {copy.service} could not be copied: {problem}") from problem
-        archive.seek(0)
-        container.put_archive("/", archive)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Collection, Mapping, Sequence
 from copy import deepcopy
@@ -22,45 +21,85 @@ _REPLICA_OF = "x-replica-of"
 
 def load(deployment: Deployment, nodes: Sequence[str] = ("n1",)) -> Document:
     """Return the resolved project. Raises PlaceError, also if it cannot be isolated from the user's own containers."""
-    environment = deployment.compose_environment()
     files = with_override(deployment.files) if deployment.image is None else ()
     texts = (*deployment.command, *(value for _, value in deployment.environment))
-    variables = masking.register_variables(files, texts, environment)
-    if deployment.image is None:
-        project = compose_cli.resolve(files, None, environment)
-    else:
-        project = compose_cli.resolve(
-            [], {"services": {node: _service(deployment, node) for node in nodes}}, environment
-        )
-    services = project.get("services") or {}
-    # Compose 1 keeps inactive profiles and short syntax, and names no project.
-    active = set(environment.get("COMPOSE_PROFILES", "").split(","))
-    project["services"] = services = {
-        name: service
-        for name, service in services.items()
-        if not (profiles := service.pop("profiles", None)) or "name" in project or active.intersection(profiles)
-    }
-    images.share_builds(project, _default_name(deployment))
+    variables = masking.register_variables(files, texts, deployment.compose_environment())
+    project, name = _resolve(deployment, nodes, variables)
+    services = project["services"]
+    images.share_builds(project, name)
     for service in services.values():
         # Compose removes a service of an inactive profile, but not the optional dependencies on it.
-        for name, dependency in list(service.get("depends_on", {}).items()):
-            if name not in services and dependency.get("required") is False:
-                del service["depends_on"][name]
+        for other, dependency in list(service.get("depends_on", {}).items()):
+            if other not in services and dependency.get("required") is False:
+                del service["depends_on"][other]
         service["volumes"] = [_long_mount(mount) for mount in service.get("volumes", ())]
         if deployment.substitute and _repository(service) == split_reference(deployment.substitute)[0]:
             service["image"] = deployment.substitute
             service.pop("build", None)
     masking.register(project, variables)
     _split_replicas(services)
+    if name:
+        _add_default_names(project, name)
     if hazards := list(isolation.hazards(project)):
         raise PlaceError(f"the Compose project cannot be isolated from the host: {'; '.join(hazards)}")
     return project
 
 
-def _default_name(deployment: Deployment) -> str:
-    """Return the name that Compose 1 gives the project."""
-    folder = Path(deployment.files[0]).parent.name if deployment.files else ""
-    return os.environ.get("COMPOSE_PROJECT_NAME") or re.sub(r"[^-_a-z0-9]", "", folder.lower())
+def _resolve(deployment: Deployment, nodes: Sequence[str], variables: Mapping[str, str]) -> tuple[Document, str]:
+    """Return the project with the services of its active profiles, and its name. `variables` include `.env`."""
+    environment = deployment.compose_environment()
+    if deployment.image is not None:
+        document = {"services": {node: _service(deployment, node) for node in nodes}}
+        return compose_cli.resolve([], document, environment), ""
+    files = with_override(deployment.files)
+    project = compose_cli.resolve(files, None, environment)
+    services = project.get("services") or {}
+    listed = {entry.partition(":")[0] for entry in deployment.services}
+    if "name" in project:
+        name, active = project["name"], {one for service in services.values() for one in service.get("profiles", ())}
+        if any(_listed_service(one, services) is None for one in listed):
+            kept, project = services, compose_cli.resolve(files, None, environment, ("--profile", "*"))
+            services, active = project["services"] | {one: kept[one] | {"profiles": []} for one in kept}, set()
+    else:  # Compose 1 names no project, and prints the services of every profile
+        name = re.sub(r"[^-_a-z0-9]", "", (variables.get("COMPOSE_PROJECT_NAME") or Path(files[0]).parent.name).lower())
+        active = set(variables.get("COMPOSE_PROFILES", "").split(","))
+    # Naming a service activates its profiles.
+    for one in filter(None, (_listed_service(one, services) for one in listed)):
+        if active.isdisjoint(profiles := services[one].get("profiles", ())):
+            active.update(profiles)
+    project["services"] = {
+        one: {key: value for key, value in service.items() if value is not None and key != "profiles"}
+        for one, service in services.items()
+        if not service.get("profiles") or active.intersection(("*", *service["profiles"]))
+    }
+    return project, name
+
+
+def _listed_service(name: str, services: Collection[str]) -> str | None:
+    """Return the service that `name` stands for, itself or as one of its replicas."""
+    return next((one for one in (name, re.sub(r"-\d+$", "", name)) if one in services), None)
+
+
+def _add_default_names(project: Document, name: str) -> None:
+    """Write down the names that Compose derives from the project's, since the run is a project of another name."""
+    networks = project["networks"] = {key: one or {} for key, one in (project.get("networks") or {}).items()}
+    for key, service in project["services"].items():
+        if "network_mode" in service:
+            continue
+        original = service.get(_REPLICA_OF, key)
+        number = key.removeprefix(f"{original}-") if original != key else "1"
+        # Compose 1, and later versions with --compatibility, join the parts with underscores.
+        names = [] if "container_name" in service else [joint.join((name, original, number)) for joint in "-_"]
+        for network, settings in _attachments(service).items():
+            settings["aliases"] = list(dict.fromkeys([*settings.get("aliases", ()), *names]))
+            networks.setdefault(network, {}).setdefault("name", f"{name}_{network}")
+
+
+def _attachments(service: Document) -> dict[str, Document]:
+    """Return the service's settings in each of its networks, for editing."""
+    attached = {key: one or {} for key, one in (service.get("networks") or {"default": {}}).items()}
+    service["networks"] = attached
+    return attached
 
 
 def with_override(files: Sequence[str]) -> Sequence[str]:
@@ -128,10 +167,7 @@ def _split_replicas(services: dict[str, Document]) -> None:
         service = services.pop(name)
         service.pop("scale", None)
         service.get("deploy", {}).pop("replicas", None)
-        networks = service["networks"] = {
-            key: one or {} for key, one in (service.get("networks") or {"default": {}}).items()
-        }
-        for settings in networks.values():
+        for settings in _attachments(service).values():
             settings["aliases"] = [*settings.get("aliases", ()), name]
         services |= {one: deepcopy(service) | {_REPLICA_OF: name} for one in names}
         for other in services.values():
@@ -154,7 +190,7 @@ def _default_services(services: Mapping[str, Document], system: str) -> list[str
         for name, dependency in service.get("depends_on", {}).items()
         if dependency["condition"] == "service_completed_successfully"
     }
-    names = sorted(services.keys() - jobs)
+    names = sorted(name for name in services.keys() - jobs if _scale(services[name]))
     by_image: dict[str, list[str]] = {}
     for name in names:
         by_image.setdefault(images.reference(services[name]), []).append(name)
