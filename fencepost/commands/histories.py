@@ -198,7 +198,11 @@ def check(
     def request_for(path: Path, jobs: int) -> Request:
         return adjusted(checking.request(path, names, clock_error, tokens_span_keys, reading, engine, settle, jobs))
 
-    if not recorded and ((found := discovery.find(histories)).paths != [history] or len(histories) > 1):
+    if not recorded:
+        found = discovery.find(histories)
+    else:
+        found = discovery.Histories([history], discovery.beside_recordings(histories) if fields is None else [])
+    if not recorded and (found.paths != [history] or len(histories) > 1):
         if any(output is not None for output in (report, draw, sub_history, certificate)):
             raise UserError("--report, --draw, --sub-history and --certificate need a single history")
         checking.validate(names, engine, jobs)
@@ -228,6 +232,11 @@ def check(
             lines = [*([] if quiet else [verdicts.summary_line(results)]), *lines, verdicts.verdict_line(results)]
         if request.cut_short is not None:
             lines.append(indented(f"cut short   {request.cut_short}"))
+        if found.ignored:
+            from fencepost.histories.many import ignored_lines
+
+            lines += ignored_lines(found.ignored)
+            document = {**document, "ignored": [str(file) for file in found.ignored]}
         verdicts.show(lines, err=as_json)
         extras: list[Callable[[], Iterable[str]]] = []
         if report is not None:

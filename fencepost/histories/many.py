@@ -98,14 +98,18 @@ def _summary(outcomes: Sequence[Outcome], ignored: Sequence[Path], seconds: floa
         yield verdicts.row("warning", _one_line(f"{_some(paths)}: {warning}"))
     if (more := len(warned) - verdicts.FINDINGS_MAX) > 0:
         yield verdicts.row("warning", f"and {more:,} more; --json lists them")
-    if ignored:
-        yield verdicts.row("ignored", _one_line(_some(ignored)))
+    yield from ignored_lines(ignored)
     yield verdicts.row(
         "histories", ", ".join(f"{count:,} {name}" for name, count in _counts(outcomes).items() if count)
     )
     code = worst(outcome.code for outcome in outcomes)
     verdict = typer.style(_VERDICTS.get(code, "unknown").upper(), fg=_COLOURS.get(code, "yellow"), bold=True)
     yield verdicts.row("verdict", verdict + verdicts.dim(f"  (checked in {seconds:.2f} s)"))
+
+
+def ignored_lines(ignored: Sequence[Path]) -> list[str]:
+    """Return the row that names the files which were not checked, if there are any."""
+    return [verdicts.row("ignored", _one_line(_some(ignored)))] if ignored else []
 
 
 def _some(paths: Sequence[object]) -> str:

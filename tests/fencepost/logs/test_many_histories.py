@@ -103,6 +103,37 @@ def test_the_runs_of_a_jepsen_store_are_found_once(tmp_path):
     ]
 
 
+@pytest.mark.parametrize(
+    ("beside", "checked", "ignored"),
+    [
+        ("history-2.jsonl", ["history-2.jsonl"], []),
+        ("other.edn.gz server.log", ["other.edn.gz"], ["server.log"]),
+        ("history.edn", [], ["history.edn"]),
+        ("more/history.jsonl", ["more"], []),
+        ("run.json results.json wire.jsonl harness.log nodes/n1/applied.jsonl", [], []),
+        ("run.json history-2.jsonl other.jsonl", ["history-2.jsonl"], ["other.jsonl"]),
+    ],
+)
+@pytest.mark.parametrize("above", [False, True])
+def test_no_history_beside_another_is_left_out_in_silence(tmp_path, beside, checked, ignored, above):
+    folder = tmp_path / "histories"
+    for name in ["history.jsonl", *beside.split()]:
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).touch()
+    found = discovery.find([tmp_path if above else folder])
+    assert [[str(path.relative_to(folder)) for path in paths] for paths in found] == [[".", *checked], ignored]
+
+
+def test_a_directory_with_a_usual_name_is_invalid_if_any_history_is(run, tmp_path):
+    (folder := tmp_path / "two").mkdir()
+    (folder / "history.edn").write_text(register(1))
+    (folder / "stale.txt").write_text(register(2))
+    done = run("two --json")
+    assert (done.returncode, json.loads(done.stdout)["ignored"]) == (0, ["two/stale.txt"])
+    (folder / "history-2.edn").write_text(register(2))
+    assert run("two").returncode == 1
+
+
 @pytest.mark.parametrize(("suffix", "compress"), [("gz", gzip.compress), ("xz", lzma.compress)])
 def test_a_run_with_a_compressed_history_is_checked(run, tmp_path, suffix, compress):
     stale = compress(register(2).encode())
