@@ -121,6 +121,14 @@ def narrower_ids(old: str, causes: Sequence[Signature]) -> str:
     return f"{old} is an ID of an earlier release, and {spans}. To accept no others, replace it with: {listed}"
 
 
+def split_off(finding: str, old: str) -> str:
+    """Return a note that a finding which is not accepted was part of the accepted ID `old` of an earlier release."""
+    return (
+        f"{finding} was part of the accepted {old} in an earlier release, and now has an ID of its own. If it is the"
+        f" same bug, accept it too: {line(finding)}"
+    )
+
+
 def newest(runs: Sequence[RunFolder]) -> tuple[str, str, str]:
     """Return the newest tested release, its revision and the newest server version among the runs.
 

@@ -45,6 +45,8 @@ class Update:
     #: The IDs of the findings whose scenarios ran.
     counted: list[str] = field(default_factory=list)
     problem: str | None = None
+    #: By finding: the IDs under which earlier releases would have counted its violations.
+    once_part_of: dict[str, set[str]] = field(default_factory=dict)
 
     @contextlib.contextmanager
     def writing(self, folder: Path) -> Iterator[None]:
@@ -151,6 +153,7 @@ def _file(result: Update, seen: Sequence[_Seen]) -> dict[str, list[_Seen]]:
         if number in names:
             filed[names[number]].append((sighting, violation))
             shown.append((names[number], violation.signature.claim))
+            result.once_part_of.setdefault(names[number], set()).update(violation.once_part_of)
         elif name := next((name for name, claim in shown if claim == violation.follows), None):
             also = {*result.known[name].also, violation.signature.claim}
             result.known[name] = replace(result.known[name], also=tuple(sorted(also)))

@@ -42,11 +42,22 @@ class Violation:
     evidence: Mapping[str, Any] = field(default_factory=dict, compare=False)
     repeat: bool = False
     follows: str | None = None
+    #: The broad signature of its whole run. An earlier release counted it under that, even if `former` lacks it.
+    run: Signature | None = field(default=None, compare=False)
 
     @property
     def former_ids(self) -> list[str]:
         """The IDs of `former`, also from before signatures included the library."""
-        return [*dict.fromkeys(one.id for old in self.former for one in (old, replace(old, library="")))]
+        return _ids(self.former)
+
+    @property
+    def once_part_of(self) -> list[str]:
+        """The IDs of earlier releases that included this violation, whether or not they still cover it."""
+        return _ids((*self.former, *filter(None, [self.run])))
+
+
+def _ids(signatures: Sequence[Signature]) -> list[str]:
+    return [*dict.fromkeys(one.id for old in signatures for one in (old, replace(old, library="")))]
 
 
 def of_run(results: Mapping[str, Any], events: Sequence[Event], system: str, library: str) -> list[Violation]:
@@ -61,7 +72,7 @@ def of_run(results: Mapping[str, Any], events: Sequence[Event], system: str, lib
         run = filed[-1] if claim in of_family(Family.LIVENESS) else filed[0]
         former = (own, run) if run != own and (run.faults or not own.faults) else (own,)
         follows = next((one.signature.claim for one in found if _explains(one, claim, evidence)), None)
-        found.append(Violation(signature, former, evidence, follows is not None, follows))
+        found.append(Violation(signature, former, evidence, follows is not None, follows, run))
     faultless = {one.signature for one in found if one.signature.situation == NO_FAULT}
 
     def needs_no_fault(signature: Signature) -> bool:

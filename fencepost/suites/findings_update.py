@@ -27,7 +27,7 @@ class SuiteFindings:
     """The findings of one suite run.
 
     `known` has every finding for which the suite ran a scenario that has shown it, now or earlier. `notes` name the
-    narrower IDs of each ID from an earlier release that is still in use.
+    narrower IDs of each ID from an earlier release that is still in use, and the findings that were part of one.
     """
 
     known: Sequence[Finding]
@@ -82,7 +82,9 @@ def conclude(
     update = storage.update(findings, entries, now.strftime("%Y-%m-%dT%H:%M:%SZ"), journal, announce=announce)
     known = [update.known[one] for one in sorted(update.counted)]
     tolerated = frozenset(accepted.of(update.known.values(), decided, now.date()))
-    notes = tuple(_notes(known, accepted.matched(list(update.known.values()), decided)))
+    matched = accepted.matched(list(update.known.values()), decided)
+    split = ((name, old) for name, ids in update.once_part_of.items() for old in sorted(ids & decided.keys()))
+    notes = (*_notes(known, matched), *(accepted.split_off(name, old) for name, old in split if name not in matched))
     found = SuiteFindings(known, tolerated, update.problem, notes)
 
     def is_known(name: str) -> bool:

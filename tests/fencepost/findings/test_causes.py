@@ -142,6 +142,18 @@ def test_an_old_id_of_several_causes_names_narrower_ones_that_replace_it(stored,
     assert night(tmp_path, *runs, accepting=narrower[:1])[0].exit == 1
 
 
+@pytest.mark.parametrize("stored", [False, True])
+def test_a_finding_that_was_part_of_an_accepted_id_says_so(stored, tmp_path):
+    if stored:
+        store_old(tmp_path, old())
+    run = Story().overlap(1).fault("delay", 4, 9).stale_token(5).run(tmp_path)
+    summary, found = night(tmp_path, run, accepting=[old().id])
+    [new] = {*ids(found)} - found.accepted
+    assert (summary.exit, sum(new in note and old().id in note for note in found.notes)) == (1, 1)
+    summary, found = night(tmp_path, run, accepting=[old().id, new])
+    assert (summary.exit, any(new in note for note in found.notes)) == (0, False)
+
+
 def test_a_stored_old_finding_takes_no_further_cause(tmp_path):
     store_old(tmp_path, old("mutual-exclusion", "overlap", "hold-request"))
     runs = [BUGS[name]().run(tmp_path) for name in ("late DEL", "late DEL", "late SET")]
