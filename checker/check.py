@@ -10,7 +10,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING
 
 from checker import run_warnings
-from checker.claims import coverage, coverage_floor, fencing
+from checker.claims import coverage, coverage_floor, fencing, unexpected_exceptions
 from checker.claims.catalog import BY_TOKENS, CATALOG, EXCLUSION, of_family
 from checker.claims.claim import GRAPH_OPERATIONS_MAX as GRAPH_OPERATIONS_MAX
 from checker.claims.claim import Case, Family
@@ -85,6 +85,7 @@ def check(
             judged = results["linearizable"]
             results["linearizable"] = replace(judged, numbers={**judged.numbers, **settled.numbers()})
         warnings = (*history.warnings, *_exempted_overlaps(results, promises))
+        warnings += (*unexpected_exceptions.warnings(results.get(unexpected_exceptions.CLAIM)),)
         if options.plan is not None:
             warnings += (*run_warnings.skipped(history.events), *run_warnings.exceptions(history.operations))
             warnings += (*run_warnings.hangs(history.operations), *run_warnings.overload(timeline))
@@ -99,7 +100,9 @@ def exemptions_of(operations: Sequence[Operation], timeline: Timeline, options: 
     """Return the lock's promises and the fault exemptions that `check` applies to these operations."""
     timeline = replace(timeline, nodes=timeline.nodes or options.nodes)
     promises = options.promises or seen_in(operations)
-    return Exemptions(promises, options.clock_error, timeline, operations, abandons=options.outlive)
+    return Exemptions(
+        promises, options.clock_error, timeline, operations, abandons=options.outlive, fails_over=options.fails_over
+    )
 
 
 def precedence_graph(history: History | Iterable[Event], options: Options | None = None) -> nx.DiGraph[str]:

@@ -15,6 +15,8 @@ from typing import Any
 REASON = "reason"
 #: Set in the value of a call that raised an exception which the adapter declares as part of normal operation.
 EXPECTED = "expected"
+#: Set in the value of an acquire that raised an exception, if the adapter declares no exceptions at all.
+DECLARES_NONE = "declares_none"
 
 HELD, NOT_HELD, STALE_TOKEN = "held", "not-held", "stale-token"
 TIMEOUT = "timeout"

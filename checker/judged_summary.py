@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Mapping
 
+from checker.claims.catalog import EXCLUSION
 from checker.verdict import ClaimResult
 
 #: By claim: what it counts as `judged`, then remarks. `{name}` is one of its numbers, and `{name noun}` counts a noun.
@@ -36,6 +38,11 @@ PHRASES: Mapping[str, tuple[str, ...]] = {
     "errors": ("{judged call}",),
 }
 _FIELD = re.compile(r"\{(\w+)( [^}]+)?\}")
+
+
+def exempted_overlaps(claims: Mapping[str, ClaimResult]) -> Counter[str]:
+    """Return how often a lock had too many holders without breaking its promises, by reason."""
+    return sum((Counter(claims[name].exempted) for name in EXCLUSION if name in claims), Counter())
 
 
 def describe(claim: str, result: ClaimResult) -> str:

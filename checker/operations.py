@@ -101,6 +101,9 @@ LOST = "lost"
 #: Set in the value of a successful release by an elected leader that can resign.
 RESIGNED = "resigned"
 
+#: Set in the value of a successful release if the library does not say whether the lock was still held.
+UNCONFIRMED = "unconfirmed"
+
 #: The `wait_ms` of an acquire that waits without a limit.
 UNLIMITED = -1
 

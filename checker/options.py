@@ -67,6 +67,8 @@ class Options:
     prefilter: bool = False
     #: By client number: when (ns) each request passed a recording proxy, and when its reply did.
     round_trips: Mapping[int, Sequence[tuple[int, int]]] = field(default_factory=dict)
+    #: The system replaces a lost primary. A history that records a leader shows that by itself.
+    fails_over: bool = False
 
     def __post_init__(self) -> None:
         if self.promises is not None and self.promises.tokens == "all-keys":

@@ -12,6 +12,7 @@ from checker.operations import Operation, is_shared
 Tokens = Literal["none", "per-key", "all-keys"]
 Lease = Literal["ends", "renewed", "session", "never"]
 Clock = Literal["monotonic", "wall"]
+ConnectsTo = Literal["assigned", "any"]
 Event = Literal["restart", "failover", "minority"]
 
 
@@ -48,6 +49,7 @@ class Promises:
     - `expiry_factor`: the server may end a lease or session this many times its length after it began. None: on time.
     - `clock`: the clock on which the servers measure leases. A lock on the "wall" clock does not survive its jumps.
     - `declared_by`: who set `survives`, such as "the system redis". It only explains exemptions.
+    - `connects_to`: a client uses only its "assigned" server, or may use "any". None: not known.
     """
 
     tokens: Tokens = "none"
@@ -60,6 +62,7 @@ class Promises:
     expiry_factor: float | None = None
     clock: Clock | None = None
     declared_by: str | None = field(default=None, compare=False)
+    connects_to: ConnectsTo | None = None
 
     def __post_init__(self) -> None:
         _one_of("tokens", self.tokens, get_args(Tokens))
@@ -83,6 +86,8 @@ class Promises:
             raise PromiseError(f"expiry_factor is {factor!r}; expected a number from 1 to {EXPIRY_FACTOR_MAX}")
         if self.clock is not None:
             _one_of("clock", self.clock, get_args(Clock))
+        if self.connects_to is not None:
+            _one_of("connects_to", self.connects_to, get_args(ConnectsTo))
         if self.shared and self.permits > 1:
             raise PromiseError("a lock is either a semaphore (permits) or a read-write lock (shared); found both")
 

@@ -23,6 +23,8 @@ NANOSECONDS = 1_000_000_000
 
 #: The event that reports that the clients, or the server `node`, were short of CPU for the preceding `ms`.
 BUSY = "busy"
+#: The event that reports that the server `node` answers the monitor again, after `ms` without an answer.
+ANSWERS_AGAIN = "answers-again"
 
 
 class Leader(msgspec.Struct, frozen=True):
@@ -99,6 +101,8 @@ class Timeline:
     logged: tuple[LoggedFault, ...] = ()
     #: The time (ns) and the value of each sample of the nodes' clocks.
     clocks: tuple[tuple[int, Mapping[str, Any]], ...] = ()
+    #: The periods in which a server did not answer the monitor: its name, its last answer (ns), and its next.
+    unanswered: tuple[tuple[str, int, int], ...] = ()
 
     @classmethod
     def of(cls, events: Iterable[Event]) -> Timeline:
@@ -155,6 +159,7 @@ class TimelineBuilder:
         self._busy: list[tuple[int, int]] = []
         self._starved: list[tuple[int, int]] = []
         self._clocks: list[tuple[int, Mapping[str, Any]]] = []
+        self._unanswered: list[tuple[str, int, int]] = []
         self._clients: int | None = None
         self._nodes: int | None = None
         self._final: int | None = None
@@ -179,6 +184,8 @@ class TimelineBuilder:
             while stalls and stalls[-1][1] >= start:
                 start = min(start, stalls.pop()[0])
             stalls.append((start, event.time))
+        elif event.f == ANSWERS_AGAIN and (ms := _whole(value.get("ms")) or 0) > 0:
+            self._unanswered.append((str(value.get("node")), event.time - ms * 1_000_000, event.time))
         elif event.f == "phase":
             self.phases.append(Phase(event.time, str(value.get("name"))))
             self._clients = max(0, _whole(value.get("clients")) or 0) or self._clients
@@ -225,6 +232,7 @@ class TimelineBuilder:
             phases=tuple(self.phases),
             logged=tuple(map(msgspec.structs.replace, self.logged.values())),
             clocks=tuple(self._clocks),
+            unanswered=tuple(self._unanswered),
         )
 
 

@@ -13,6 +13,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from checker.history import NEMESIS
+from checker.timeline import ANSWERS_AGAIN
 from cluster.places.base import Place, SupportsNodeInspection
 from cluster.systems.base import NodeStatus, NodeUnreachable
 from nemesis.nemesis import Recorder
@@ -146,10 +147,18 @@ class Monitor:
             await asyncio.sleep(self._interval_s)
 
     async def _watch(self, node: str) -> None:
+        """Poll a node, and record when it answers after a silence: a restarted server may take long to boot."""
         loop = asyncio.get_running_loop()
+        answered_s, silent = None, False
         while True:
             started = loop.time()
             await self._ask(node)
+            if self._latest[node] is not None:
+                if silent and answered_s is not None:
+                    ms = round((loop.time() - answered_s) * 1000)
+                    self._record(NEMESIS, "info", ANSWERS_AGAIN, value={"node": node, "ms": ms})
+                answered_s = loop.time()
+            silent = self._latest[node] is None
             await asyncio.sleep(max(0.0, started + self._interval_s - loop.time()))
 
     async def _sample_clocks(self) -> None:

@@ -315,7 +315,7 @@ _RECORDS = (
         severity=Severity.AVAILABILITY,
         family=Family.ANSWERS,
         rank=UNRANKED,
-        description="Until the first fault, no call raised an exception that the adapter does not declare.",
+        description="No call raised an exception that neither a fault explains nor the adapter declares.",
         harm="a call raised an exception without a fault",
         meaning=("While its servers and network are healthy, a lock should work. Here a call raised an exception.",),
     ),

@@ -63,11 +63,10 @@ def with_exemptions(
     for operations in history.by_key.values():
         found = overlaps(operations, exemptions.strict)
         for clash in () if isinstance(found, Undecided) else found:
-            grants = [
-                operations[one.grant]
-                for one in (clash.first, *clash.beside, *clash.waited_for, clash.second)
-                if one.grant >= 0
-            ]
+            # The loss of the second grant explains the overlap only if that grant can have come first.
+            either = (clash.second,) if clash.second.asked < clash.first.shown else ()
+            holds = (clash.first, *clash.beside, *clash.waited_for, *either)
+            grants = [operations[one.grant] for one in holds if one.grant >= 0]
             reasons = (exemptions.reason(grant, clash.second.shown[0]) for grant in grants)
             if reason := next(filter(None, reasons), None):
                 exempted[reason] += 1

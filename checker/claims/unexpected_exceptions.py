@@ -2,12 +2,17 @@
 
 Only calls that end before the run's first fault or leader change are judged. A fault can break a pooled connection or
 end a session, and a call may find that out at any later time; `available` judges calls that keep failing afterwards.
+A short delay is the exception. It loses no message, so it explains a timeout and what follows from one, but no other
+exception (`_Trouble`).
 
 An exception is also a fair answer to a misuse, so these calls are not judged:
 
 - an acquire while the same client holds or is acquiring the key, unless another thread waits with its own lock object;
 - a call on a grant that may have ended: its lease may have run out, it was released before, or its loss was reported;
 - a call on a grant by another thread or process than the one that acquired it.
+
+If an adapter declares no exceptions at all, an acquire that raises while another client holds the key is probably its
+library's way to refuse. That is a warning, unless the exception is a programming error.
 
 An adapter declares an exception in `expected`, or in `certain`, which makes the call a `fail`. An exception soon after
 CPU starvation may be a timeout, and makes the claim `unknown`. So does an exception in a history without any grant:
@@ -16,19 +21,21 @@ the adapter or its environment does not work at all, which the coverage floor re
 
 from __future__ import annotations
 
+import re
 import textwrap
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from checker import run_warnings
-from checker.bounds import DETECTION_NS, EARLY_NS, SETTLE_NS
+from checker.bounds import DETECTION_NS, EARLY_NS, SETTLE_NS, SHORT_PAUSE_NS
 from checker.claims.holder_lookup import Holders
-from checker.error_reasons import EXPECTED, Reason
+from checker.claims.possible_holds import Span, possible_spans
+from checker.error_reasons import DECLARES_NONE, EXPECTED, RAISED, Reason
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import STARVATION, Exemptions, doubted
-from checker.faults.fault_scope import FOREVER, nanoseconds
+from checker.faults.fault_scope import DELAYING_FAULTS, FOREVER, nanoseconds
 from checker.history import History, Operation
 from checker.lock.grant_intervals import calls_by_grant
 from checker.lock.token_order_exclusion import NEVER
@@ -39,11 +46,27 @@ CLAIM = "errors"
 
 #: The reasons for which an exception is not judged.
 AFTER_FAULT, DECLARED, MISUSE = "exception after a fault", "declared exception", "lock was lost or misused"
+UNDECLARED_REFUSAL = "acquire raised while another client held the lock"
+UNDECLARED_REFUSAL_REMEDY = (
+    "the adapter declares no exceptions. If this one means that the lock is taken, list it in `refused`; otherwise"
+    " it is a bug. Once the adapter declares any, the others violate `errors`"
+)
+
+#: The shortest timeout that a library is assumed to report under a name of its own.
+_TIMEOUT_NS_MIN = 250_000_000
+#: A delay of `SHORT_PAUSE_NS` is recorded as a little longer.
+_SHORT_DELAY_NS = SHORT_PAUSE_NS + _TIMEOUT_NS_MIN
+_TIMEOUT = re.compile(r"time[d _-]*out|deadline|too (long|slow)|expired", re.IGNORECASE)
+#: Exceptions that no library raises on purpose.
+_PROGRAMMING_ERROR = re.compile(
+    rf"{RAISED}(Key|Index|Attribute|Type|Name|UnboundLocal|Assertion|ZeroDivision|Recursion|InvalidState)Error\b"
+    r"|\b(NullPointer|ConcurrentModification|ClassCast|\w*IndexOutOfBounds)Exception\b"
+)
 
 
 def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> ClaimResult:
     exemptions = time.exemptions
-    healthy_until = _first_trouble(exemptions)
+    trouble = _Trouble(history, exemptions)
     exempted: Counter[str] = Counter()
     findings: dict[tuple[Verdict, str], Finding] = {}
     judged = violations = 0
@@ -53,17 +76,21 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
         proper = (
             dict(_proper_calls(operations, exemptions)) if any(one.reason is Reason.RAISED for one in ended) else {}
         )
+        spans = possible_spans(operations, exemptions, None) if any(map(_may_be_refusal, ended)) else ()
+        holds = [span for span in spans if span.by.outcome == "ok"]
         for call in ended:
             assert call.completion is not None
-            healthy = call.completion.time < healthy_until
+            healthy = not trouble.explains(call)
             if call.reason is not Reason.RAISED:
                 judged += healthy
             elif call.outcome == "fail" or (call.completion.value or {}).get(EXPECTED) is True:
                 exempted[DECLARED] += 1
             elif not healthy or call.index not in proper:
                 exempted[MISUSE if healthy else AFTER_FAULT] += 1
+            elif _may_be_refusal(call) and _contended(call, holds):
+                exempted[UNDECLARED_REFUSAL] += 1
             else:
-                finding = _finding(call, narrator)
+                finding = _finding(call, narrator, delayed=trouble.first <= call.completion.time)
                 if time.stalled_ns(call, proper[call.index] - SETTLE_NS, call.completion.time) >= DETECTION_NS:
                     finding = doubted(finding, STARVATION)
                 elif not works:
@@ -81,11 +108,67 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
 _NOT_MADE = (Reason.STAGED, Reason.NOT_CONNECTED, Reason.ABANDONED)
 
 
-def _first_trouble(exemptions: Exemptions) -> int:
-    """Return the time (ns) at which the first fault or election began."""
-    timeline = exemptions.timeline
-    faults = (nanoseconds(fault.start_s) for fault in (*timeline.faults, *timeline.attempts))
-    return min([*faults, *(start for start, _ in exemptions.elections)], default=FOREVER)
+class _Trouble:
+    """From when on (ns) the faults of a run explain an exception.
+
+    Any fault explains a timeout. Any other exception needs a delay of `_TIMEOUT_NS_MIN`, and a programming error one of
+    `_SHORT_DELAY_NS`. An election, a fault that does more than delay, and a call that timed out explain everything.
+    """
+
+    def __init__(self, history: History, exemptions: Exemptions) -> None:
+        timeline = exemptions.timeline
+        impacts = {(one.kind, one.start): one for one in exemptions.impacts.all}
+        positions = {one.injected_at: one.id for one in timeline.logged}
+        injected = {positions[event.index]: event.time for event in history.events if event.index in positions}
+        #: When each fault began, and by how much it can have delayed a call.
+        self._faults = [(start, FOREVER) for start, _ in exemptions.elections]
+        for fault in (*timeline.faults, *timeline.attempts):
+            start = nanoseconds(fault.start_s)
+            if fault.kind not in DELAYING_FAULTS or fault.end_s is None:
+                delay_ns = FOREVER
+            elif (impact := impacts.get((fault.kind, start))) is None:  # it was negligible
+                delay_ns = 0
+            else:
+                # A fault on one request starts by waiting for it.
+                since = injected.get(fault.id, start) if fault.kind.startswith("hold-") else start
+                delay_ns = FOREVER if impact.closes else impact.lag if impact.lag < FOREVER else impact.end - since
+            self._faults.append((start, delay_ns))
+        self.first = min((start for start, _ in self._faults), default=FOREVER)
+        timeouts = (one.last_time for one in history.operations if one.last_time >= self.first and _timed_out(one))
+        self._faults.append((min(timeouts, default=FOREVER), FOREVER))
+        self._ordinary, self._programming = map(self._first_of, (_TIMEOUT_NS_MIN, _SHORT_DELAY_NS))
+
+    def _first_of(self, delay_ns: int) -> int:
+        return min(start for start, delay in self._faults if delay >= delay_ns)
+
+    def explains(self, call: Operation) -> bool:
+        """Return whether an earlier fault can explain that the call raised, or could have if it did not."""
+        return call.last_time >= (self._programming if _is_programming_error(call) else self._ordinary)
+
+
+def _timed_out(call: Operation) -> bool:
+    if call.reason is Reason.RAISED:
+        return _TIMEOUT.search(call.error or "") is not None and not _is_programming_error(call)
+    return call.outcome == "info" and call.reason in (Reason.TIMEOUT, Reason.NO_ANSWER, Reason.CANCELLED)
+
+
+def _is_programming_error(call: Operation) -> bool:
+    return call.reason is Reason.RAISED and _PROGRAMMING_ERROR.search(call.error or "") is not None
+
+
+def _may_be_refusal(call: Operation) -> bool:
+    value = call.completion.value if call.completion is not None else None
+    return call.f == "acquire" and (value or {}).get(DECLARES_NONE) is True and not _is_programming_error(call)
+
+
+def _contended(acquire: Operation, holds: Sequence[Span]) -> bool:
+    return any(one.start <= acquire.last_time and acquire.invoke.time <= one.end for one in holds)
+
+
+def warnings(result: ClaimResult | None) -> Iterator[str]:
+    """Yield a warning if the result left out acquires that may have been refusals."""
+    if count := 0 if result is None else result.exempted.get(UNDECLARED_REFUSAL, 0):
+        yield f"{UNDECLARED_REFUSAL} ({count:,} time{'s' * (count > 1)}), and {UNDECLARED_REFUSAL_REMEDY}"
 
 
 def _proper_calls(operations: Sequence[Operation], exemptions: Exemptions) -> Iterator[tuple[int, int]]:
@@ -96,7 +179,8 @@ def _proper_calls(operations: Sequence[Operation], exemptions: Exemptions) -> It
         lease_end, _ = hold._replace(given_up=NEVER).over(hold.asked)
         for call in holders.uses(hold):
             own = call.process == grant.process and thread_of(call) == thread_of(grant)
-            if own and call.completion is not None and call.completion.time + EARLY_NS < lease_end:
+            alive = call.last_time + EARLY_NS < lease_end and exemptions.reason(grant, call.last_time) is None
+            if own and call.completion is not None and alive:
                 yield call.index, grant.invoke.time if exemptions.strict.endless else call.invoke.time
             if call.f == "release" or call.reason is Reason.NOT_HELD or (call.f == LOST and call.outcome == "ok"):
                 break
@@ -115,9 +199,10 @@ def _proper_calls(operations: Sequence[Operation], exemptions: Exemptions) -> It
                 engaged_until[owner] = max(end, engaged_until.get(owner, -1))
 
 
-def _finding(call: Operation, narrator: FindingBuilder) -> Finding:
+def _finding(call: Operation, narrator: FindingBuilder, *, delayed: bool) -> Finding:
     error = textwrap.shorten(call.error or "raised an exception", run_warnings.ERROR_LENGTH_MAX, placeholder=" ...")
-    headline = f"key {call.key!r}: {call.f} failed although no fault had occurred: {error}"
+    cause = "the only fault was a short delay" if delayed else "no fault had occurred"
+    headline = f"key {call.key!r}: {call.f} failed although {cause}: {error}"
     remedy = "`refused` if it means that the lock is taken, or else in " if call.f == "acquire" else ""
     role = f"either this is a bug, or the adapter should list the exception in {remedy}`expected`"
     data = {"kind": "exception", "call": call.f}

@@ -3,12 +3,13 @@
 A fault exempts a grant only if it could have ended it under the lock's promises:
 
 1. *Reach.* It destroyed state that the lock does not promise to keep. Or the lock depends on a live client, and the
-   fault reached the holder, the holder's server, the leader or a quorum.
+   history shows that this holder could not be served (`checker.faults.client_contact`).
 2. *Size.* It closed the connection of a session, or it lasted for a quarter of the lease or session timeout.
 3. *Order.* It was not over before the lock was granted. A fault during the wait does not exempt the grant.
 4. *Bound.* The loss followed within the lease or session timeout. A history shows a loss only when a client next asks
    for the lock, so a later sign of it is accepted if the fault was sure to end the grant. A grant that was seen alive
    after the bound has survived the fault.
+5. *Loss.* The holder's server did not honour the grant afterwards. A grant that it did honour had not ended.
 
 An explanation that is possible but lacks evidence, such as CPU starvation, is a *doubt*. What only a doubt explains is
 `unknown`.
@@ -16,18 +17,18 @@ An explanation that is possible but lacks evidence, such as CPU starvation, is a
 
 from __future__ import annotations
 
-from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
 from typing import NamedTuple
 
-from checker.bounds import DETECTION_NS, SETTLE_NS
-from checker.error_reasons import Reason
+from checker.bounds import DETECTION_NS, GRACE_NS, SETTLE_NS
+from checker.faults.client_contact import CUT_OFF, NO_QUORUM, Contact, Interruption, silences
 from checker.faults.fault_scope import CLOCKS, FOREVER, Impact, Impacts, nanoseconds
-from checker.lock.grant_intervals import LeaseTerms, calls_by_grant
+from checker.faults.grant_evidence import KeyEvidence, completed
+from checker.lock.grant_intervals import LeaseTerms
 from checker.lock.token_order_exclusion import NEVER, Moment
-from checker.operations import LOST, OPEN, Operation
+from checker.operations import OPEN, Operation
 from checker.promises import EVERYTHING, Promises
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ClaimResult, Fault, Finding, Verdict
@@ -42,6 +43,8 @@ SESSION_NS = 30 * NANOSECONDS
 #: The exemptions that the promise `survives` removes.
 RESTART, FAILOVER, SERVER_LOSS = "server restart", "failover", "loss of a server"
 STATE_LOSSES = frozenset({RESTART, FAILOVER, SERVER_LOSS})
+#: The exemptions of a lock that depends on a live client, besides those of `checker.faults.client_contact`.
+CLOSED, CLIENT_CLOCK, SERVER_CLOCK = "closed connection", "clock fault", "server clock jump"
 
 #: The kinds of doubt, as `data["kind"]` of a finding.
 STARVATION, LATE_LOSS, SHORT_SESSION, OTHER_SERVER = "cpu-starvation", "late-loss", "session-timeout", "other-server"
@@ -51,7 +54,8 @@ UNCERTAIN_CAUSES = {
     LATE_LOSS: "an earlier fault may have ended the grant, but the history does not show that it did",
     SHORT_SESSION: "a fault explains the lost lock only if the session timeout is shorter than the lease; declare the"
     " promise session_timeout_s",
-    OTHER_SERVER: "a fault explains the lost lock only if the holder was not connected to its assigned server",
+    OTHER_SERVER: "a fault explains the lost lock only if the holder was not connected to its assigned server; if it"
+    " always is, declare the promise connects_to: assigned",
     SLOW_REQUESTS: "the call's requests were slow, which may explain this; repeat the test on a less busy machine",
 }
 
@@ -60,6 +64,7 @@ class Threat(NamedTuple):
     """A fault or other event that may end a grant at some time from `start` to `end` (ns).
 
     If `sure` is set, it certainly ends the grants that it affects. `doubt`, if set, says why it is unproven as a cause.
+    `resumed` is when the service was next seen to work, if a restart may have outlasted `end`.
     """
 
     start: int
@@ -67,6 +72,7 @@ class Threat(NamedTuple):
     reason: str
     sure: bool = False
     doubt: str | None = None
+    resumed: int = 0
 
 
 def lifetime_ns(promises: Promises, lease_ns: int | None) -> int:
@@ -85,10 +91,17 @@ def latest_expiry_ns(promises: Promises, lease_ns: int | None) -> int:
     return life if promises.expiry_factor is None else min(FOREVER, round(life * promises.expiry_factor))
 
 
+def is_usual(reason: str) -> bool:
+    """Return whether every lock that depends on a live client has overlaps for this reason, whatever its servers do."""
+    return reason in (CUT_OFF, CLOSED, CLIENT_CLOCK)
+
+
 def declaration(reason: str, promises: Promises) -> str:
     """Return the declaration that exempts an overlap for `reason`: "the system redis declares survives: []"."""
     if reason in STATE_LOSSES:
         return f"{promises.declared_by or 'the lock'} declares survives: [{', '.join(promises.survives)}]"
+    if reason == SERVER_CLOCK:
+        return "the lock declares clock: wall"
     return f"the lock declares lease: {promises.lease}"
 
 
@@ -108,6 +121,7 @@ class Exemptions:
 
     `terms` and `strict` both say how long a grant must last. `terms` allows for such faults, including unproven causes
     such as CPU starvation; `strict` does not. `abandons` is set if the workload has holders that never release.
+    `fails_over` is set if the system replaces a lost primary, although the history may not record which one that is.
     """
 
     def __init__(
@@ -118,10 +132,12 @@ class Exemptions:
         operations: Sequence[Operation],
         *,
         abandons: bool = False,
+        fails_over: bool = False,
     ) -> None:
         self.promises = promises
         self.timeline = timeline
         self._operations = operations
+        self._fails_over = fails_over
         self._connected = promises.lease in ("renewed", "session")
         self._by_client: dict[tuple[int, str | None, int | None], list[Threat]] = {}
         self._by_grant: dict[int, list[Threat]] = {}
@@ -133,6 +149,10 @@ class Exemptions:
     @cached_property
     def impacts(self) -> Impacts:
         return Impacts(self.timeline, self._operations)
+
+    @cached_property
+    def _contact(self) -> Contact:
+        return Contact(self.impacts, self.timeline, self._operations, pinned=self.promises.connects_to == "assigned")
 
     def judge(self, check: Callable[[LeaseTerms], ClaimResult]) -> ClaimResult:
         """Return the result of `check`, downgraded to `unknown` if it is valid only by an unproven exemption."""
@@ -159,11 +179,14 @@ class Exemptions:
         Two things can postpone it. If `last`, the holder's last acquire, renewal or release, got no reply, a fault may
         deliver it late. And a restarted server or a new leader may restart all leases.
         """
+        return self._expires_by(last, since, life_ns, self._lease_restarts)
+
+    def _expires_by(self, last: Operation, since: int, life_ns: int, restarts: Iterable[tuple[int, int]]) -> int:
         if last.outcome == "info":
             for one in self.impacts.affecting(last):
                 if one.start <= since and not one.closes and one.kind not in CLOCKS:
                     since = max(since, one.delivered)
-        for start, end in self._lease_restarts:
+        for start, end in restarts:
             if start <= since + life_ns:
                 since = max(since, end)
         return min(FOREVER, since + life_ns)
@@ -176,6 +199,17 @@ class Exemptions:
             if one.kind == "clock" or (leads and (one.restarts or self.impacts.servers > 1)):
                 spans.append((one.start, one.end + SETTLE_NS))
         return sorted(spans)
+
+    @cached_property
+    def _seen_lease_restarts(self) -> list[tuple[int, int]]:
+        """Return `_lease_restarts` without the end of a fault during which the other servers elected a leader."""
+        replaced = {
+            (one.start, one.end + SETTLE_NS)
+            for one in self.impacts.all
+            if one.outage and self.timeline.leaders and not one.nodes & self.impacts.leaders(one.heals, one.end)
+            if not self.impacts.no_majority_without(one.nodes) and one.nodes & self.impacts.leaders(one.start, one.end)
+        }
+        return [span for span in self._lease_restarts if span not in replaced]
 
     @cached_property
     def elections(self) -> list[tuple[int, int]]:
@@ -205,6 +239,11 @@ class Exemptions:
                 released = key.released(grant)
                 bounded = (self._bounded(one, grant) for one in threats if one.end >= granted and one.start <= released)
                 threats = [one for one in bounded if one is not None]
+            if threats and self._connected and (honoured := self._honoured_until(grant)):
+                threats = [
+                    one if one.reason in STATE_LOSSES else one._replace(start=max(one.start, honoured))
+                    for one in threats
+                ]
             self._by_grant[grant.index] = threats
         return self._by_grant[grant.index]
 
@@ -220,68 +259,108 @@ class Exemptions:
             elif cluster and "failover" not in survives and not follower and self._may_fail_over(one):
                 yield Threat(one.start, one.end + SETTLE_NS, FAILOVER)
             elif cluster and "minority" not in survives:
-                yield Threat(one.start, one.end, SERVER_LOSS)
+                # Without a known leader, a failover that the history does not show may end after the fault.
+                yield Threat(one.start, one.end + (0 if self.timeline.leaders else SETTLE_NS), SERVER_LOSS)
         if "failover" not in survives:
             yield from (Threat(start, end, FAILOVER, sure=True) for start, end in self.elections)
 
     def _may_fail_over(self, outage: Impact) -> bool:
-        return not self.timeline.leaders or any(
-            start <= outage.end and outage.start <= end for start, end in self.elections
-        )
+        if not self.timeline.leaders:
+            return self._fails_over
+        return any(start <= outage.end and outage.start <= end for start, end in self.elections)
+
+    @property
+    def _timeout_assumed(self) -> bool:
+        return self.promises.lease == "session" and self.promises.session_timeout_s is None
+
+    def _margin_ns(self, grant: Operation) -> int:
+        """Return the shortest loss of contact (ns) that can end the grant."""
+        life = lifetime_ns(self.promises, grant.lease_ns)
+        return round((min(life, grant.lease_ns or life) if self._timeout_assumed else life) * RENEWED_WITH_LEFT)
+
+    def _interruptions(self, call: Operation, grant: Operation) -> list[Interruption]:
+        return self._contact.interruptions(call, self._margin_ns(grant))
 
     def _contact_losses(self, grant: Operation) -> Iterator[Threat]:
         """Yield the causes that can have kept the grant's client from renewing its lease or session."""
-        promises = self.promises
-        session = promises.lease == "session"
-        assumed = session and promises.session_timeout_s is None
-        life = lifetime_ns(promises, grant.lease_ns)
-        margin = round((min(life, grant.lease_ns or life) if assumed else life) * RENEWED_WITH_LEFT)
-        felt = self.impacts.affecting(grant)
-        reached = [one for one in felt if self._reaches(one, grant)]
-        for one in felt:
-            doubt = None if one in reached else OTHER_SERVER
-            if one.kind in CLOCKS and one.lag >= margin:
-                yield Threat(one.start, one.end, "clock fault", doubt=doubt)
-            elif session and one.closes and (doubt is None or "minority" not in promises.survives):
-                yield Threat(one.start, one.end, "closed connection", "restart" not in promises.survives, doubt)
-        for start, end in _silences(reached, margin):
+        promises, margin, interruptions = self.promises, self._margin_ns(grant), self._interruptions(grant, grant)
+        for one in self.impacts.affecting(grant):
+            if one.kind in CLOCKS and one.lag >= margin and (one.clients is not None or promises.clock == "wall"):
+                yield Threat(one.start, one.end, SERVER_CLOCK if one.clients is None else CLIENT_CLOCK)
+        for one, _, _ in interruptions:
+            if promises.lease == "session" and one.closes:
+                sure = "restart" not in promises.survives
+                yield Threat(one.start, one.end, CLOSED, sure, resumed=self._resumed([one]))
+        for start, end in silences((one.impact for one in interruptions), margin):
+            causes = [one for one in interruptions if start <= one.impact.start <= end and one.impact.lag >= margin]
             sure = end - start >= margin / RENEWED_WITH_LEFT and any(
-                one.lag == FOREVER
-                and (one.clients is not None or self.impacts.servers == 1)
-                and start <= one.start <= end
-                for one in reached
+                one.lag == FOREVER and (one.clients is not None or self.impacts.servers == 1) for one, _, _ in causes
             )
-            yield Threat(start + margin, end, "holder paused or cut off", sure)
-        shortest = min(margin, DETECTION_NS) if assumed else margin
-        unstarved = _silences(reached, shortest)
-        starved = [
-            span
-            for span in _silences(reached, shortest, (*self.timeline.busy, *self.timeline.starved))
-            if span not in unstarved
+            longest = max(causes, key=lambda one: (one.impact.end - one.impact.start, one.reason != NO_QUORUM))
+            yield Threat(start + margin, end, longest.reason, sure, resumed=self._resumed(one.impact for one in causes))
+        yield from self._possible_contact_losses(grant)
+
+    def _resumed(self, faults: Iterable[Impact]) -> int:
+        return max((self._contact.resumed(one) for one in faults if one.restarts), default=0)
+
+    def _possible_contact_losses(self, grant: Operation) -> Iterator[Threat]:
+        """Yield the causes of a lost contact that the history neither shows nor rules out."""
+        promises, margin = self.promises, self._margin_ns(grant)
+        session = promises.lease == "session"
+        reached = [one.impact for one in self._interruptions(grant, grant)]
+        shortest = min(margin, DETECTION_NS) if self._timeout_assumed else margin
+        unstarved = silences(reached, shortest)
+        stalled = silences(reached, shortest, (*self.timeline.busy, *self.timeline.starved))
+        # A session stays with one server. A renewal can go to any, unless the client must find the leader.
+        elsewhere = [
+            one
+            for one in self.impacts.affecting(grant)
+            if promises.connects_to != "assigned" or grant.node is None
+            if session or grant.node is None or (promises.connects_to == "any" and self._hits_leader(one))
         ]
+        for one in elsewhere:
+            if session and one.closes and (self._hits_leader(one) or "minority" not in promises.survives):
+                yield Threat(one.start, one.end, CLOSED, doubt=OTHER_SERVER)
         for doubt, spans, needed in (
-            (SHORT_SESSION, unstarved if assumed else (), shortest),
-            (OTHER_SERVER, _silences(felt, margin) if session or grant.node is None else (), margin),
-            (STARVATION, starved, shortest),
+            (SHORT_SESSION, unstarved if self._timeout_assumed else (), shortest),
+            (OTHER_SERVER, silences(elsewhere, margin), margin),
+            (STARVATION, [span for span in stalled if span not in unstarved], shortest),
         ):
             for start, end in spans:
                 yield Threat(start + needed, end, doubt, doubt=doubt)
 
-    def _reaches(self, one: Impact, grant: Operation) -> bool:
-        if one.clients is not None or one.quorum or grant.node in one.nodes or self.impacts.servers == 1:
-            return True
+    def _hits_leader(self, one: Impact) -> bool:
         return bool(one.nodes & self.impacts.leaders(one.start, one.end))
+
+    def _honoured_until(self, grant: Operation) -> int:
+        """Return the last time (ns) at which the holder's server is known to have honoured the grant; 0 if never.
+
+        Many libraries release a lock successfully although its session is over. So except for a renewal, an answer
+        counts only if the holder never lost its own server, and that server could not yet have heard from the others.
+        """
+        interruptions, until = self._interruptions(grant, grant), 0
+        for call in self._keys[grant.key].confirmations(grant):
+            end = completed(call)
+            met = [one for one in interruptions if one.impact.start <= end and one.impact.end >= completed(grant)]
+            apart = any(one.impact.start <= call.invoke.time and end <= one.impact.heals for one in met)
+            if call.f == "renew" or (apart and all(one.connected for one in met)):
+                until = call.invoke.time
+        return until
 
     def _granted_from(self, grant: Operation) -> int:
         """Return the earliest time (ns) of the grant: shortly before its reply, unless a fault delayed the reply."""
-        earliest = _completed(grant) - SETTLE_NS
+        earliest = completed(grant) - SETTLE_NS
         if earliest > grant.invoke.time:
-            felt = self.impacts.affecting(grant)
-            spans = [(one.delivered, one.start) for one in felt if one.kind not in CLOCKS and self._reaches(one, grant)]
+            faults = (one for one in self.impacts.affecting(grant) if one.kind not in CLOCKS)
+            spans = [(one.delivered, one.start) for one in faults if self._may_delay(one, grant)]
             for end, start in sorted(spans, reverse=True):
                 if end >= earliest:
                     earliest = min(earliest, start)
         return max(earliest, grant.invoke.time)
+
+    def _may_delay(self, one: Impact, call: Operation) -> bool:
+        own = one.clients is not None or call.node in one.nodes or self.impacts.servers == 1
+        return own or one.quorum or self._hits_leader(one)
 
     def _bounded(self, threat: Threat, grant: Operation) -> Threat | None:
         """Return `threat` if it can explain why the grant was lost; None if the grant was still held long afterwards.
@@ -291,103 +370,43 @@ class Exemptions:
         """
         leased = grant.lease_ns is not None and self.promises.lease == "ends"
         life = latest_expiry_ns(self.promises, grant.lease_ns) if self._connected or leased else grant.lease_ns or 0
-        bound = self.expires_by(grant, max(threat.end, _completed(grant)), life) + SETTLE_NS
+        restarts = self._lease_restarts if threat.reason in STATE_LOSSES else self._seen_lease_restarts
+        since = max(threat.end, threat.resumed, completed(grant))
+        bound = self._expires_by(grant, since, life, restarts) + SETTLE_NS
+        # Starvation leaves no connection to restore.
+        survived = bound - (SETTLE_NS - GRACE_NS if threat.doubt == STARVATION else 0)
         key = self._keys[grant.key]
         lost = key.seen_lost(grant, max(threat.start, self._granted_from(grant)))
-        if lost <= bound or lost == FOREVER:
+        if lost <= survived or lost == FOREVER:
             return threat
-        alive = [] if self.promises.several else list(key.seen_alive(grant, bound, lost))
-        for sign in alive:
-            # During a fault a library may refuse a free lock because it cannot reach its servers.
-            felt = self.impacts.affecting(sign)
-            if not any(one.start <= _completed(sign) and sign.invoke.time <= one.end + SETTLE_NS for one in felt):
-                return None
-        return threat if threat.sure and not alive else threat._replace(doubt=threat.doubt or LATE_LOSS)
+
+        def orphan_ends(acquire: Operation) -> int:
+            """Return when a grant that its client does not know of has expired. Only a session would keep it alive."""
+            renewed = self.promises.lease == "renewed" and acquire.completion is not None
+            own_life = latest_expiry_ns(self.promises, acquire.lease_ns)
+            return self._expires_by(grant, completed(acquire), own_life, restarts) + SETTLE_NS if renewed else FOREVER
+
+        alive = [] if self.promises.several else list(key.seen_alive(grant, survived, lost, orphan_ends))
+        if not all(self._disturbed(sign, grant) for sign in alive):
+            return None
+        if lost <= bound or (threat.sure and not alive):
+            return threat
+        return threat._replace(doubt=threat.doubt or LATE_LOSS)
+
+    def _disturbed(self, call: Operation, grant: Operation) -> bool:
+        """Return whether a fault reached the call. A library that cannot reach its servers may refuse a free lock."""
+        faults = self.impacts.affecting(call)
+        if self._connected:
+            faults = [one for one in faults if not one.outage]
+            faults += [one.impact for one in self._interruptions(call, grant)]
+        return any(one.start <= completed(call) and call.invoke.time <= one.end + SETTLE_NS for one in faults)
 
     @cached_property
-    def _keys(self) -> dict[str, _Key]:
+    def _keys(self) -> dict[str, KeyEvidence]:
         by_key: dict[str, list[Operation]] = {}
         for one in self._operations:
             by_key.setdefault(one.key, []).append(one)
-        return {key: _Key(operations) for key, operations in by_key.items()}
-
-
-class _Key:
-    """The evidence from one key's calls about when its grants were held or lost. Times are in nanoseconds."""
-
-    def __init__(self, operations: Sequence[Operation]) -> None:
-        self._uses = calls_by_grant(operations)
-        self._acquires = [one for one in operations if one.f == "acquire"]
-        self._grants = sorted((one for one in self._acquires if one.outcome == "ok"), key=lambda one: one.end)
-
-    def released(self, grant: Operation) -> int:
-        own = self._uses.get(grant.index, ())
-        return max((_completed(one) for one in own if one.f == "release" and one.outcome == "ok"), default=FOREVER)
-
-    def seen_lost(self, grant: Operation, since: int) -> int:
-        """Return the time (ns) at which another client was next granted the key, or the holder learned of its loss.
-
-        If the grant's reply was late, that client may have been answered first. It counts if it was answered after
-        `since`, the earliest time at which the grant can have been lost, and still held the key when the reply arrived.
-        """
-        own = self._uses.get(grant.index, ())
-        signs = [one for one in own if one.error == "not-held" or (one.f == LOST and one.outcome == "ok")]
-        following = bisect_right(self._grants, grant.end, key=lambda one: one.end)
-        signs += self._grants[following : following + 1]
-        meanwhile = self._grants[bisect_right(self._grants, since, key=_completed) : following]
-        signs += [one for one in meanwhile if one.process != grant.process and self._holds_at(one, grant.end)]
-        return min(map(_completed, signs), default=FOREVER)
-
-    def _holds_at(self, grant: Operation, position: int) -> bool:
-        return not any(one.f == "release" and one.index < position for one in self._uses.get(grant.index, ()))
-
-    def seen_alive(self, grant: Operation, start: int, end: int) -> Iterator[Operation]:
-        """Yield the calls between two times (ns) that show the grant still in force.
-
-        These are its successful renewals, and other clients' refusals that no other acquire explains.
-        """
-        for one in self._uses.get(grant.index, ()):
-            if one.f == "renew" and one.outcome == "ok" and start < one.invoke.time and _completed(one) < end:
-                yield one
-        rivals = [one for one in self._acquires if one.invoke.time < end and _completed(one) > grant.invoke.time]
-        busy_until = start
-        for one, following in zip(rivals, [*(one.invoke.time for one in rivals[1:]), end], strict=False):
-            refused = one.reason in (Reason.HELD, Reason.GAVE_UP) or (
-                one.outcome == "fail" and one.reason is Reason.TIMEOUT
-            )
-            if one.outcome == "info" and not refused:
-                return
-            if (
-                refused
-                and one.process != grant.process
-                and busy_until < one.invoke.time
-                and _completed(one) < following
-            ):
-                yield one
-            busy_until = max(busy_until, _completed(one))
-
-
-def _silences(impacts: Iterable[Impact], needed: int, busy: Iterable[tuple[int, int]] = ()) -> list[tuple[int, int]]:
-    """Return the periods in which a client was out of contact for at least `needed` ns.
-
-    Interruptions that follow each other closely count as one.
-    """
-    spans = [
-        (one.start, max(one.end, one.delivered if one.kind == "delay" else 0))
-        for one in impacts
-        if one.lag >= needed and one.kind not in CLOCKS
-    ]
-    merged: list[tuple[int, int]] = []
-    for start, end in sorted([*spans, *busy]):
-        if merged and start - merged[-1][1] <= min(needed, DETECTION_NS):
-            merged[-1] = merged[-1][0], max(merged[-1][1], end)
-        else:
-            merged.append((start, end))
-    return [(start, end) for start, end in merged if end - start >= needed]
-
-
-def _completed(one: Operation) -> int:
-    return FOREVER if one.completion is None else one.completion.time
+        return {key: KeyEvidence(operations) for key, operations in by_key.items()}
 
 
 def doubted(finding: Finding, doubt: str) -> Finding:

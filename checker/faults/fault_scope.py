@@ -58,6 +58,10 @@ class Impact(NamedTuple):
     lag: int
     closes: bool
     restarts: bool
+    #: The links that it affected, as (source, target).
+    cuts: tuple[tuple[str, str], ...] = ()
+    #: Whether `end` is when the restarted servers answered the monitor again, rather than when their processes ran.
+    probed: bool = False
 
     @property
     def delivered(self) -> int:
@@ -83,7 +87,7 @@ class Impacts:
         ]
         found = [one._replace(quorum=one.outage and self._reaches_quorum(one)) for one in found]
         minor = [one for one in found if one.outage and not one.quorum]
-        joint = [part for one in minor for part in self._joint_losses(one, minor)]
+        joint = [part for one in minor for part in self.joint_losses(one, minor)]
         self.all = sorted([*found, *joint], key=lambda one: one.start)
 
     def client(self, operation: Operation) -> int:
@@ -109,29 +113,34 @@ class Impacts:
         touched = affected_clients.affected_by(fault)
         nodes = _servers(fault)
         if fault.cuts and not any(name.startswith(affected_clients.CLIENT) for link in fault.cuts for name in link):
-            nodes = self._isolated(fault.cuts, self.leaders(start, end)) or nodes
+            nodes = self.isolated(fault.cuts, self.leaders(start, end)) or nodes
         outage = touched is None and not traits(kind).client_facing and kind not in CLOCKS
         restarts = outage and (kind in RESTARTS or "memory" in detail)
         closes = detail.get("closes", traits(kind).closes and detail.get("mode") != "silent")
         lag = _lag_ns(kind, detail)
-        return Impact(kind, start, heals, end, touched, nodes, outage, False, lag, restarts or bool(closes), restarts)
+        gaps = self._timeline.unanswered if restarts else ()
+        back = [until for node, since, until in gaps if node in nodes and since <= end and until >= heals]
+        end, closes = max([end, *back]), restarts or bool(closes)
+        return Impact(
+            kind, start, heals, end, touched, nodes, outage, False, lag, closes, restarts, fault.cuts, bool(back)
+        )
 
-    def _isolated(self, cuts: Iterable[tuple[str, str]], leaders: Collection[str]) -> frozenset[str]:
+    def isolated(self, cuts: Iterable[tuple[str, str]], leaders: Collection[str]) -> frozenset[str]:
         """Return the servers that are cut off from a majority, or from a leader that has one."""
         apart: dict[str, set[str]] = {}
         for source, target in cuts:
             apart.setdefault(source, set()).add(target)
             apart.setdefault(target, set()).add(source)
-        isolated = {node for node, others in apart.items() if self._no_majority_without(others)}
+        isolated = {node for node, others in apart.items() if self.no_majority_without(others)}
         return frozenset(isolated.union(*(apart.get(node, ()) for node in leaders if node not in isolated)))
 
     def _reaches_quorum(self, one: Impact) -> bool:
         if not one.nodes or one.kind == "transfer" or one.nodes & self.leaders(one.start, one.end):
             return True
-        return self._no_majority_without(one.nodes)
+        return self.no_majority_without(one.nodes)
 
-    def _joint_losses(self, one: Impact, outages: Sequence[Impact]) -> Iterator[Impact]:
-        """Yield the periods in which the minority outage `one` and other `outages` together left no quorum.
+    def joint_losses(self, one: Impact, outages: Sequence[Impact]) -> Iterator[Impact]:
+        """Yield the periods in which the outage `one` and other `outages` together left no quorum.
 
         Only outages that are at least as severe as `one` count.
         """
@@ -141,15 +150,14 @@ class Impacts:
             ends = [
                 last.end
                 for last in active
-                if self._no_majority_without(
-                    {node for other in active if other.end >= last.end for node in other.nodes}
-                )
+                if self.no_majority_without({node for other in active if other.end >= last.end for node in other.nodes})
             ]
             if ends:
                 end = min(one.end, max(ends) + _ELECTION_NS)
                 yield one._replace(start=start, heals=max(start, min(one.heals, end)), end=end, quorum=True)
 
-    def _no_majority_without(self, nodes: Collection[str]) -> bool:
+    def no_majority_without(self, nodes: Collection[str]) -> bool:
+        """Return whether the other servers are too few for a majority."""
         return 2 * len(nodes) >= self.servers
 
 

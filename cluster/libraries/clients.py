@@ -26,8 +26,8 @@ from typing import Any
 
 import psutil
 
-from checker.error_reasons import EXPECTED, GAVE_UP, HELD, NOT_HELD, RAISED, REASON, Reason
-from checker.operations import UNLIMITED
+from checker.error_reasons import DECLARES_NONE, EXPECTED, GAVE_UP, HELD, NOT_HELD, RAISED, REASON, Reason
+from checker.operations import UNCONFIRMED, UNLIMITED
 from cluster import pip_requirements, venvs
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
@@ -155,7 +155,7 @@ class LibraryClients:
         """
         process = self._processes.get(name)
         if name not in self._starting and process is not None and process.usable:
-            return LibraryClient(process, self._numbers, timeout, self._released)
+            return LibraryClient(process, self._numbers, timeout, self._released, self.adapter)
         if name not in self._starting and name not in self._down:
             task = self._starting[name] = asyncio.create_task(self._start(name), name=f"start of {name}")
             task.add_done_callback(lambda done: self._started(name, done))
@@ -305,13 +305,22 @@ class LibraryClient:
     """A `LockClient` that forwards calls to one thread of a client process. The harness numbers the grants."""
 
     def __init__(
-        self, process: ClientProcess, numbers: itertools.count[int], timeout: float, released: set[int] | None = None
+        self,
+        process: ClientProcess,
+        numbers: itertools.count[int],
+        timeout: float,
+        released: set[int] | None = None,
+        adapter: Adapter | None = None,
     ) -> None:
         """Create a client that forwards calls to `process`.
 
         `released` is the set of tokens that were already released, shared by all clients. It is given only for
-        libraries that do not allow a grant to be released twice.
+        libraries that do not allow a grant to be released twice. The promises of the `adapter` say how far its answers
+        can be believed.
         """
+        #: Only for such a lock does the checker take a successful release as evidence that the grant was alive.
+        self._kept_alive = adapter is not None and adapter.promises.get("lease") in ("renewed", "session")
+        self._answers = adapter is None or "answers" not in adapter.unpromised
         self._released = released
         self._process = process
         self._numbers = numbers
@@ -388,7 +397,11 @@ class LibraryClient:
         answer = await self._ask(self._timeout, call, lock=lock)
         if isinstance(answer, Outcome):
             return answer
-        return Outcome("fail", error=answer["fail"]) if "fail" in answer else Outcome("ok", answer["ok"] or None)
+        if "fail" in answer:
+            return Outcome("fail", error=answer["fail"])
+        if call == "release" and self._kept_alive and (answer.get(UNCONFIRMED) or not self._answers):
+            return Outcome("ok", {**answer["ok"], UNCONFIRMED: True})
+        return Outcome("ok", answer["ok"] or None)
 
     async def _ask(self, limit_s: float, call: str, **more: Any) -> dict[str, Any] | Outcome:
         self._busy = True
@@ -409,7 +422,8 @@ class LibraryClient:
             return answer
         if answer["certain"] and not call.startswith("acquire"):
             return Outcome("fail", error=NOT_HELD)
-        value = {REASON: Reason.RAISED.value, **({EXPECTED: True} if answer.get("expected") else {})}
+        marks = (EXPECTED, DECLARES_NONE) if call.startswith("acquire") else (EXPECTED,)
+        value = {REASON: Reason.RAISED.value, **{mark: True for mark in marks if answer.get(mark)}}
         return Outcome("fail" if answer["certain"] else "info", value, _describe(answer))
 
 

@@ -15,8 +15,6 @@ import typer
 
 from checker import judged_summary
 from checker.claims import believed_overlaps
-from checker.claims.catalog import EXCLUSION
-from checker.faults.exemptions import STATE_LOSSES
 from checker.severity import headline_of
 from checker.unknown_outcomes import SETTLED_NUMBERS
 from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Results, Verdict
@@ -118,11 +116,13 @@ def _wrapped(text: str, room: int) -> list[str]:
 
 def summary_line(results: Results) -> str:
     """Return the line that leads the results of a complete run: how bad they are."""
-    exempted = (results.claims[name].exempted for name in EXCLUSION if name in results.claims)
-    overlaps = sum(count for reasons in exempted for reason, count in reasons.items() if reason in STATE_LOSSES)
+    overlaps = judged_summary.exempted_overlaps(results.claims)
+    count = overlaps.total()
+    reasons = ", ".join(f"{why}: {times:,}" if len(overlaps) > 1 else why for why, times in overlaps.most_common())
+    exempted = f"too many holders {count:,} time{'s' * (count != 1)} outside the lock's promises"
     parts = [
         headline_of(results),
-        *[f"too many holders {overlaps:,} time{'s' * (overlaps != 1)} outside the lock's promises"] * bool(overlaps),
+        *[f"{exempted} ({escape_controls(reasons)})"] * bool(count),
         *["coverage is too low"] * results.coverage_short,
     ]
     return dim("summary     ") + typer.style("; ".join(parts), fg=_COLOURS.get(results.verdict), bold=True)

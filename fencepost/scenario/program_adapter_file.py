@@ -215,6 +215,7 @@ def _promises(item: Item) -> dict[str, Any]:
         "session_timeout_s": lambda one: one.number() or one.text("seconds"),  # Promises checks the range
         "expiry_factor": lambda one: one.number() or one.text("a factor"),
         "clock": one_of(get_args(promises.Clock)),
+        "connects_to": one_of(get_args(promises.ConnectsTo)),
         "fair": Item.boolean,
         "shared": Item.boolean,
     }

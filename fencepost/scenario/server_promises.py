@@ -13,11 +13,11 @@ from typing import Any
 from checker.promises import EVERYTHING
 from cluster import systems
 from cluster.registry import UnknownNameError
-from cluster.systems.base import Feature, features, limits_of, promises_of
+from cluster.systems.base import Feature, features, limits_of, promises_of, redirects_clients
 from fencepost.scenario.model import Scenario
 
 #: The promises that depend on the servers, rather than on the client.
-INHERITED = ("survives", "clock", "expiry_factor")
+INHERITED = ("survives", "clock", "expiry_factor", "connects_to")
 _SINGLE_SERVER = "the default for a single server"
 
 Declaration = tuple[str, Mapping[str, Any]]
@@ -45,9 +45,9 @@ def _declarations(scenario: Scenario, declared: Mapping[str, Any]) -> list[Decla
         pass
     else:
         monotonic = {"clock": "monotonic"} if Feature.NO_WALL_CLOCK in features(system) else {}
-        found.append(
-            (f"the system {scenario.system}", {**limits_of(system), **monotonic, **(promises_of(system) or {})})
-        )
+        roaming = {"connects_to": "any"} if redirects_clients(system) else {}
+        said = {**limits_of(system), **monotonic, **roaming, **(promises_of(system) or {})}
+        found.append((f"the system {scenario.system}", said))
     if scenario.nodes > 1:
         return [*found, ("the default for a cluster", {"survives": EVERYTHING, "clock": "monotonic"})]
     return [*found, (_SINGLE_SERVER, {"survives": ("restart",)})]

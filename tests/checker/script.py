@@ -62,7 +62,8 @@ def _invoke(index: int, time: int, process: int, words: list[str]) -> Event:
         value.setdefault("lease_ms", DEFAULT_LEASE_MS)
     if f == "write":
         value.setdefault("data", "x")
-    return Event(index, time, process, "invoke", f, key, value or None, None, f"n{process}")
+    node = value.pop("node", f"n{process}")
+    return Event(index, time, process, "invoke", f, key, value or None, None, node)
 
 
 def _completion(index: int, time: int, process: int, words: list[str], call: tuple[str, str]) -> Event:

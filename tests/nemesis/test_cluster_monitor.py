@@ -54,6 +54,16 @@ async def test_changes_of_leader_are_recorded_once_each(arena: Arena, monitor: M
     assert len(monitor.leaders) == 3
 
 
+async def test_a_restarted_node_is_recorded_when_it_answers_again(arena: Arena, monitor: Monitor) -> None:
+    await eventually(lambda: monitor.latest["n2"] is not None, "n2 answers")
+    await arena.place.kill_node("n2")
+    await eventually(lambda: monitor.latest["n2"] is None, "n2 is silent")
+    await arena.place.start_node("n2")
+    await eventually(
+        lambda: any((one["f"], one.get("node")) == ("answers-again", "n2") for one in arena.events), "n2 is back"
+    )
+
+
 async def test_two_leaders_of_one_term_are_both_seen(arena: Arena, monitor: Monitor) -> None:
     arena.lead("n1", 3, n2={"leads": True, "leader": "n2"})
     await eventually(lambda: set(monitor.leaders) == {Leader("n1", 3), Leader("n2", 3)}, "both are seen")

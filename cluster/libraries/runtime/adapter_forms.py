@@ -88,13 +88,13 @@ class AcquireReleaseForm:
         lock = await maybe_await(acquire(request.key, request.lease_s, request.wait_s))
         return None if lock is None or lock is False else Grant(self, lock)
 
-    async def release(self, grant: Grant, raises: bool) -> bool:
-        """Release the lock, and return whether it was still held.
+    async def release(self, grant: Grant, raises: bool) -> bool | None:
+        """Release the lock, and return whether it was still held; None if the library does not say.
 
         `raises` (the critical section raised an exception) makes no difference here, because a program would call
         `release` in a `finally` block either way.
         """
-        return await maybe_await(self.adapter.release(grant.lock)) is not False
+        return _was_held(await maybe_await(self.adapter.release(grant.lock)))
 
     async def held(self, grant: Grant) -> bool:
         return bool(await maybe_await(self.method("held")(grant.lock)))
@@ -138,19 +138,23 @@ class LockObjectForm(AcquireReleaseForm):
             return None
         return Grant(self, manager if value is None or value is True else value, leave)
 
-    async def release(self, grant: Grant, raises: bool) -> bool:
+    async def release(self, grant: Grant, raises: bool) -> bool | None:
         if grant.leave is None:
-            return await maybe_await(grant.lock.release()) is not False
+            return _was_held(await maybe_await(grant.lock.release()))
         leave, grant.leave = grant.leave, _already_left
         if not raises:
             await maybe_await(leave(None, None, None))
-            return True
+            return None
         try:
             raise CriticalSectionError("raised by a step inside the critical section")
         except CriticalSectionError as error:
             with contextlib.suppress(CriticalSectionError):
                 await maybe_await(leave(type(error), error, error.__traceback__))
-        return True
+        return None
+
+
+def _was_held(answer: object) -> bool | None:
+    return answer if isinstance(answer, bool) else None
 
 
 def _already_left(*_: object) -> None:

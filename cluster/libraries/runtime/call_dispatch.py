@@ -86,7 +86,8 @@ class Client:
             expected = self._instances[0].exceptions("expected") if self._instances else ()
             # An adapter that is older than this attribute may use its name for something else.
             declared = any(isinstance(one, type) and isinstance(error, one) for one in expected)
-            return {**raised(error, certain=isinstance(error, certain)), "expected": declared}
+            bare = bool(self._instances) and not (certain or expected or self._instances[0].exceptions("refused"))
+            return {**raised(error, certain=isinstance(error, certain)), "expected": declared, "declares_none": bare}
 
     async def open(self, call: Message) -> Message:
         nodes = [SimpleNamespace(**node) for node in call["server"]["nodes"]]
@@ -152,13 +153,14 @@ class Client:
         grant = self._grants.get(number) or self._released.get(number)
         if grant is None:
             return {"fail": PROCESS_GONE}
-        if not await grant.form.release(grant, call.get("raises", False)):
+        if (held := await grant.form.release(grant, call.get("raises", False))) is False:
             return {"fail": "not-held"}
         self._grants.pop(number, None)
         self._released[number] = grant
         if len(self._released) > RELEASED_MAX:
             self._released.popitem(last=False)
-        return {"ok": {"resigned": True} if isinstance(grant.form, Election) else {}}  # checker.operations.RESIGNED
+        value = {"resigned": True} if isinstance(grant.form, Election) else {}  # checker.operations.RESIGNED
+        return {"ok": value, "unconfirmed": held is None}
 
     async def renew(self, call: Message) -> Message:
         self._instances[0].method("renew")

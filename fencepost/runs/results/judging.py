@@ -6,11 +6,14 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 import checker
+from checker.check import granted
 from checker.history import Event
 from checker.minimal_counterexample import OPERATIONS_MAX_FOR_PARTS, with_parts
+from checker.promises import ConnectsTo
+from cluster.registry import UnknownNameError
 from cluster.wire import log
 from fencepost.runs.results.record import Rules
-from fencepost.scenario import Scenario
+from fencepost.scenario import Scenario, fault_plan
 from nemesis.faults.clients import client_name
 
 #: The claim that needs evidence from inside the nodes.
@@ -31,6 +34,7 @@ def rules_of(scenario: Scenario, tokens_span_keys: bool, promises: checker.Promi
         promises=promises,
         nodes=scenario.nodes,
         outlive=scenario.workload.overrun > 0,
+        fails_over=_fails_over(scenario),
         plan=checker.Plan(
             clients=scenario.workload.clients,
             scripted=scenario.workload.steps is not None,
@@ -38,6 +42,13 @@ def rules_of(scenario: Scenario, tokens_span_keys: bool, promises: checker.Promi
         ),
     )
     return Rules(tuple(scenario.checks), options)
+
+
+def _fails_over(scenario: Scenario) -> bool:
+    try:
+        return scenario.nodes > 1 and (bool(fault_plan.roles(scenario)) or fault_plan.has_leader(scenario))
+    except UnknownNameError:  # a stored run of a plugin that is not installed
+        return False
 
 
 def with_evidence(rules: Rules, evidence: checker.Evidence | None) -> Rules:
@@ -59,10 +70,23 @@ def judge(
     options = rules.options
     if wire and options.plan is not None and options.plan.clients:
         options = replace(options, round_trips=_round_trips(wire, options.plan.clients))
+        if (promises := options.promises) is not None and promises.connects_to is None:
+            shown = _connects_to(wire, history, options.plan.clients)
+            options = replace(options, promises=replace(promises, connects_to=shown))
     results = checker.check(history, rules.claims, options)
     if parts and sum(results.operations.values()) <= OPERATIONS_MAX_FOR_PARTS:
         results = with_parts(results, history, options)
     return results
+
+
+def _connects_to(wire: Sequence[log.Record], history: checker.History, clients: int) -> ConnectsTo | None:
+    """Return which servers the recorded requests show the clients to use; None if the record is incomplete."""
+    assigned = {client_name(one.process % clients): one.node for one in history.operations}
+    used = {(one.client, one.node) for one in wire if one.kind == "request" and one.client in assigned}
+    if not used <= assigned.items():
+        return "any"
+    holders = {client_name(one.process % clients) for one in granted(history)}
+    return "assigned" if holders <= {client for client, _ in used} and wire[-1].kind != "truncated" else None
 
 
 def _round_trips(wire: Sequence[log.Record], clients: int) -> dict[int, list[tuple[int, int]]]:

@@ -7,6 +7,7 @@ import pytest
 import checker
 from checker import Options, PromiseError, Promises
 from checker.check import Engine
+from checker.faults.client_contact import CUT_OFF, NO_QUORUM, SERVER_OUT
 from checker.promises import EVERYTHING
 from tests.checker import script
 from tests.checker.proofs import write
@@ -54,7 +55,6 @@ def outcome(results):
     return next(iter(result.exempted), "valid") if result.verdict == "valid" else result.verdict
 
 
-CUT_OFF = "holder paused or cut off"
 OWN_LINK = [["client-1", "n1"]]
 OVERLAPS = {
     "1 ms between servers": ({}, 3, fault("delay", "n2 n3", 1, 9, cuts=[["n2", "n3"]], delay="1ms"), 3, "invalid"),
@@ -64,8 +64,8 @@ OVERLAPS = {
     "follower killed": (RENEWED, 3, [LEADER, *fault("kill", "n3", 3, 9)], 8, "invalid"),
     "follower of a session": (SESSION, 3, [LEADER, *fault("pause", "n3", 3, 9)], 8, "other-server"),
     "minority not promised": ({}, 3, [LEADER, *fault("kill", "n3", 3, 9)], 8, "loss of a server"),
-    "leader paused": (RENEWED, 3, [LEADER, *fault("pause", "n2", 3, 9)], 8, CUT_OFF),
-    "quorum by two faults": (RENEWED, 5, [*fault("pause", "n3", 3, 9), *fault("kill", "n4 n5", 3, 9)], 8, CUT_OFF),
+    "leader paused": (RENEWED, 3, [LEADER, *fault("pause", "n2", 3, 9)], 8, NO_QUORUM),
+    "quorum by two faults": (RENEWED, 5, [*fault("pause", "n3", 3, 9), *fault("kill", "n4 n5", 3, 9)], 8, NO_QUORUM),
     "quorum lost later": (RENEWED, 5, fault("pause", "n3", 3, 30) + fault("kill", "n4 n5", 20, 25), 8, "invalid"),
     "all out later": (RENEWED, 3, fault("pause", "n3", 3, 30) + fault("kill", "n1 n2 n3", 20, 25), 8, "invalid"),
     "short restart": ({"lease": "renewed", "survives": ()}, 1, fault("kill", "n1", 3, 4), 7, "server restart"),
@@ -119,8 +119,8 @@ def test_a_false_answer_is_found_without_declared_promises(tmp_path, engine, tok
 def test_an_exempted_excess_of_permits_is_reported():
     lines = acquire(1, 1) + acquire(2, 2) + fault("pause", "n1", 2.5, 9) + acquire(10, 3)
     results = check("permits", lines, lease="session", permits=2)
-    assert outcome(results) == CUT_OFF
-    assert CUT_OFF in results.warnings[0]
+    assert outcome(results) == SERVER_OUT
+    assert SERVER_OUT in results.warnings[0]
 
 
 @pytest.mark.parametrize(

@@ -5,14 +5,33 @@ from msgspec.structs import replace
 
 import checker
 from checker import Options, Promises
-from checker.claims.unexpected_exceptions import AFTER_FAULT, DECLARED, MISUSE
+from checker.claims.unexpected_exceptions import AFTER_FAULT, DECLARED, MISUSE, UNDECLARED_REFUSAL
 from tests.checker import script
 
 HELD = 'nemesis phase {"name": "main", "clients": 2}\n0 acquire a lease_ms=3000\n0 ok\n'
 RAISES = "info raised InterfaceError: closed"
-FAULT = 'nemesis client-pause {"fault": "f1", "targets": ["client-1"], "action": "%s"}\n'
+FAULT = 'nemesis client-disconnect {"fault": "f1", "targets": ["client-1"], "action": "%s"}\n'
+
+BUG = "info raised KeyError: 'a'"
+
+
+def delayed(seconds, kind="hold-reply"):
+    """A fault that waits for its request for a second, and then lasts for `seconds`."""
+    line = f'nemesis {kind} {{"fault": "f1", "targets": ["client-0"], "action": "%s"}}\n'
+    return f"{line % 'inject'}@ 1\n{line % 'injected'}@ {1 + seconds}\n{line % 'healed'}"
+
 
 CASES = {
+    "a bug after a short delay": (f"{delayed(0.01)}0 release a\n0 {BUG}", "invalid"),
+    "a bug after a longer delay": (f"{delayed(2)}1 acquire b\n1 {BUG}", "invalid"),
+    "a bug after a long delay": (f"{delayed(5)}1 acquire b\n1 {BUG}", AFTER_FAULT),
+    "a bug after a lost reply": (f"{delayed(0.01, 'drop-reply')}0 release a\n0 {BUG}", AFTER_FAULT),
+    "an error after a short delay": (f"{delayed(0.01)}0 release a\n0 {RAISES}", "invalid"),
+    "an error after a longer delay": (f"{delayed(1)}0 release a\n0 {RAISES}", AFTER_FAULT),
+    "a timeout, and what follows": (
+        f"{delayed(0.01)}1 acquire b\n1 info raised ReadTimeout: x\n0 release a\n0 {BUG}",
+        AFTER_FAULT,
+    ),
     "nothing raised": ("0 release a\n0 ok", "valid"),
     "release": (f"0 release a\n0 {RAISES}", "invalid"),
     "renewal": (f"0 renew a\n0 {RAISES}", "invalid"),
@@ -52,6 +71,16 @@ def test_an_exception(text, expected):
 def test_an_expected_exception_is_no_violation():
     *events, last = script.events(f"{HELD}0 release a\n0 {RAISES}")
     assert outcome([*events, replace(last, value={"expected": True})]) == DECLARED
+
+
+@pytest.mark.parametrize(
+    ("key", "error", "expected"), [("a", RAISES, UNDECLARED_REFUSAL), ("b", RAISES, "invalid"), ("a", BUG, "invalid")]
+)
+def test_an_adapter_that_declares_nothing_may_refuse_by_raising(key, error, expected):
+    *events, last = script.events(f"{HELD}1 acquire {key}\n1 {error}")
+    events.append(replace(last, value={"declares_none": True}))
+    assert outcome(events) == expected
+    assert any("`refused`" in one for one in checker.check(events, ["errors"]).warnings) == (expected != "invalid")
 
 
 def test_repeats_of_one_exception_are_one_finding():

@@ -54,6 +54,34 @@ async def test_what_the_adapter_calls_certain_is_a_fail(clients: LibraryClients)
     assert (await client.acquire("certainly_fails", 1000, 0)).type == "fail"
 
 
+@pytest.mark.parametrize(
+    ("declared", "returned", "released", "bare"),
+    [
+        ("", None, {"unconfirmed": True}, True),
+        ("refused = KeyError", True, None, False),
+        ("unpromised = ['answers']", True, {"unconfirmed": True}, True),
+    ],
+)
+async def test_outcomes_say_what_the_adapter_leaves_open(python, tmp_path, declared, returned, released, bare):
+    (tmp_path / "vague.py").write_text(f"""
+class Vague:
+    promises = {{"lease": "session"}}
+    {declared}
+    def __init__(self, server): pass
+    def acquire(self, key, lease_s, wait_s): return 1 / int(key)
+    def release(self, lock): return {returned}
+""")
+    clients = LibraryClients(adapter_metadata.find("vague", [tmp_path]), python, tmp_path)
+    await clients.start(SERVERS)
+    try:
+        client = await connect(clients)
+        grant = (await client.acquire("1", 1000, 0)).value["grant"]
+        assert (await client.release("1", grant)).value == released
+        assert ("declares_none" in (await client.acquire("0", 1000, 0)).value) == bare
+    finally:
+        await clients.close()
+
+
 async def test_a_process_that_ends_is_replaced(clients: LibraryClients) -> None:
     client = await connect(clients)
     assert (await client.acquire("crashes", 1000, 0)).type == "info"

@@ -1,0 +1,88 @@
+"""Reads from a key's calls when its grants were still in force, or lost, for `checker.faults.exemptions`."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Callable, Iterator, Sequence
+
+from checker.error_reasons import Reason
+from checker.faults.fault_scope import FOREVER
+from checker.lock.grant_intervals import calls_by_grant
+from checker.operations import LOST, UNCONFIRMED, Operation, was_leading
+
+
+class KeyEvidence:
+    """The evidence from one key's calls about when its grants were held or lost. Times are in nanoseconds."""
+
+    def __init__(self, operations: Sequence[Operation]) -> None:
+        self._uses = calls_by_grant(operations)
+        self._acquires = [one for one in operations if one.f == "acquire"]
+        self._grants = sorted((one for one in self._acquires if one.outcome == "ok"), key=lambda one: one.end)
+        self._election = any(map(was_leading, operations))
+
+    def released(self, grant: Operation) -> int:
+        own = self._uses.get(grant.index, ())
+        return max((completed(one) for one in own if one.f == "release" and one.outcome == "ok"), default=FOREVER)
+
+    def seen_lost(self, grant: Operation, since: int) -> int:
+        """Return the time (ns) at which another client was next granted the key, or the holder learned of its loss.
+
+        If the grant's reply was late, that client may have been answered first. It counts if it was answered after
+        `since`, the earliest time at which the grant can have been lost, and still held the key when the reply arrived.
+        """
+        own = self._uses.get(grant.index, ())
+        signs = [one for one in own if one.error == "not-held" or (one.f == LOST and one.outcome == "ok")]
+        following = bisect_right(self._grants, grant.end, key=lambda one: one.end)
+        signs += self._grants[following : following + 1]
+        meanwhile = self._grants[bisect_right(self._grants, since, key=completed) : following]
+        signs += [one for one in meanwhile if one.process != grant.process and self._holds_at(one, grant.end)]
+        return min(map(completed, signs), default=FOREVER)
+
+    def _holds_at(self, grant: Operation, position: int) -> bool:
+        return not any(one.f == "release" and one.index < position for one in self._uses.get(grant.index, ()))
+
+    def confirmations(self, grant: Operation) -> Iterator[Operation]:
+        """Yield the holder's calls whose answers say that the grant was still in force, until one says otherwise.
+
+        Some libraries acquire a lost lock again when asked to renew it, so a renewal counts only while another client
+        holds the key. An elected leader learns of a loss with a delay, so its answers do not count.
+        """
+        for one in self._uses.get(grant.index, ()):
+            if one.error == "not-held" or (one.f == LOST and one.outcome == "ok"):
+                return
+            sure = one.completion is not None and not (one.completion.value or {}).get(UNCONFIRMED)
+            if one.f == "renew":
+                latest = self._grants[: bisect_right(self._grants, one.index, key=lambda one: one.end)][-1:]
+                sure = sure and any(other is not grant and self._holds_at(other, one.end) for other in latest)
+            if sure and not self._election and (one.error == "held" if one.f == LOST else one.outcome == "ok"):
+                yield one
+            if one.f == "release":
+                return
+
+    def seen_alive(
+        self, grant: Operation, start: int, end: int, orphan_ends: Callable[[Operation], int]
+    ) -> Iterator[Operation]:
+        """Yield the calls between two times (ns) that show the grant still in force.
+
+        These are its successful renewals, and other clients' refusals that no other acquire explains. An acquire of
+        unknown outcome may have taken the key, until the time that `orphan_ends` returns for it.
+        """
+        for one in self._uses.get(grant.index, ()):
+            if one.f == "renew" and one.outcome == "ok" and start < one.invoke.time and completed(one) < end:
+                yield one
+        rivals = [one for one in self._acquires if one.invoke.time < end and completed(one) > grant.invoke.time]
+        busy_until = start
+        for one, following in zip(rivals, [*(one.invoke.time for one in rivals[1:]), end], strict=False):
+            refused = one.reason in (Reason.HELD, Reason.GAVE_UP) or (
+                one.outcome == "fail" and one.reason is Reason.TIMEOUT
+            )
+            if one.outcome == "info" and not refused:
+                busy_until = max(busy_until, orphan_ends(one))
+            if refused and one.process != grant.process and busy_until < one.invoke.time and completed(one) < following:
+                yield one
+            busy_until = max(busy_until, completed(one))
+
+
+def completed(one: Operation) -> int:
+    """Return the time (ns) at which a call completed; FOREVER if it never did."""
+    return FOREVER if one.completion is None else one.completion.time

@@ -1,0 +1,173 @@
+"""An exemption needs evidence that this holder lost contact. The holder is process 1, on n1; n2 leads."""
+
+import gzip
+import json
+from pathlib import Path
+
+import pytest
+
+import checker
+from checker import Options, Promises
+from checker.faults.client_contact import CUT_OFF, NO_QUORUM, SERVER_OUT
+from checker.faults.exemptions import CLOSED, FAILOVER, SERVER_CLOCK, SERVER_LOSS, is_usual
+from cluster.wire import log
+from fencepost.console.verdicts import summary_line
+from fencepost.runs.results import judging
+from fencepost.runs.results.record import Rules
+from tests.checker import script
+from tests.checker.claims.test_exemptions import LEADER, RENEWED, acquire, check, fault, outcome, release
+
+SESSION = {**RENEWED, "lease": "session", "session_timeout_s": 8}
+PINNED = {**SESSION, "connects_to": "assigned"}
+REDLOCK = {"survives": ("restart", "minority")}
+
+
+def apart(node, others):
+    return [link for other in others.split() for link in ([node, other], [other, node])]
+
+
+def elected(at, node="n3"):
+    return [(at, f'nemesis leader {{"node": "{node}", "term": 2}}')]
+
+
+def calls(times, answer, node="n1", key="b", took=0.01):
+    """Acquires of other clients, through `node`."""
+    lines = []
+    for at in times:
+        process = 4 * round(at * 100) + 4 + int(node[1]) % 3
+        lines += [(at, f"{process} acquire {key}{at if key == 'b' else ''} node={json.dumps(node)}")]
+        lines += [(at + took, f"{process} {answer}")]
+    return lines
+
+
+def answers_again(at, since, node="n1"):
+    return [(at, f'nemesis answers-again {{"node": "{node}", "ms": {round((at - since) * 1000)}}}')]
+
+
+RAISES = "info raised TimeoutError"
+LEADER_OUT = [LEADER, *fault("pause", "n2", 3, 30)]
+ISOLATED = fault("partition", "n1", 3, 30, cuts=apart("n1", "n2 n3"))
+SPLIT = [LEADER, *elected(3.5), *fault("partition", "n2", 3, 30, cuts=[*apart("n2", "n1 n3"), ["client-1", "n2"]])]
+ALL_KILLED = fault("kill", "n1 n2 n3", 3, 4)
+JUMP = {"clock": "wall", "jump": 60 * 10**9}
+
+CASES = {
+    "no new leader": (RENEWED, LEADER_OUT, 12, NO_QUORUM),
+    "a quick election": (RENEWED, LEADER_OUT + elected(4), 12, "invalid"),
+    "a slow election": (RENEWED, LEADER_OUT + elected(6), 12, NO_QUORUM),
+    "lost long after it": (RENEWED, LEADER_OUT + elected(6), 25, "late-loss"),
+    "alive long after it": (RENEWED, LEADER_OUT + elected(6) + calls([20], "fail held", "n3", "a"), 25, "invalid"),
+    "its node grants": (RENEWED, LEADER_OUT + calls(range(4, 12), "ok"), 12, "invalid"),
+    "its node only refuses": (RENEWED, LEADER_OUT + calls(range(4, 12), "fail held"), 12, NO_QUORUM),
+    "its node keeps failing": (RENEWED, LEADER_OUT + elected(4) + calls(range(4, 9), RAISES, took=0.5), 12, NO_QUORUM),
+    "another node fails": (
+        RENEWED,
+        LEADER_OUT + elected(4) + calls(range(4, 9), RAISES, "n2", took=0.5),
+        12,
+        "invalid",
+    ),
+    "then a second node": (RENEWED, LEADER_OUT + elected(4, "n1") + fault("kill", "n3", 8, 14), 15, NO_QUORUM),
+    "it may follow the leader": ({**RENEWED, "connects_to": "any"}, LEADER_OUT + elected(4), 12, "other-server"),
+    "a session may be anywhere": (SESSION, LEADER_OUT + elected(4), 12, "other-server"),
+    "a session on its own node": (PINNED, LEADER_OUT + elected(4), 12, "invalid"),
+    "the leader is killed": (PINNED, [LEADER, *fault("kill", "n2", 3, 4), *elected(3.5)], 6, "invalid"),
+    "a majority is killed": (PINNED, [LEADER, *fault("kill", "n2 n3", 3, 4)], 6, CLOSED),
+    "the majority side of a split": (RENEWED, SPLIT, 12, "invalid"),
+    "cut from servers it does not use": (
+        PINNED,
+        fault("partition", "", 3, 30, cuts=apart("client-1", "n2 n3")),
+        12,
+        "invalid",
+    ),
+    "cut from servers it may use": (
+        SESSION,
+        fault("partition", "", 3, 30, cuts=apart("client-1", "n2 n3")),
+        12,
+        CUT_OFF,
+    ),
+    "its node is isolated": (SESSION, ISOLATED, 12, SERVER_OUT),
+    "it releases there": (SESSION, ISOLATED + release(18, 1), 12, "invalid"),
+    "it is told that it holds": (SESSION, [*ISOLATED, (18, "1 lost a\n1 fail held")], 12, "invalid"),
+    "its release says nothing": (SESSION, ISOLATED + release(18, 1, "ok unconfirmed=true"), 12, SERVER_OUT),
+    "it knew before it released": (SESSION, [*ISOLATED, (17, "1 lost a\n1 ok"), *release(18, 1)], 12, SERVER_OUT),
+    "it releases after healing": (SESSION, ISOLATED + release(31, 1), 12, SERVER_OUT),
+    "it renews after a pause": (
+        RENEWED,
+        [*fault("client-pause", "client-1", 3, 14), (15, "1 renew a\n1 ok")],
+        12,
+        "invalid",
+    ),
+    "it renews a free lock": (
+        RENEWED,
+        [*fault("client-pause", "client-1", 3, 14), *release(13, 2), (15, "1 renew a\n1 ok")],
+        12,
+        CUT_OFF,
+    ),
+    "the leader's clock jumps": (RENEWED, [LEADER, *fault("clock", "n2", 3, 9, **JUMP)], 5, "invalid"),
+    "a follower's clock jumps": (SESSION, [LEADER, *fault("clock", "n3", 3, 9, **JUMP)], 5, "invalid"),
+    "a wall clock jumps": (
+        {**RENEWED, "clock": "wall"},
+        [LEADER, *fault("clock", "n3", 3, 9, **JUMP)],
+        5,
+        SERVER_CLOCK,
+    ),
+    "a fast boot": (SESSION, ALL_KILLED, 7, CLOSED),
+    "a slow boot": (SESSION, ALL_KILLED, 45, CLOSED),
+    "a slow boot, probed": (SESSION, ALL_KILLED + answers_again(44, 3), 45, CLOSED),
+    "a fast boot, probed": (SESSION, ALL_KILLED + answers_again(5, 3), 45, "late-loss"),
+    "it served in between": (SESSION, ALL_KILLED + calls([6], "ok"), 45, "late-loss"),
+    "a boot outlasts the lease": (RENEWED, ALL_KILLED + answers_again(14, 3), 15, SERVER_OUT),
+    "one stale connection": (RENEWED, ALL_KILLED + calls([8], RAISES), 9, "invalid"),
+    "independent servers": (REDLOCK, fault("pause", "n3", 1, 9), 5, "invalid"),
+    "independent servers restart": (REDLOCK, ALL_KILLED, 5, "invalid"),
+    "no known failover": ({}, fault("pause", "n3", 1, 9), 5, SERVER_LOSS),
+    "a failover": (REDLOCK, LEADER_OUT + elected(4), 5, FAILOVER),
+}
+
+
+@pytest.mark.parametrize(("promises", "lines", "second_s", "expected"), CASES.values(), ids=CASES)
+def test_an_overlap(promises, lines, second_s, expected):
+    assert outcome(check("mutual-exclusion", acquire(2, 1) + lines + acquire(second_s, 2), 3, **promises)) == expected
+
+
+def events(lines):
+    lines = sorted([(0, 'nemesis phase {"name": "main", "clients": 4}'), *lines], key=lambda line: line[0])
+    return script.events("".join(f"@ {at}\n{line}\n" for at, line in lines))
+
+
+def test_a_system_may_fail_over_without_reporting_a_leader():
+    options = Options(promises=Promises(**REDLOCK), nodes=3, fails_over=True)
+    history = events(acquire(2, 1) + fault("pause", "n3", 1, 9) + acquire(5, 2))
+    assert outcome(checker.check(history, ["mutual-exclusion"], options)) == FAILOVER
+
+
+@pytest.mark.parametrize(
+    ("node", "last", "verdict"),
+    [("n1", "reply", "invalid"), ("n3", "reply", "unknown"), ("n1", "truncated", "unknown")],
+)
+def test_recorded_requests_show_which_server_a_client_uses(node, last, verdict):
+    history = events([LEADER, *acquire(2, 1), *fault("pause", "n3", 3, 9), *acquire(8, 2)])
+    records = [("request", "client-1", node), ("request", "client-2", "n2"), (last, "client-2", "n2")]
+    wire = [log.Record(index, 0, *one, 1, "SET") for index, one in enumerate(records)]
+    options = Options(promises=Promises(**SESSION), nodes=3, plan=checker.Plan(clients=4, scripted=True))
+    assert (
+        judging.judge(history, Rules(("mutual-exclusion",), options), wire).claims["mutual-exclusion"].verdict
+        == verdict
+    )
+
+
+@pytest.mark.parametrize(("name", "violated"), [("stalled", {"k3"}), ("isolated", set())])
+def test_etcd_3_4_revokes_renewed_leases_after_its_leader_stalls(name, violated, tmp_path):
+    """Three clients each renew a lock through their own node. Only the leader's client may lose it."""
+    recorded = Path(__file__).parent / "recorded" / f"etcd-{name}-leader.jsonl.gz"
+    (path := tmp_path / "history.jsonl").write_bytes(gzip.decompress(recorded.read_bytes()))
+    results = checker.check_file(path, ["mutual-exclusion"], Options(0.01, promises=Promises(**RENEWED)))
+    result = results.claims["mutual-exclusion"]
+    assert ({one.key for one in result.findings}, result.exempted) == (violated, {SERVER_OUT: 1})
+    assert not is_usual(SERVER_OUT)
+
+
+def test_the_summary_counts_every_exempted_overlap():
+    lines = acquire(2, 1) + fault("client-pause", "client-1", 3, 13) + acquire(12, 2)
+    summary = summary_line(check("mutual-exclusion", lines, **RENEWED))
+    assert ("1 time" in summary, CUT_OFF in summary, is_usual(CUT_OFF)) == (True, True, True)
