@@ -16,5 +16,5 @@ def run(scenario: Scenario, store: Path, console: Console, **run_options: bool) 
     """Run the scenario, or all its cases if it has a `test` field, and return the outcome. Raises UserError."""
     if scenario.test is None:
         return runner.run(scenario, store, console, **run_options)
-    _, outcome = locktest.run(scenario, store, console, keep_going=True)  # an accepted failure must not end it
+    _, outcome = locktest.run(scenario, store, console)
     return outcome

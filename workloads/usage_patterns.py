@@ -20,12 +20,12 @@ SETTLE_NS = 700_000_000
 
 @dataclass(frozen=True, slots=True)
 class UsageCase:
-    """One scripted way of using a lock. If `promised` is False, a violation is reported but does not fail the test."""
+    """One scripted way of using a lock. If it has a `promise`, only a lock with that in its `safe_for` must pass."""
 
     name: str
     title: str
     steps: tuple[Step, ...]
-    promised: bool
+    promise: str | None
 
 
 def cases(usages: Collection[str], safe_for: Collection[str], key: str, lease_ms: int) -> Iterator[UsageCase]:
@@ -53,7 +53,7 @@ def cases(usages: Collection[str], safe_for: Collection[str], key: str, lease_ms
         ordered = (replace(step, id=f"s{n + 1}", after=(f"s{n}",) if n else ()) for n, step in enumerate(steps))
         # A user who meant less by that word has to see what made this a failure.
         title += f" (the adapter's `safe_for` has `{promise}`)" * (promise in safe_for)
-        return UsageCase(name, title, tuple(ordered), promise is None or promise in safe_for)
+        return UsageCase(name, title, tuple(ordered), promise)
 
     reuse = "reuse" in usages
     refused = [rival, acquire("refused"), release("refused"), rival_leaves]

@@ -23,6 +23,7 @@ from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result
 from fencepost.exits import UserError
 from fencepost.locktest.results import result as lock_test
 from fencepost.locktest.results.result import LockTestResult, State
+from fencepost.locktest.results.verdict import decide
 from fencepost.run_folder import RunFolder
 from fencepost.runs.provenance import stored_secrets
 from fencepost.runs.results.outcome import Outcome, Status
@@ -210,9 +211,7 @@ def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verifi
 
     Each verdict that differs from the stored one is recorded in `found`, the result of the verification.
     """
-    states = set()
-    for case in test.cases:
-        states |= {case.state, *case.guarantees.values()}
+    for case in test.runs:
         if case.folder is None or case.state is State.ERROR:
             continue
         checked = StoredRun(RunFolder(run.path / case.folder)).judge()
@@ -227,10 +226,9 @@ def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verifi
                 found.problems.append(
                     f"{name}: {case.name} states {claim} as {stated}, but its history gives {verdict}"
                 )
-    if State.BROKEN in states:
+    if (decision := decide(test)).violated:
         return Status.VIOLATION
-    complete = any(case.folder for case in test.cases) and not (test.problems or states & {State.UNKNOWN, State.ERROR})
-    return Status.PASSED if complete else Status.UNKNOWN
+    return Status.PASSED if any(case.folder for case in test.cases) and not decision.gaps else Status.UNKNOWN
 
 
 def _proved(run: RunFolder) -> dict[str, str]:

@@ -73,7 +73,7 @@ def run_test(
         bool, typer.Option("--no-fork", help="Start each Python client as a new process instead of a fork. Slower.")
     ] = False,
     keep_going: Annotated[
-        bool, typer.Option("--keep-going", help="Run every case, even after a failure that needs no fault.")
+        bool, typer.Option("--keep-going", help="Also run the cases that would only repeat a fault-free failure.")
     ] = False,
     fails_on: Annotated[
         list[str] | None,
@@ -110,8 +110,6 @@ def run_test(
         expect_writable(path)
     safety_only = fail_on.SAFETY in fail_on.parse(fails_on, (fail_on.ANY, fail_on.SAFETY))
     tolerance = Tolerance(safety_only, {} if accepted_file is None else accepted.load(accepted_file))
-    # A tolerated failure must not end the test before another is found.
-    keep_going = keep_going or safety_only or bool(tolerance.accepted)
     version = INSTALLED if installed else version or None
     spec = LockTestSpec(thorough, _lease_ms(lease), tuple(only or ()), fork=not no_fork)
     scenario = override(adapter_scenario(adapter, spec, system, compose), version=version, seed=seed)

@@ -12,7 +12,14 @@ from typing import ClassVar
 import msgspec
 
 from fencepost.atomic_files import document
-from fencepost.findings.signature import NO_FAULT, TEST_FAILURE, Signature, broad_signatures, lock_of
+from fencepost.findings.signature import (
+    BROAD_TEST_FAILURE,
+    NO_FAULT,
+    TEST_FAILURE,
+    Signature,
+    broad_signatures,
+    lock_of,
+)
 from fencepost.findings.violations import Violation
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.result_entry import Entry
@@ -22,24 +29,40 @@ class Trigger(msgspec.Struct, frozen=True):
     """What it takes to show a failure. It must be the same on every run, and differ between a test's failures.
 
     `situation` is a short phrase, such as "request delayed"; it starts with `NO_FAULT` if no fault is needed. `call`
-    and `request` name the client call and the request at fault, if one can be blamed.
+    and `request` name the client call and the request at fault, if one can be blamed. `fault` names the fault of a
+    cluster case. It is None in the triggers of earlier releases, whose signatures also covered similar failures.
     """
 
     situation: str
     call: str = ""
     request: str = ""
+    fault: str | None = None
 
 
-def identify(test: RunFolder, claim: str, trigger: Trigger, runs: Iterable[RunFolder]) -> Violation:
-    """Return a failure of the test in the directory `test`. `runs` are the directories of the failure's cases."""
+def identify(
+    test: RunFolder,
+    claim: str,
+    trigger: Trigger,
+    runs: Iterable[RunFolder],
+    earlier: Iterable[tuple[str, Trigger]] = (),
+) -> Violation:
+    """Return a failure of the test in the directory `test`. `runs` are the directories of the failure's cases.
+
+    `earlier` has the claims and triggers under which the last release reported it.
+    """
     system, library = lock_of(test)
-    signature = Signature(claim, TEST_FAILURE, (), system, library, trigger.situation, trigger.call, trigger.request)
+
+    def signature(claim: str, one: Trigger) -> Signature:
+        kind, faults = BROAD_TEST_FAILURE if one.fault is None else TEST_FAILURE, (one.fault,) if one.fault else ()
+        return Signature(claim, kind, faults, system, library, one.situation, one.call, one.request)
+
     filed = (broad_signatures(document(run.results), system, library) for run in runs)
     former = {one for signatures in filed for one in signatures if one.claim == claim or one is signatures[0]}
     # Accepting a bug that needs a fault must not accept one that needs none, nor the reverse.
     faultless = {one for one in former if not one.faults}
     former = faultless if trigger.situation.startswith(NO_FAULT) else former - faultless or faultless
-    return Violation(signature, tuple(sorted(former, key=lambda one: (one.claim != claim, one.id))))
+    by_run = sorted(former, key=lambda one: (one.claim != claim, one.id))
+    return Violation(signature(claim, trigger), (*(signature(*one) for one in earlier), *by_run))
 
 
 class FailureRecord(msgspec.Struct, frozen=True):

@@ -15,7 +15,7 @@ from fencepost.atomic_files import document
 from fencepost.findings import violations
 from fencepost.findings.finding import Finding
 from fencepost.findings.lock_tests import FailureRecord
-from fencepost.findings.signature import TEST_FAILURE, Signature, lock_of
+from fencepost.findings.signature import TEST_KINDS, Signature, lock_of
 from fencepost.findings.violations import Violation
 from fencepost.report import explanation
 from fencepost.run_folder import RunFolder
@@ -87,7 +87,7 @@ class Sighting:
         if self.entry.file == (stored := RunFolder(self.entry.file.parent)).repro:
             with contextlib.suppress(KeyError, TypeError, ValueError):
                 signature = Finding.parse(document(stored.path / "finding.json")).signature
-                if signature.kind == TEST_FAILURE and (signature.system, signature.library) == self.lock:
+                if signature.kind in TEST_KINDS and (signature.system, signature.library) == self.lock:
                     return signature
         return None
 

@@ -21,7 +21,10 @@ from fencepost.run_folder import RunFolder
 
 NO_FAULT = "no fault"
 #: The `kind` of a failure of `fencepost test`, whose cases can show several kinds of violation.
-TEST_FAILURE = "test failure"
+TEST_FAILURE = "test violation"
+#: The same in earlier releases, which gave one signature to all the failures that they displayed as one.
+BROAD_TEST_FAILURE = "test failure"
+TEST_KINDS = TEST_FAILURE, BROAD_TEST_FAILURE
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +35,7 @@ class Signature:
     system: str
     #: The subject's name and its adapter. Empty if the system's own client was used.
     library: str = ""
-    #: What was going on, such as "leader change". Empty only in a broad signature.
+    #: What was going on, such as "leader change". Empty in the oldest signatures.
     situation: str = ""
     #: The client call and the request at fault, where they are known.
     call: str = ""
@@ -65,7 +68,7 @@ class Signature:
 
     @property
     def broad(self) -> bool:
-        return not self.situation
+        return not self.situation or self.kind == BROAD_TEST_FAILURE
 
     def covers(self, other: Signature) -> bool:
         """Return whether a violation with the signature `other` is another occurrence of this finding."""
@@ -79,8 +82,8 @@ class Signature:
     def cause(self) -> str:
         """The signature in words, without the lock."""
         at = " in ".join(filter(None, (self.request, self.call)))
-        faults = " + ".join(self.faults) or NO_FAULT * self.broad
-        kind = "" if self.kind == TEST_FAILURE else self.kind
+        faults = " + ".join(self.faults) or NO_FAULT * (not self.situation)
+        kind = "" if self.kind in TEST_KINDS else self.kind
         return " · ".join(filter(None, (self.claim, kind, at, self.situation, faults)))
 
     def describe(self) -> str:

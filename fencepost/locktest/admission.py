@@ -22,6 +22,9 @@ class Admission:
         self._starting = asyncio.Semaphore(cores + 1)
         self._running, self._floor = 0, cores * (CASES_PER_CORE if forks else UNFORKED_CASES_PER_CORE)
         self._starved_s = -math.inf
+        #: Limits the servers that are started for single runs.
+        self.servers = asyncio.Semaphore(cores * UNFORKED_CASES_PER_CORE)
+        self._entrance, self._users, self._unused = asyncio.Lock(), 0, asyncio.Event()
 
     def starved(self) -> None:
         """Note that a client, a node or the harness has waited for a CPU."""
@@ -39,6 +42,24 @@ class Admission:
                 yield starting.close
             finally:
                 self._running -= 1
+
+    @contextlib.asynccontextmanager
+    async def server(self, *, exclusive: bool) -> AsyncIterator[None]:
+        """Use the shared server. An `exclusive` user waits for the others to leave, and lets no new one in."""
+        async with self._entrance:
+            if exclusive:
+                if self._users:
+                    await self._unused.wait()
+                yield
+                return
+        self._users += 1
+        self._unused.clear()
+        try:
+            yield
+        finally:
+            self._users -= 1
+            if not self._users:
+                self._unused.set()
 
     @contextlib.asynccontextmanager
     async def quiet(self) -> AsyncIterator[None]:

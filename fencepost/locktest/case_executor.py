@@ -22,7 +22,7 @@ from fencepost.locktest import case_directories
 from fencepost.locktest.admission import Admission
 from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.cases.requirements import Evidence
-from fencepost.locktest.lock_under_test import LockUnderTest
+from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
 from fencepost.run_folder import RunFolder
 from fencepost.runs import phases
 from fencepost.runs.interrupts import Interrupts
@@ -59,7 +59,11 @@ class Attempt:
     @property
     def unmet(self) -> str | None:
         """Why a run without a violation did not reach the situation that its case requires; None if it did."""
-        if self.history is None or self.outcome.results is None or self.violated:
+        return None if self.violated else self.missed
+
+    @property
+    def missed(self) -> str | None:
+        if self.history is None or self.outcome.results is None:
             return None
         return self.case.unmet(Evidence(self.history, self.outcome.results, self.outcome.folder.wire))
 
@@ -73,6 +77,8 @@ class Executor:
         # Clients of a cluster may discover names and addresses, which only its own place knows.
         discovers = subject.base.deployment is not None or subject.base.nodes > 1 or redirects_clients(server.system)
         self._owner = server if discovers else None
+        # A process can hold only one set of network namespaces, and the user's containers may be slow or run only once.
+        self._starts_servers = subject.base.deployment is None and not needs_namespaces(subject.base)
         self._numbers = itertools.count(1)
         self._tokens_span_keys = server.system.tokens_span_keys
         self._names: Counter[str] = Counter()
@@ -88,8 +94,10 @@ class Executor:
         if record is not None:
             failure = await record(scenario, folder)
         else:
-            placed = scenario if case.own_server else self._shared(scenario, folder)
-            failure = await self._record(placed, folder, interrupts, shared=not case.own_server)
+            shared = not case.own_server and not (case.alone and self._starts_servers)
+            placed = self._shared(scenario, folder) if shared else scenario
+            async with self._turn(shared=shared, alone=case.alone):
+                failure = await self._record(placed, folder, interrupts, shared=shared)
         history = checker.read(folder.history) if folder.history.exists() else None
         results = None if history is None else StoredRun(folder).judge(history)
         outcome = Outcome(scenario, folder, results, failure, enough=interrupts.enough)
@@ -97,6 +105,11 @@ class Executor:
         seconds = time.monotonic() - began
         logger.info("case %s: %s after %.1f s", folder.path.name, failure or outcome.status, seconds)
         return Attempt(case, outcome, history, seconds)
+
+    def _turn(self, *, shared: bool, alone: bool) -> contextlib.AbstractAsyncContextManager[None]:
+        if shared:
+            return self.admission.server(exclusive=alone)
+        return self.admission.servers if alone else contextlib.nullcontext()
 
     async def _record(
         self, scenario: Scenario, folder: RunFolder, interrupts: Interrupts, *, shared: bool
@@ -128,10 +141,17 @@ class Executor:
         return None
 
     async def basics(self) -> list[CheckResult]:
-        """Run the basic fault-free adapter checks, as `fencepost try` does. Raises PhaseError, PlaceError."""
+        """Run the basic fault-free adapter checks, as `fencepost try` does. Raises PhaseError, PlaceError.
+
+        A second round confirms the first, so no case uses its server.
+        """
         base, folder = self._subject.base, self._new_folder("try")
+        alone = self._names["try"] > 1
+        shared = not (alone and self._starts_servers)
         workload = replace(base.workload, clients=len(CLIENTS), lease_ms=round(SHORT_LEASE_S * 1000))
-        async with started(self._shared(replace(base, workload=workload), folder), folder, self._owner) as service:
+        scenario = replace(base, workload=workload)
+        placed, owner = (self._shared(scenario, folder), self._owner) if shared else (scenario, None)
+        async with self._turn(shared=shared, alone=alone), started(placed, folder, owner) as service:
             assert service.clients.processes is not None
             return [answer async for answer in AdapterChecks(service.clients.processes, self._subject.promises).run()]
 

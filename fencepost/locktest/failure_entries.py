@@ -1,9 +1,12 @@
-"""Turns the confirmed violations of a `fencepost test` into its list of failures, with one entry per bug."""
+"""Turns the violations of a `fencepost test` into failures, one per cause, and groups those into one entry per bug.
+
+Grouping affects only the display: each failure keeps its signature, and is tolerated or not on its own.
+"""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -11,113 +14,156 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from checker.claims.catalog import EXCLUSION
-from checker.severity import worst_first
+from checker.error_reasons import Reason
+from checker.run_warnings import message_kind
+from checker.severity import is_safety, worst_first
 from cluster.wire.fallback_decoder import UNLABELLED
 from fencepost.findings.lock_tests import Trigger
-from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest import guarantee_states, mistakes, root_causes, source_lines
+from fencepost.locktest.blame import Blame
 from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
+from fencepost.locktest.cases.case_scenario import Cause
+from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.results.result import BASICS, Failure
-from fencepost.locktest.root_causes import Cause
-from fencepost.locktest.scheduler import Findings
+from fencepost.locktest.run_log import BasicCheck, Findings, Run
+from workloads.script_thread_mapping import STEP
 
 
 @dataclass(slots=True)
 class _Entry:
-    """A failure, and the evidence by which it is matched with others.
+    """A failure, and the evidence by which it is matched with others. That of a basic check has only the first three.
 
-    `call` and `labels` name the call and the requests at fault. `violated` has all claims that its run violated.
-    `shape` is `Blame.shape`, and `kind` is the kind of the checker's finding.
+    `call` and `labels` name the call and the requests at fault. `shape` is `Blame.shape`, and `kind` the kind of the
+    checker's finding. `step` completed the violation, and `raised` is the exception that its calls ended with.
     """
 
     failure: Failure
     cause: Cause
+    faultless: bool
+    runs: Sequence[Run] = ()
     call: str | None = None
     labels: frozenset[str] = frozenset()
-    violated: tuple[str, ...] = ()
     shape: str | None = None
     kind: str | None = None
+    step: str | None = None
+    raised: str | None = None
 
 
-def entries(findings: Findings, folder: Path, root: Path) -> list[Failure]:
-    """Return the failures, the worst first. A contradicted promise stands alone, unless a check saw two holders.
+def entries(findings: Findings, folder: Path, root: Path) -> tuple[list[Failure], list[Failure]]:
+    """Return the entries of the confirmed failures, the worst first, and the failures that no rerun repeated.
 
-    `folder` is the test's directory, and `root` the adapter's.
+    A contradicted promise stands alone, unless a check saw two holders. `folder` is the test's directory, and `root`
+    the adapter's.
     """
-    wrong = {f"try.{n}": one for n, one in enumerate(findings.basics, 1) if one.mark is CheckStatus.WRONG}
+    checks = [one for one in findings.basics if counts(one, findings)]
     if findings.contradiction is not None:
-        shown = [(name, one) for name, one in wrong.items() if one.promise or one.claim in EXCLUSION]
-        return [_of_check(name, one) for name, one in sorted(shown, key=lambda item: item[1].promise is None)]
-    found = {cause: _of_cause(cause, runs, findings, folder, root) for cause, runs in findings.entries().items()}
-    for name, check in wrong.items():
-        # A case's run shows more than a check does: it has a history, and can be reproduced.
-        same = (cause for cause in found if cause.faultless and cause.claim == check.claim)
-        cause = next(same, Cause(check.claim, name, None, promised=True, faultless=True))
-        entry = found.setdefault(cause, _Entry(_of_check(name, check), cause))
-        entry.failure = replace(entry.failure, cases=tuple(sorted({*entry.failure.cases, name})))
+        shown = [one for one in checks if one.answer.promise or one.answer.claim in EXCLUSION]
+        return [_of_check(one).failure for one in sorted(shown, key=lambda one: one.answer.promise is None)], []
+    found = [_of_cause(cause, runs, findings, folder, root) for cause, runs in findings.by_cause().items()]
+    sure = [findings.is_confirmed(one.cause) for one in found] + [one.confirmed for one in checks]
+    found += map(_of_check, checks)
+    for entry in found:
+        entry.failure = replace(entry.failure, former=_former(entry, found))
     bugs: list[list[_Entry]] = []
-    for entry in sorted(found.values(), key=lambda one: _rank(one.cause)):
+    for entry in sorted((one for one, confirmed in zip(found, sure, strict=True) if confirmed), key=_rank):
         alike = (bug for bug in bugs if _same_bug(bug[0], entry) or any(_same_symptom(one, entry) for one in bug))
         if (bug := next(alike, None)) is None:
             bugs.append(bug := [])
         bug.append(entry)
-    return [replace(first.failure, also=tuple(one.failure for one in rest)) for first, *rest in bugs]
+    unconfirmed = [one.failure for one, confirmed in zip(found, sure, strict=True) if not confirmed]
+    return [replace(first.failure, also=tuple(one.failure for one in rest)) for first, *rest in bugs], unconfirmed
+
+
+def counts(check: BasicCheck, findings: Findings) -> bool:
+    """Return whether a basic check is a violation. Their time limits allow for no busy machine, as cases' do."""
+    return check.confirmed or (check.wrong and is_safety(check.answer.claim) and not findings.disturbed)
 
 
 def relative(attempt: Attempt, folder: Path) -> str:
     return str(attempt.outcome.folder.path.relative_to(folder))
 
 
-def _rank(cause: Cause) -> tuple[object, ...]:
-    return worst_first(cause.claim), not cause.faultless, cause.late is None, cause.origin, bool(cause.late)
+def _rank(entry: _Entry) -> tuple[object, ...]:
+    """Return a sort key that puts first the failure that says most: one with a run, the simplest, with a request."""
+    cause = entry.cause
+    vague = cause.origin == CONTENTION, cause.late is None, cause.origin != NO_FAULT
+    unrepeated = not any(run.confirms for run in entry.runs)
+    return worst_first(cause.claim), not entry.runs, not entry.faultless, vague, unrepeated, cause.origin, cause.fault
 
 
 def _same_bug(first: _Entry, other: _Entry) -> bool:
     """Return whether the evidence attributes `other` to the bug behind `first`, which is at least as serious."""
-    if first.cause.faultless and other.cause.late is None and other.cause.claim in first.violated:
-        # Two fault-free cases seldom have the same lesser problem for one reason.
-        return other.cause.claim != first.cause.claim or other.cause.claim in EXCLUSION or not other.cause.faultless
-    mistakes = [one.failure.mistake.name for one in (first, other) if one.failure.mistake is not None]
-    if len(set(mistakes)) > 1:
-        return False
-    if first.shape is not None and (first.shape, first.cause.claim) == (other.shape, other.cause.claim):
+    cause, claim = other.cause, first.cause.claim
+    if not other.runs:  # a case's run shows more than a check does: it has a history, and can be reproduced
+        return first.faultless and bool(first.runs) and cause.claim == claim
+    if cause.kin == first.cause.kin or (cause.fault and cause.claim == claim and set(first.runs) & set(other.runs)):
         return True
-    return first.call == other.call and (len(mistakes) > 1 or not first.labels.isdisjoint(other.labels))
+    names = [one.failure.mistake.name for one in (first, other) if one.failure.mistake is not None]
+    if len(set(names)) > 1:
+        return False
+    if cause.claim != claim and cause.late is None:
+        together = any(cause.claim in run.attempt.violated for run in first.runs)
+        if together and (first.faultless or set(first.runs) & set(other.runs)):
+            return True
+    elif cause.claim == claim and first.shape is not None and first.shape == other.shape:
+        return True
+    if first.faultless and cause.claim == claim and (claim in EXCLUSION or not other.faultless):
+        # What breaks without a fault breaks with one too, in the same way. Two fault-free cases seldom have the same
+        # lesser problem for one reason.
+        same_end = first.call == other.call if cause.late is None else first.step == other.step is not None
+        if same_end and (first.kind, first.shape, first.cause.late) == (other.kind, other.shape, None):
+            return True
+    return first.call == other.call and (len(names) > 1 or not first.labels.isdisjoint(other.labels))
 
 
 def _same_symptom(first: _Entry, other: _Entry) -> bool:
-    """Return whether `other` only shows the symptom of `first` again, under a fault that points to no request.
+    """Return whether `other` shows the symptom of `first` again: the same exception, or under a fault at no request.
 
     Too many holders are left out: they are the symptom of most bugs.
     """
     cause = other.cause
-    vague = cause.late is None and not cause.faultless and cause.claim not in EXCLUSION
-    return vague and first.kind is not None and (first.cause.claim, first.kind) == (cause.claim, other.kind)
+    if cause.claim in EXCLUSION or first.kind is None or first.cause.claim != cause.claim:
+        return False
+    if first.raised and other.raised:
+        return first.raised == other.raised
+    return cause.late is None and not other.faultless and first.kind == other.kind
 
 
-def _of_check(name: str, check: CheckResult) -> Failure:
-    trigger = Trigger(f"{NO_FAULT}: {check.tried}")
-    return Failure(BASICS, None, check.tried, check.found, (name,), None, trigger, check.claim, check.promise)
+def _of_check(check: BasicCheck) -> _Entry:
+    answer = check.answer
+    trigger = Trigger(f"{NO_FAULT}: {answer.tried}", fault="")
+    failure = Failure(
+        BASICS, None, answer.tried, answer.found, (check.name,), None, trigger, answer.claim, answer.promise
+    )
+    return _Entry(failure, Cause(answer.claim, check.name, faultless=True), faultless=True)
 
 
-def _of_cause(cause: Cause, attempts: Sequence[Attempt], findings: Findings, folder: Path, root: Path) -> _Entry:
-    attempt = findings.confirmed[cause]
-    blame = root_causes.blame_of(attempt, cause.claim)
-    labels = {one.label for one in map(root_causes.suspect, findings.by_cause[cause]) if one is not None}
-    traces = ([request.label for request in requests] for requests in findings.protocol.values())
-    sent = next((trace for trace in traces if labels.issubset(trace)), [])
-    requests = " and ".join(label for label in dict.fromkeys([*sent, *sorted(labels)]) if label in labels)
-    # Which run confirms a cause is chance, and another may show the mistake more plainly.
-    others = (root_causes.blame_of(one, cause.claim) for one in findings.by_cause[cause])
+def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Path, root: Path) -> _Entry:
+    # A confirming run has the lines of the lock's code, but one under another fault is no example of this cause.
+    example = findings.confirmation(cause)
+    if example is None or (cause not in example.causes and example.confirms != cause):
+        example = runs[0]
+    attempt = example.attempt
+    finding = example.causes.get(cause) or root_causes.violations(attempt, cause.claim)[0]
+    blame = root_causes.blame_of(attempt, finding)
+    # Which runs are repeated is chance, so only a cause that no first run shows is named after a later one.
+    first_runs = [run for run in runs if run.confirms is None] or runs
+    suspects = (root_causes.suspect(run.attempt, run.causes[cause]) for run in first_runs if not cause.fault)
+    labels = {one.label for one in suspects if one is not None}
+    requests = _in_order(labels, findings) if cause.late is not None else ""
+    faultless = cause.faultless or (cause.late is not None and any(map(root_causes.is_faultless, _attempts(runs))))
+    # Another run may show the mistake more plainly.
+    others = (root_causes.blame_of(run.attempt, run.causes[cause]) for run in runs)
+    title = attempt.case.title + " (this fault did not take effect)" * root_causes.missed_fault(attempt)
     failure = Failure(
         cause.claim,
         f"{requests} in {cause.origin}" if requests else root_causes.dropped_request(attempt),
-        attempt.case.title + " (this fault did not take effect)" * root_causes.missed_fault(attempt),
-        guarantee_states.headline(blame.finding),
-        tuple(sorted(one.case.name for one in attempts)),
+        f"{title} ({cause.origin})" if cause.fault and cause.origin not in title else title,
+        guarantee_states.headline(finding),
+        tuple(sorted({run.name for run in first_runs})),
         relative(attempt, folder),
-        _trigger(cause, requests),
+        _trigger(cause, requests, faultless=faultless),
         source=source_lines.locate(blame, attempt.outcome.folder, root),
         mistake=mistakes.recognize(blame) or next(filter(None, map(mistakes.recognize, others)), None),
         stale_token=blame.stale_token,
@@ -127,9 +173,25 @@ def _of_cause(cause: Cause, attempts: Sequence[Attempt], findings: Findings, fol
         if (command := source_lines.label(blame.request, attempt.outcome.folder)) != blame.request.label:
             failure = _named(failure, command)
     call = None if blame.call is None else blame.call.f
-    return _Entry(
-        failure, cause, call, frozenset(labels), attempt.violated, blame.shape, blame.finding.data.get("kind", "")
-    )
+    step = blame.cited[-1].value.get(STEP) if blame.cited else None
+    kind = finding.data.get("kind", "")
+    return _Entry(failure, cause, faultless, runs, call, frozenset(labels), blame.shape, kind, step, _raised(blame))
+
+
+def _attempts(runs: Iterable[Run]) -> Iterable[Attempt]:
+    return (run.attempt for run in runs)
+
+
+def _in_order(labels: set[str], findings: Findings) -> str:
+    """Return the labels of requests, joined in the order in which the lock sends them."""
+    traces = ([request.label for request in requests] for requests in findings.protocol.values())
+    sent = next((trace for trace in traces if labels.issubset(trace)), [])
+    return " and ".join(label for label in dict.fromkeys([*sent, *sorted(labels)]) if label in labels)
+
+
+def _raised(blame: Blame) -> str | None:
+    errors = (one.error for one in reversed(blame.cited) if one.reason is Reason.RAISED)
+    return next((message_kind(error) for error in errors if error), None)
 
 
 def _named(failure: Failure, command: str) -> Failure:
@@ -138,12 +200,32 @@ def _named(failure: Failure, command: str) -> Failure:
     return replace(failure, request=failure.request and rename(failure.request), title=rename(failure.title))
 
 
-def _trigger(cause: Cause, requests: str) -> Trigger:
+def _trigger(cause: Cause, requests: str, *, faultless: bool) -> Trigger:
     """Return what identifies a failure from run to run. That excludes which of its cases confirmed it."""
     if cause.late is not None:
         # A lost request, a lost reply and an error reply are one situation, so its name must fit them all.
         fault = "request delayed" if cause.late else "request failed"
-        return Trigger(NO_FAULT if cause.faultless else fault, cause.origin, requests)
-    if not cause.faultless:
-        return Trigger(cause.origin)
-    return Trigger(NO_FAULT if cause.origin == NO_FAULT else f"{NO_FAULT}: {cause.origin}")
+        return Trigger(NO_FAULT if faultless else fault, cause.origin, requests, fault="")
+    if not faultless:
+        return Trigger(cause.origin, fault=cause.fault)
+    return Trigger(NO_FAULT if cause.origin == NO_FAULT else f"{NO_FAULT}: {cause.origin}", fault="")
+
+
+def _former(entry: _Entry, found: Sequence[_Entry]) -> tuple[tuple[str, Trigger], ...]:
+    """Return the claims and triggers under which an earlier release reported a failure, its own first."""
+    roots = [entry, *(one for one in found if one is not entry and _absorbed(entry, one))]
+    triggers = ((one.cause.claim, one.failure.trigger) for one in roots)
+    return tuple(dict.fromkeys((claim, replace(one, fault=None)) for claim, one in triggers if one is not None))
+
+
+def _absorbed(entry: _Entry, root: _Entry) -> bool:
+    """Return whether an earlier release filed `entry` under the ID of `root`. Users' accepted files fix this rule."""
+    if any(root.cause in run.causes for run in entry.runs):  # a run had one cause
+        return worst_first(root.cause.claim) <= worst_first(entry.cause.claim)
+    if entry.cause.claim != root.cause.claim or not root.runs:
+        return False
+    if not entry.runs:
+        return root.faultless
+    if root.faultless:
+        return entry.cause.late is None and root.cause.origin == NO_FAULT
+    return entry.cause.origin == CONTENTION and root.cause.late is not None

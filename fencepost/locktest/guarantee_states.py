@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 
 from checker import COVERAGE, Finding, Verdict
 from checker.claims.catalog import EXCLUSION
 from checker.faults.exemptions import STATE_LOSSES
 from checker.severity import worst_first
 from checker.verdict import ASSUMPTION_BROKEN, ClaimResult
-from cluster.libraries.call_options import FORK
 from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases.case_scenario import KEY
+from fencepost.locktest.cases.server_cases import WALL_CLOCK
 from fencepost.locktest.results.result import State
-from nemesis.kinds import CLIENT_CLOCK, CLOCK
 
 #: Kinds of `unknown` that follow from the lock's own terms: it never expires, or relies on the server's clock.
 _BY_DESIGN = ("held-forever", ASSUMPTION_BROKEN)
@@ -25,7 +25,9 @@ def guarantees(attempt: Attempt) -> dict[str, State]:
         return {}
     whole = attempt.outcome.failure is None and not results.below_floor
     states = {
-        name: _state(name, claim, attempt.case.promised) if whole or name in results.violated else State.NOT_EXERCISED
+        name: _state(name, claim, name not in attempt.case.waiver.claims)
+        if whole or name in results.violated
+        else State.NOT_EXERCISED
         for name, claim in results.claims.items()
         if name != COVERAGE
     }
@@ -66,20 +68,30 @@ def state_of(attempt: Attempt) -> tuple[State, str]:
     return state, next(reasons, f"two clients held the lock; exempted: {', '.join(claim.exempted)}")
 
 
-def notable_overlap(attempt: Attempt) -> bool:
-    """Return whether a run had too many holders for a reason that not nearly every lock shares.
+def was_missed(attempt: Attempt) -> bool:
+    """Return whether a run does not show its case: a fault or an event did not take place, or nothing was judged."""
+    return attempt.unmet is not None or state_of(attempt)[0] is State.NOT_EXERCISED
 
-    Nearly every lock yields to a shifted clock, to a holder that is cut off past its lease, and to a fork.
-    """
-    results, scenario = attempt.outcome.results, attempt.case.scenario
-    if results is None:
-        return False
-    if any(fault.fault in (CLOCK, CLIENT_CLOCK) for fault in scenario.nemesis):
-        return False
-    if any(step.do == FORK or step.child for step in scenario.workload.steps or ()):
-        return False
-    claims = (results.claims[name] for name in EXCLUSION if name in results.claims)
-    return any(one.verdict is Verdict.INVALID or any(map(one.exempted.get, STATE_LOSSES)) for one in claims)
+
+def overlaps(attempt: Attempt) -> dict[str, int]:
+    """Return how often a run had too many holders without that being a failure, by reason."""
+    results, waiver = attempt.outcome.results, attempt.case.waiver
+    reasons: Counter[str] = Counter()
+    for name in EXCLUSION:
+        if results is not None and (claim := results.claims.get(name)) is not None:
+            reasons.update(claim.exempted)
+            for one in claim.findings:
+                if one.verdict is not Verdict.VALID and name in waiver.claims:
+                    reasons[waiver.reason] += 1
+                elif one.data.get("kind") == ASSUMPTION_BROKEN:
+                    reasons[WALL_CLOCK.reason] += 1
+    return dict(+reasons)
+
+
+def notable_overlaps(attempt: Attempt) -> list[str]:
+    """Return the reasons of a run's `overlaps` that not nearly every lock shares."""
+    waiver = attempt.case.waiver
+    return [one for one in overlaps(attempt) if one in STATE_LOSSES or (one == waiver.reason and not waiver.usual)]
 
 
 def headline(finding: Finding) -> str:

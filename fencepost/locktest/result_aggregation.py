@@ -1,13 +1,15 @@
-"""Combines the runs of all cases of a `fencepost test` into its result."""
+"""Derives the result of a `fencepost test` from the list of its runs."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from checker import Verdict
-from checker.faults.exemptions import RESTART, declaration
-from checker.severity import worst_first
+from msgspec.structs import replace
+
+from checker.claims.catalog import EXCLUSION
+from checker.faults.exemptions import declaration
+from checker.severity import is_safety, worst_first
 from cluster.libraries.adapter_metadata import CLOCKS, SECOND_RELEASE
 from cluster.plurals import counted
 from fencepost.exits import Exit, worst
@@ -15,17 +17,23 @@ from fencepost.libraries.adapter_checks import CheckStatus
 from fencepost.locktest import failure_entries, guarantee_states
 from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases import baseline_cases, request_cases, server_cases, standard_cases
+from fencepost.locktest.cases.case_scenario import EVERY_CLAIM
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import BASICS, CaseResult, LockTestResult, State
-from fencepost.locktest.scheduler import Findings, starved
+from fencepost.locktest.results.verdict import decide
+from fencepost.locktest.run_log import BasicCheck, Findings, Run
+from fencepost.locktest.scheduler import starved
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.runs.results.caveats import caveats
 
 _REQUEST_ROWS = tuple(fault.row for fault in request_cases.FAULTS)
 _ROWS = (baseline_cases.NO_FAULT, *_REQUEST_ROWS, *standard_cases.ROWS, *server_cases.ROWS)
-_CHECK_STATES = {CheckStatus.WRONG: State.BROKEN, CheckStatus.UNKNOWN: State.UNKNOWN}
 _MISJUDGED = "it was judged by a promise that the lock does not keep"
-_UNCONFIRMED = "seen once, but not again with separately started clients (if forking is the cause, use --no-fork)"
+_UNCONFIRMED = "seen once, but not again alone with separately started clients (if forking is the cause, use --no-fork)"
+_DISTURBED = (
+    "clients of one lock end the grants of other locks that have a longer lease, or whose clients have another clock;"
+    " the cases that this broke were run again, each on a server of its own"
+)
 
 
 def summarize(
@@ -41,50 +49,64 @@ def summarize(
 
     `ended` has an exit code and a message for each interrupt or harness failure that ended the test early.
     """
-    cases = sorted((_case(one, subject, findings, folder) for one in findings.attempts), key=lambda case: case.name)
-    for number, answer in enumerate(findings.basics, 1):
-        state = _CHECK_STATES.get(answer.mark, State.HELD)
-        cases.append(CaseResult(f"try.{number}", BASICS, answer.tried, state, answer.found))
-    failures = failure_entries.entries(findings, folder, subject.adapter.root)
-    problems = list(ended) or [(Exit.COVERAGE, gap) for gap in _gaps(subject, findings, cases)]
-    incomplete = worst(code for code, _ in problems)
-    code = worst([incomplete, *(case.state.exit for case in cases)])
+    cases, reruns = _cases(subject, findings, folder)
+    failures, unconfirmed = failure_entries.entries(findings, folder, subject.adapter.root)
+    missing = dict(_unexercised_rows(findings))
+    problems = list(ended) or [(Exit.COVERAGE, gap) for gap in _gaps(subject, findings, cases, missing)]
     result = LockTestResult(
         library=subject.adapter.name,
         server=server,
-        verdict={Exit.VALID: Verdict.VALID, Exit.VIOLATED: Verdict.INVALID}.get(code, Verdict.UNKNOWN).value,
-        exit_code=int(code),
+        verdict="",
+        exit_code=0,
         seconds=round(seconds, 1),
         folder=str(folder),
-        guarantees=_table(subject, cases),
+        guarantees=_table(subject, cases, missing),
         failures=failures,
         problems=[message for _, message in problems],
-        notes=list(_notes(findings)),
+        notes=list(_notes(findings, reruns)),
         protocol={
             one.title: [request.name for request in findings.protocol[one]]
             for one in baseline_cases.situations_of(subject)
             if one in findings.protocol
         },
         cases=cases,
+        reruns=reruns,
+        unconfirmed=unconfirmed,
+        skipped=findings.skipped if findings.contradiction is None else 0,
     )
-    return tolerance.apply(result, incomplete)
+    result, incomplete = tolerance.apply(result), worst(code for code, _ in problems)
+    code = decide(result, incomplete, tolerant=True, safety_only=tolerance.safety_only).exit_code
+    return replace(result, verdict=decide(result, incomplete).verdict.value, exit_code=int(code))
 
 
-def _case(attempt: Attempt, subject: LockUnderTest, findings: Findings, folder: Path) -> CaseResult:
+def _cases(subject: LockUnderTest, findings: Findings, folder: Path) -> tuple[list[CaseResult], list[CaseResult]]:
+    """Return the results of the runs that decide the test, and those of the others."""
+    latest, disturbed = findings.latest, findings.disturbed_runs()
+    shown = {cause for run in latest for cause in run.causes}
+    cases, reruns = list[CaseResult](), list[CaseResult]()
+    for run in findings.runs:
+        result = _case(run, subject, findings, folder)
+        if run in disturbed:
+            reruns.append(replace(result, disturbed=True))
+        else:  # a rerun that shows something new is as good as a first run
+            (cases if run in latest or not shown.issuperset(run.causes) else reruns).append(result)
+    cases.sort(key=lambda case: case.name)
+    return [*cases, *(_check(one, findings) for one in findings.basics)], reruns
+
+
+def _case(run: Run, subject: LockUnderTest, findings: Findings, folder: Path) -> CaseResult:
+    attempt, case = run.attempt, run.attempt.case
     state, reason = guarantee_states.state_of(attempt)
     guarantees = guarantee_states.guarantees(attempt)
-    if findings.contradiction is not None and (state is not State.HELD or attempt.case.row != baseline_cases.NO_FAULT):
+    doubted = [cause.claim for cause in run.causes if not findings.is_confirmed(cause)]
+    if findings.contradiction is not None and (state is not State.HELD or case.row != baseline_cases.NO_FAULT):
         state, reason, guarantees = State.NOT_EXERCISED, _MISJUDGED, dict.fromkeys(guarantees, State.NOT_EXERCISED)
-    unconfirmed = attempt.violated if state is State.BROKEN and not findings.is_confirmed(attempt) else ()
-    if unconfirmed:
+        doubted = []
+    elif doubted and len(doubted) == len(run.causes):
+        doubted = [claim for claim, one in guarantees.items() if one is State.BROKEN]  # with their consequences
         state, reason = State.UNKNOWN, f"{reason}; {_UNCONFIRMED}"
-        guarantees = {name: State.UNKNOWN if one is State.BROKEN else one for name, one in guarantees.items()}
-    case, where = attempt.case, failure_entries.relative(attempt, folder)
-    notes = caveats(attempt.outcome.to_dict())
-    overlap = state is State.NOT_PROMISED and guarantee_states.notable_overlap(attempt)
-    if overlap and case.promised:
-        reason += f" ({declaration(RESTART, subject.promises)})"
-    return CaseResult(
+    guarantees |= dict.fromkeys(doubted, State.UNKNOWN)
+    result = CaseResult(
         case.name,
         case.row,
         case.title,
@@ -92,50 +114,95 @@ def _case(attempt: Attempt, subject: LockUnderTest, findings: Findings, folder: 
         reason,
         guarantees,
         round(attempt.seconds, 1),
-        where,
-        notes,
-        overlap,
-        case.optional,
-        unconfirmed,
+        failure_entries.relative(attempt, folder),
+        caveats(attempt.outcome.to_dict()),
+        optional=case.optional,
+        unconfirmed=tuple(dict.fromkeys(doubted)),
     )
+    if findings.contradiction is not None:
+        return result
+    notable = guarantee_states.notable_overlaps(attempt)
+    if notable and state is State.NOT_PROMISED and case.waiver.reason not in notable:
+        result = replace(result, reason=f"{reason} ({declaration(notable[0], subject.promises)})")
+    waived = tuple(claim for claim in attempt.violated if claim in case.waiver.claims and is_safety(claim))
+    return replace(result, overlap=bool(notable), exempted=guarantee_states.overlaps(attempt), waived=waived)
 
 
-def _table(subject: LockUnderTest, cases: Sequence[CaseResult]) -> dict[str, dict[str, State]]:
+def _check(check: BasicCheck, findings: Findings) -> CaseResult:
+    answer = check.answer
+    result = CaseResult(check.name, BASICS, answer.tried, State.HELD, answer.found)
+    if check.confirmed:
+        return replace(result, state=State.BROKEN)
+    if failure_entries.counts(check, findings):
+        reason = f"{answer.found}; {_UNCONFIRMED}"
+        return replace(result, state=State.UNKNOWN, reason=reason, unconfirmed=(answer.claim,))
+    if check.wrong:
+        return replace(result, reason="")
+    return replace(result, state=State.UNKNOWN) if answer.mark is CheckStatus.UNKNOWN else result
+
+
+def _table(subject: LockUnderTest, cases: Sequence[CaseResult], missing: dict[str, str]) -> dict[str, dict[str, State]]:
     def cell(row: str, claim: str) -> State:
         if claim not in subject.base.checks:
             return State.NOT_PROMISED
-        return State.worst(case.guarantees[claim] for case in cases if case.fault == row and claim in case.guarantees)
+        state = State.worst(case.guarantees[claim] for case in cases if case.fault == row and claim in case.guarantees)
+        return State.NOT_EXERCISED if state is State.HELD and row in missing else state
 
     claims = sorted({*subject.base.checks, *subject.adapter.unpromised} - {SECOND_RELEASE, CLOCKS}, key=worst_first)
     rows = dict.fromkeys([*_ROWS, *(case.fault for case in cases if case.fault != BASICS)])
     return {row: {claim: cell(row, claim) for claim in claims} for row in rows}
 
 
-def _gaps(subject: LockUnderTest, findings: Findings, cases: Sequence[CaseResult]) -> Iterator[str]:
+def _unexercised_rows(findings: Findings) -> Iterator[tuple[str, str]]:
+    """Yield each row that shows nothing, and why: none of its cases happened, or an essential one did not."""
+    rows: dict[str, list[Attempt]] = {}
+    for attempt in findings.attempts:
+        rows.setdefault(attempt.case.row, []).append(attempt)
+    for row, attempts in rows.items():
+        missed = [one for one in attempts if guarantee_states.was_missed(one)]
+        needed = [one for one in missed if not one.case.optional and one.case.waiver.claims != EVERY_CLAIM]
+        essential = [one for one in needed if one.case.essential]
+        for one in (essential or (needed if len(missed) == len(attempts) else []))[:1]:
+            reason = one.unmet or guarantee_states.state_of(one)[1]
+            yield row, f"'{row}' was not exercised: when {one.case.title}, {reason}"
+
+
+def _gaps(
+    subject: LockUnderTest, findings: Findings, cases: Sequence[CaseResult], missing: dict[str, str]
+) -> Iterator[str]:
     """Yield the reasons why the test is incomplete, such as a kind of fault that never took effect."""
     if (contradiction := findings.contradiction) is not None:
         yield f"the test ended early, because its cases depend on the promise `{contradiction.promise}`"
         return
-    if findings.skipped:
-        rest = counted(findings.skipped, "more case")
-        yield f"a failure without a fault ended the test early; --keep-going runs {rest}"
-        return
+    states = (state for case in cases for claim, state in case.guarantees.items() if claim in EXCLUSION)
     if findings.unusable is not None:
         yield findings.unusable
-    elif not findings.protocol.get(baseline_cases.ACQUIRE) and subject.networked:
+        return
+    if not findings.protocol.get(baseline_cases.ACQUIRE) and subject.networked:
         yield "an acquire sent nothing to the server address given to the adapter, so no request was tested"
     elif not findings.selected:
         yield "no case matches -k"
-    for row in _REQUEST_ROWS:
-        planned = [case for case in cases if case.fault == row]
-        if planned and all(case.state is State.NOT_EXERCISED for case in planned):
-            yield f"the fault '{row}' took effect in no case: {planned[0].reason}"
+    elif not missing and set(states) <= {State.NOT_EXERCISED, State.NOT_PROMISED}:
+        yield "no case showed whether the lock excludes other clients"
+    yield from missing.values()
 
 
-def _notes(findings: Findings) -> Iterator[str]:
-    yield from (f"{one.tried}: {one.found}" for one in findings.basics if one.mark is CheckStatus.NOTE)
-    for cause, attempt in findings.confirmed.items():
-        if any(attempt is one for one in findings.by_cause[cause]):
-            yield f"{attempt.case.name} was not repeated on a fresh cluster, so its repro may need several runs"
+def _notes(findings: Findings, reruns: Sequence[CaseResult]) -> Iterator[str]:
+    for check in findings.basics:
+        if check.answer.mark is CheckStatus.NOTE:
+            yield f"{check.answer.tried}: {check.answer.found}"
+        elif check.wrong and not failure_entries.counts(check, findings):
+            yield f"{check.answer.tried}: {check.answer.found}; but not in a second round, on a server of its own"
+    if findings.disturbed:
+        yield _DISTURBED
+    if findings.skipped and findings.contradiction is None:
+        yield f"{counted(findings.skipped, 'case')} would only repeat a failure without a fault; --keep-going runs them"
+    for rerun in reruns:
+        if rerun.doubts_safety:
+            yield f"{rerun.title}: one run has no verdict ({rerun.folder}): {rerun.reason}"
+    proofs = (run for run in findings.runs if run.conclusive and any(cause.safety for cause in run.causes))
+    for run in proofs:
+        if not any(map(findings.confirmation, run.causes)):
+            yield f"{run.name} was not repeated on a fresh cluster, so its repro may need several runs"
     if count := sum(starved(one) and not one.violated for one in findings.attempts):
         yield f"the machine was too busy during {counted(count, 'case')}, which can hide a violation; lower --jobs"

@@ -20,14 +20,15 @@ from cluster.libraries.fork_launcher import shared_launcher
 from cluster.systems.server import missing
 from fencepost.atomic_files import unwritable, write_json, write_text
 from fencepost.exits import Exit, UserError
-from fencepost.locktest import case_directories, result_aggregation, source_lines
+from fencepost.locktest import case_directories, failure_entries, result_aggregation, source_lines
 from fencepost.locktest.case_executor import Executor, started
 from fencepost.locktest.clusters import schedule as cluster_schedule
 from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
 from fencepost.locktest.results import html_report, result, terminal
 from fencepost.locktest.results.merged_outcome import merged
 from fencepost.locktest.results.result import LockTestResult, State
-from fencepost.locktest.scheduler import Findings, Scheduler
+from fencepost.locktest.run_log import Findings
+from fencepost.locktest.scheduler import Scheduler
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.run_folder import RunFolder
 from fencepost.runs import event_loop, userns_fork
@@ -53,12 +54,12 @@ def run(
     console: Console,
     jobs: int | None = None,
     *,
-    keep_going: bool = True,
+    keep_going: bool = False,
     tolerance: Tolerance | None = None,
 ) -> tuple[LockTestResult, Outcome]:
     """Run the cases of a scenario with a `test` field, `jobs` at a time, and print the result. Raises UserError.
 
-    Unless `keep_going` is set, a failure without a fault ends the test early. Suites and audits track every failure.
+    With `keep_going`, even the cases run that a failure without a fault makes meaningless.
     """
     subject = subject_of(scenario)
     create = partial(_Test, subject, jobs=jobs, keep_going=keep_going, tolerance=tolerance or Tolerance())
@@ -156,12 +157,14 @@ class _Test:
         base = self._subject.base
         own = ", ".join(base.node_names()) if base.system == systems.GENERIC else base.system
         server = (self._server and self._server.serving) or own
-        for cause, attempts in findings.by_cause.items():
-            case_directories.write_reports(findings.confirmed.get(cause, attempts[0]).outcome)
         seconds = time.monotonic() - self._began
         done = result_aggregation.summarize(
             self._subject, findings, folder.path, server, seconds, self._ended, self._tolerance
         )
+        examples = {one.folder for one in (*done.parts, *done.unconfirmed)} | {one.folder for one in done.overlaps}
+        for run in findings.runs:
+            if failure_entries.relative(run.attempt, folder.path) in examples:
+                case_directories.write_reports(run.attempt.outcome)
         source_lines.discard(folder)
         done.notes.extend(self._server.notices if self._server else ())
         write_json(folder.path / result.FILE, msgspec.to_builtins(done))

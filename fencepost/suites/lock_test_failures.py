@@ -14,7 +14,8 @@ from checker.verdict import ClaimResult
 from fencepost.atomic_files import document, write_json
 from fencepost.findings.lock_tests import FailureRecord
 from fencepost.locktest.results import result
-from fencepost.locktest.results.result import Failure, LockTestResult, State
+from fencepost.locktest.results.result import Failure, LockTestResult
+from fencepost.locktest.results.verdict import decide
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
@@ -45,14 +46,12 @@ def test_of(entry: Entry) -> LockTestResult | None:
 
 
 def broken_claims(test: LockTestResult) -> list[str]:
-    in_cases = (claim for case in test.cases for claim, state in case.guarantees.items() if state is State.BROKEN)
-    return [*dict.fromkeys([*(failure.violated for failure in test.parts), *in_cases])]
+    return list(decide(test).violated)
 
 
 def gaps(test: LockTestResult) -> list[str]:
     """Return the reasons why a test is incomplete."""
-    undecided = (case for case in test.cases if case.state in (State.UNKNOWN, State.ERROR))
-    return [*test.problems, *(f"{case.title}: {case.reason}" for case in undecided)]
+    return [gap.reason if gap.case is None else f"{gap.case.title}: {gap.reason}" for gap in decide(test).gaps]
 
 
 def _claims(failure: Failure) -> object:

@@ -62,6 +62,7 @@ class Situation:
         if that is to hold the lock during a late call.
         """
         script = Script(subject, lease_s, warm=self.warm)
+        script.situation = self.name
         if self.before or self.contended:
             script.acquire(BLOCKER, RIVAL)
             script.require(requirements.granted(BLOCKER, "the first holder"))

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
 from checker.bounds import CALL_S, STUCK_S
-from checker.claims.catalog import EXCLUSION
+from checker.claims.catalog import CATALOG, EXCLUSION
 from checker.operations import UNLIMITED
+from checker.severity import is_safety
 from cluster.libraries.runtime.election import WAIT_S_MIN
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.requirements import Evidence, Requirement
@@ -43,24 +44,66 @@ class Suspect(NamedTuple):
     late: bool
 
 
+class Cause(NamedTuple):
+    """What tells one failure from another, and what its signature is made of.
+
+    `origin` is the client call that sent the request blamed for the violation: one bug, such as a race, can involve
+    several of its requests. `late` is true if the request was delayed rather than lost. If no request can be blamed,
+    `origin` identifies the case or the lock's state, `late` is None, and `faultless` is true if the violation needed
+    neither a fault nor an unusual way to use the lock. `fault` names the fault of a cluster case.
+    """
+
+    claim: str
+    origin: str
+    late: bool | None = None
+    faultless: bool = False
+    fault: str = ""
+
+    @property
+    def safety(self) -> bool:
+        return is_safety(self.claim)
+
+    @property
+    def kin(self) -> Cause:
+        """The cause without its fault. Many faults expose one bug of a cluster, and one suffices to confirm it."""
+        return self._replace(fault="", faultless=False) if self.fault else self
+
+
+class Waiver(NamedTuple):
+    """The claims that a lock need not keep in one case, and why. Nearly every lock needs a `usual` waiver."""
+
+    claims: frozenset[str] = frozenset()
+    reason: str = ""
+    usual: bool = False
+
+    def unless(self, promised: bool) -> Waiver:
+        return NO_WAIVER if promised else self
+
+
+NO_WAIVER = Waiver()
+EVERY_CLAIM = frozenset(CATALOG)
+#: For a grant that nothing ends. That never excuses a second holder.
+STUCK = Waiver(frozenset(claim for claim in CATALOG if not is_safety(claim)), "no lease ends a grant that is left over")
+
+
 @dataclass(frozen=True, slots=True)
 class Case:
     """One test case: a scripted scenario, and how to report it.
 
-    `row` is the case's row in the table of guarantees, and `request` is the request that its fault targets. `promised`
-    is whether the lock promises to survive the case; if not, a violation is reported but is not a failure. Cases with
-    the same `event` label are variations of one test, and their violations are reported as one failure.
+    `row` is the case's row in the table of guarantees, and `request` is the request that its fault targets. A violation
+    that the `waiver` covers is reported, but is not a failure. Cases with the same `event` label are variations of one
+    test, and their violations have one cause.
 
     `requires` states the situation that a run must reach. If it does not, `fallback` runs next, or else it is repeated.
     The cases in `then` run only after this one has held. An `optional` case tries something that an adapter need not
-    support, and is not repeated.
+    support, and is not repeated. Without an `essential` case, the others of its row show too little.
     """
 
     row: str
     title: str
     scenario: Scenario
     request: Suspect | None = None
-    promised: bool = True
+    waiver: Waiver = NO_WAIVER
     own_server: bool = False
     event: str | None = None
     requires: tuple[Requirement, ...] = ()
@@ -69,6 +112,13 @@ class Case:
     optional: bool = False
     #: Whether its Python clients may be forks of one process.
     forks: bool = True
+    essential: bool = False
+    #: Whether no other case may use its server meanwhile.
+    alone: bool = False
+    #: The name of the trace that it starts like.
+    situation: str | None = None
+    #: Returns the cause of a violation of a claim on a key, for a case whose keys differ in their use.
+    cause_of: Callable[[str, str | None], Cause] | None = None
 
     @property
     def name(self) -> str:
@@ -80,7 +130,10 @@ class Case:
 
     def safety_only(self) -> Case:
         """Return the case without the claims that its unusual call would break in a correct lock."""
-        checks = tuple(name for name in self.scenario.checks if name in (*EXCLUSION, "fencing", "told"))
+        return self.without(EVERY_CLAIM - {*EXCLUSION, "fencing", "told"})
+
+    def without(self, claims: Collection[str]) -> Case:
+        checks = tuple(name for name in self.scenario.checks if name not in claims)
         return replace(self, scenario=replace(self.scenario, checks=checks))
 
     def slowed(self) -> Case:
@@ -129,7 +182,8 @@ class Script:
         self.faults: list[FaultSpec] = []
         self.last: tuple[str, ...] = ()
         self._delay_s = 0.0
-        self._requires: list[Requirement] = []
+        self._requires: list[Requirement] = [requirements.all_faults_took_effect]
+        self.situation: str | None = None
         #: The grants that their clients will never release.
         self._abandoned: set[str | None] = set()
         #: The grant that must still be in force when the case ends, if it was granted.
@@ -368,7 +422,8 @@ class Script:
             nemesis=tuple(self.faults),
             time_limit_ns=limit_ns,
         )
-        return Case(row, title, scenario, own_server=nodes is not None, requires=tuple(self._requires), **fields)
+        fields |= {"own_server": nodes is not None, "situation": self.situation}
+        return Case(row, title, scenario, requires=tuple(self._requires), **fields)
 
     def _wait_s(self, step: Step) -> float:
         """Return the seconds that a step's acquires may wait. A candidate campaigns even if it is not asked to wait."""

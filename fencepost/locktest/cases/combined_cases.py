@@ -100,7 +100,7 @@ def space(subject: LockUnderTest, protocol: Mapping[Situation, Sequence[Request]
 def _possible(subject: LockUnderTest, one: Combination) -> bool:
     adapter, lease = subject.adapter, subject.promises.lease
     expires = lease in ("ends", "renewed")
-    if one.fault is not None and not _FAULTS[one.fault].promised(subject, one.situation):
+    if one.fault is not None and not _FAULTS[one.fault].frees(subject, one.situation):
         return False
     if one.reaction == ABANDON and one.situation.do == "release" and not expires:
         return False  # nothing else would end the grant
@@ -180,7 +180,10 @@ def build(subject: LockUnderTest, one: Combination) -> Case:
     if fault is not None:
         row = fault.row if request else _OF_PROCESS[fault.name]
         parts.append(fault.title.format(request.name if request else "the call"))
-    parts += filter(None, [MEANWHILE[one.meanwhile]])
+    meanwhile = MEANWHILE[one.meanwhile]
+    if threads or (one.meanwhile.startswith("rival") and subject.promises.lease != "ends"):  # it may well be refused
+        meanwhile = meanwhile.replace("acquires and releases", "acquires").replace("acquires", "tries to acquire")
+    parts += filter(None, [meanwhile])
     parts += {RETRY: ["the call is retried"], ABANDON: ["the call is not retried"], None: []}[one.reaction]
     suspect = request_cases.suspect(situation, request, fault) if request and fault else None
     title = f"{situation.title}: {', '.join(parts)}"

@@ -16,6 +16,7 @@ from fencepost.locktest.cases.case_scenario import (
     EXPIRY_SLACK_S,
     OTHER_KEY,
     RIVAL,
+    STUCK,
     Case,
     Script,
     Suspect,
@@ -166,8 +167,8 @@ class RequestFault:
     def applies(self, request: Request) -> bool:
         return request.can_fail if self.kind == ERROR_REPLY else request.answered or not self.on_reply
 
-    def promised(self, subject: LockUnderTest, situation: Situation) -> bool:
-        """Return whether the lock must survive this fault. Only a lease frees what a client could not release."""
+    def frees(self, subject: LockUnderTest, situation: Situation) -> bool:
+        """Return whether the lock must become free after this fault. Only a lease ends an unreleased grant."""
         if self.kind == ERROR_REPLY and situation.do == "release":
             return subject.promises.lease in ("ends", "renewed")
         return self.course is not _killed or subject.promises.lease != "never"
@@ -224,5 +225,6 @@ def case(subject: LockUnderTest, situation: Situation, request: Request, fault: 
         fault.row,
         f"{title}: {fault.title.format(request.name)}",
         request=suspect(situation, request, fault),
-        promised=fault.promised(subject, situation),
+        waiver=STUCK.unless(fault.frees(subject, situation)),
+        optional=fault.then is not None,  # the client need not retry
     )

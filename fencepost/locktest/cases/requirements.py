@@ -13,7 +13,8 @@ from functools import cached_property
 from itertools import permutations, product
 from pathlib import Path
 
-from checker import Results, operations
+from checker import Results, operations, run_warnings
+from checker.error_reasons import Reason
 from checker.history import OPEN, History, Operation
 from checker.timeline import NANOSECONDS, Timeline
 from cluster.wire import log
@@ -45,6 +46,13 @@ class Evidence:
 
 
 Requirement = Callable[[Evidence], str | None]
+
+
+def all_faults_took_effect(evidence: Evidence) -> str | None:
+    """Require every fault of a case. A run's minimum coverage is content with one of each kind."""
+    skipped = ((kind, reason) for _, kind, reason in run_warnings.skipped_faults(evidence.history.events))
+    unproven = ((one.kind, "no effect was seen") for one in evidence.timeline.faults if not one.took_effect)
+    return next((f"a {kind} fault did not take effect: {reason}" for kind, reason in (*skipped, *unproven)), None)
 
 
 def _of_last_call(step: str, who: str, missed: str, reached: Callable[[Operation], bool]) -> Requirement:
@@ -123,6 +131,34 @@ def timed(step: str) -> Requirement:
         timely = evidence.results.claims.get("timely")
         exempt = ", ".join(timely.exempted) if timely is not None else ""
         return waited(evidence) or (f"the waiter's time was not judged: {exempt}" if exempt else None)
+
+    return unmet
+
+
+def timed_out(step: str, who: str) -> Requirement:
+    """Require that an acquire gave up on its reply."""
+    return _of_last_call(step, who, "did not time out", lambda call: call.outcome != "ok")
+
+
+def succeeded(step: str, who: str) -> Requirement:
+    return _of_last_call(step, who, "did not succeed", lambda call: call.outcome == "ok")
+
+
+def cancelled(evidence: Evidence) -> str | None:
+    """Require that a call was cancelled before it had ended."""
+    return (
+        None if any(one.reason is Reason.CANCELLED for one in evidence.history.operations) else "no call was cancelled"
+    )
+
+
+def waiting_at_fault(step: str, who: str) -> Requirement:
+    """Require that an acquire had begun, and had not ended, when the first fault started."""
+
+    def unmet(evidence: Evidence) -> str | None:
+        start = min((one.start for one in evidence.timeline.faults), default=OPEN)
+        calls = [one for one in evidence.calls(step) if one.index < start]
+        waiting = any(one.completion is None or one.completion.index > start for one in calls)
+        return None if waiting else f"{who} was not waiting when the fault began"
 
     return unmet
 

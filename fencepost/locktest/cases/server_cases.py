@@ -12,7 +12,7 @@ from cluster.places.base import Capability
 from cluster.systems.base import node_counts
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.baseline_cases import OWN
-from fencepost.locktest.cases.case_scenario import OTHER_KEY, RIVAL, VICTIM, Case, Script
+from fencepost.locktest.cases.case_scenario import EVERY_CLAIM, OTHER_KEY, RIVAL, VICTIM, Case, Script, Waiver
 from fencepost.locktest.cases.standard_cases import JUMPS_NS, holding
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
 from fencepost.scenario import Scenario, fault_plan
@@ -24,6 +24,7 @@ ROWS = RESTART, FAILOVER, CLOCK_JUMP = "server restart", "failover", "server clo
 LEASE_S = 12.0
 RECONNECT_S = 20.0
 CLUSTER_NODES = 3
+WALL_CLOCK = Waiver(EVERY_CLAIM, "a server's clock jump", usual=True)
 
 
 def cases(subject: LockUnderTest) -> Iterator[Case]:
@@ -48,6 +49,7 @@ def _all_servers(subject: LockUnderTest) -> Iterator[Case]:
     script = holding(subject, LEASE_S)
     script.release(OWN)  # a second grant exposes a token counter that the restart resets
     script.acquire("second", VICTIM)
+    script.require(requirements.granted("second", "the holder"))
     script.fault("restart", KILL, "all", for_s=0.5)
     script.join("restart" + HEALED)
     _compete(script, "second")
@@ -61,7 +63,9 @@ def _all_servers(subject: LockUnderTest) -> Iterator[Case]:
         _compete(script, OWN)
         script.heal("clock")
         title = "the server's clock jumps forward by an hour"
-        yield script.case("server-clock", CLOCK_JUMP, title, nodes=base.nodes, promised=False)
+        # A single server may measure a fixed lease on its wall clock, but must say so if that ends a live holder's.
+        promised = subject.promises.clock == "monotonic" or (subject.promises.clock is None and subject.kept_alive)
+        yield script.case("server-clock", CLOCK_JUMP, title, nodes=base.nodes, waiver=WALL_CLOCK.unless(promised))
 
 
 def _server_down(subject: LockUnderTest) -> Case:

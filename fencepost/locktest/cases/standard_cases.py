@@ -8,6 +8,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import Any
 
 from checker.bounds import LATE_S, STUCK_S
 from checker.operations import UNLIMITED
@@ -16,14 +17,18 @@ from cluster.quantities import format_duration
 from fencepost.locktest.cases import contention_cases, file_race_cases, requirements
 from fencepost.locktest.cases.baseline_cases import BLOCKER, CALL, KILLED, NO_FAULT, OWN, PAUSED, QUEUE_S
 from fencepost.locktest.cases.case_scenario import (
+    EVERY_CLAIM,
     EXPIRY_SLACK_S,
     KEY,
+    NO_WAIVER,
     OTHER_KEY,
     RIVAL,
+    STUCK,
     VICTIM,
     WITNESS,
     Case,
     Script,
+    Waiver,
 )
 from fencepost.locktest.cases.request_cases import STALLED, THOROUGH_TIMEOUT_S, TIMEOUT_S
 from fencepost.locktest.lock_under_test import LockUnderTest
@@ -44,6 +49,14 @@ LONG_S, THOROUGH_LONG_S = 11, (65, 310)
 SHORT_WAITS_S = (0.001, 0.4)
 #: Records that several holders share are often given a lifetime of one to three leases.
 BUSY_LEASES = 4
+CLIENT_CLOCKS = Waiver(EVERY_CLAIM, "a client's clock jump", usual=True)
+#: What a lock need not keep without each word in its adapter's `safe_for`.
+USAGE_WAIVERS = {
+    "nesting": Waiver(EVERY_CLAIM, "a nested acquire"),
+    "threads": Waiver(EVERY_CLAIM, "a second thread"),
+    "fork": Waiver(EVERY_CLAIM, "a fork", usual=True),
+    "cancellation": STUCK._replace(reason="a cancelled call"),
+}
 
 
 def cases(subject: LockUnderTest) -> Iterator[Case]:
@@ -70,6 +83,7 @@ def holding(subject: LockUnderTest, lease_s: float = 0) -> Script:
     """Return a script in which the client under test has acquired the lock."""
     script = Script(subject, lease_s)
     script.acquire(OWN, VICTIM)
+    script.require(requirements.granted(OWN, "the tested client"))
     return script
 
 
@@ -134,7 +148,8 @@ def _waits(subject: LockUnderTest) -> Iterator[Case]:
     script.acquire("takeover", RIVAL)
     script.heal("pause")
     script.release(CALL)
-    yield script.case("waiter-overtaken", PAUSED, "a waiter is woken, but another client acquires the lock first")
+    script.require(requirements.waiting_at_fault(CALL, "the waiter"), requirements.answered("takeover", "the other"))
+    yield script.case("waiter-overtaken", PAUSED, "a waiter is woken, but another client asks for the lock first")
 
 
 def _unlimited_waits(subject: LockUnderTest) -> Case:
@@ -239,6 +254,7 @@ def _leases(subject: LockUnderTest) -> Iterator[Case]:
         for number in range(3):
             script.sleep(script.lease_s / 2)
             script.use("renew", OWN, id=f"renew-{number}")
+            script.require(requirements.succeeded(f"renew-{number}", "a renewal"))
         script.refill()
         script.take_over()
         script.give_back(OWN)
@@ -332,6 +348,7 @@ def _holder_faults(subject: LockUnderTest) -> Iterator[Case]:
     script.sleep(QUEUE_S)
     script.fault("kill", CLIENT_KILL, RIVAL, for_s=0.5)
     script.join(CALL)
+    script.require(requirements.waiting_at_fault(CALL, "the other client"))
     yield script.case("holder-killed", KILLED, "the holder is killed while another client waits")
 
     if not subject.adapter.makes_locks:
@@ -346,7 +363,8 @@ def _holder_faults(subject: LockUnderTest) -> Iterator[Case]:
             script.await_expiry()
         script.holder = BLOCKER
         title = "the waiter ahead of a client is killed"
-        yield script.case("waiter-killed", KILLED, title, promised=subject.promises.lease != "never")
+        script.require(*(requirements.waiting_at_fault(one, "a waiter") for one in ("ahead", CALL)))
+        yield script.case("waiter-killed", KILLED, title, waiver=STUCK.unless(subject.promises.lease != "never"))
 
     for name, row, title, mode in (
         ("holder-paused", PAUSED, "the holder is paused", None),
@@ -370,7 +388,8 @@ def _holder_faults(subject: LockUnderTest) -> Iterator[Case]:
         if subject.promises.lease == "renewed":
             script.require(requirements.granted("takeover", "the competing client"))
         script.give_back(OWN)
-        yield script.case(name, row, f"{title} until its lock expires")
+        expires = subject.promises.lease in ("ends", "renewed")
+        yield script.case(name, row, f"{title} {'until its lock expires' if expires else 'while another client asks'}")
 
 
 def _outages(subject: LockUnderTest) -> Iterator[Case]:
@@ -393,7 +412,7 @@ def _outages(subject: LockUnderTest) -> Iterator[Case]:
     # A release that reports nothing is best effort: if it fails, a fixed lease is meant to expire instead.
     best_effort = "answers" in subject.adapter.unpromised and subject.promises.lease == "ends"
     title = "a release during an outage is retried afterwards"
-    yield script.case("release-in-outage", DISCONNECTED, title, promised=not best_effort)
+    yield script.case("release-in-outage", DISCONNECTED, title, waiver=STUCK.unless(not best_effort))
 
     if subject.thorough and subject.promises.lease == "renewed":
         script = holding(subject, 45)
@@ -425,9 +444,9 @@ def _stale_replies(subject: LockUnderTest) -> Iterator[Case]:
         script.probe(CALL, VICTIM)
         for grant in (BLOCKER, *grants):
             script.release(grant)
-        yield script.case(
-            f"stale-replies-{count}", STALLED, f"{calls} out, and the replies arrive later", event=STALLED
-        )
+        script.require(*(requirements.timed_out(grant, "the client") for grant in grants))
+        title = f"{calls} out, and the replies arrive later"
+        yield script.case(f"stale-replies-{count}", STALLED, title, event=STALLED, optional=True)
 
 
 def _clocks(subject: LockUnderTest) -> Iterator[Case]:
@@ -449,7 +468,7 @@ def _clocks(subject: LockUnderTest) -> Iterator[Case]:
             CLOCK_JUMP,
             f"the {role}'s clock jumps {direction} by {format_duration(abs(jump_s) * 10**9)}",
             # The clients of one machine have one clock.
-            promised=subject.networked and CLOCKS not in subject.adapter.unpromised,
+            waiver=CLIENT_CLOCKS.unless(subject.networked and CLOCKS not in subject.adapter.unpromised),
             fallback=smaller,
         )
 
@@ -460,13 +479,18 @@ def _clocks(subject: LockUnderTest) -> Iterator[Case]:
 
 
 def _usage(subject: LockUnderTest) -> Iterator[Case]:
+    def waiver(promise: str | None) -> Waiver:
+        return NO_WAIVER if promise is None or promise in adapter.safe_for else USAGE_WAIVERS[promise]
+
     adapter = subject.adapter
     lease_s = max(LATE_S, subject.lease_s)
     for usage in usage_patterns.cases(adapter.usages(), adapter.safe_for, KEY, round(lease_s * 1000)):
         script = Script(subject, lease_s)
         for step in usage.steps:
             script.add(step)
-        yield script.case(usage.name, USAGE, usage.title, promised=usage.promised)
+        cancels = any(step.cancel_ms is not None for step in usage.steps)
+        script.require(*[requirements.cancelled] * cancels)
+        yield script.case(usage.name, USAGE, usage.title, waiver=waiver(usage.promise), optional=cancels)
     if not subject.kept_alive or adapter.makes_locks:
         return
     for promise, thread in (("nesting", 0), *([("threads", 1)] if "thread" in adapter.usages() else [])):
@@ -478,7 +502,7 @@ def _usage(subject: LockUnderTest) -> Iterator[Case]:
         script.give_back(OWN)
         title = f"{'another thread waits' if thread else 'the holder reacquires'}, and the lock is held past its lease"
         event = promise if thread else None
-        yield script.case(f"{promise}-renewal", USAGE, title, promised=promise in adapter.safe_for, event=event)
+        yield script.case(f"{promise}-renewal", USAGE, title, waiver=waiver(promise), event=event)
     if subject.can("held"):
         script = holding(subject)
         script.fault("pause", CLIENT_PAUSE)
@@ -491,7 +515,7 @@ def _usage(subject: LockUnderTest) -> Iterator[Case]:
         script.abandon(OWN)
         title = "a holder that has lost the lock acquires it again without a release"
         # To a reentrant lock this is a nested acquire.
-        yield script.case("again-after-loss", USAGE, title, promised="nesting" in adapter.safe_for)
+        yield _after_loss(script, "again-after-loss", title, waiver=waiver("nesting"))
 
 
 def _reuse(subject: LockUnderTest) -> Case:
@@ -504,4 +528,10 @@ def _reuse(subject: LockUnderTest) -> Case:
     script.late_release(OWN)
     script.acquire("again", VICTIM, retry_s=script.expiry_s + STUCK_S, reuse=True)
     script.holder = "again"
-    return script.case("reuse-after-loss", USAGE, "a lock object is used again after its grant expired", event="reuse")
+    return _after_loss(script, "reuse-after-loss", "a lock object is used again after its grant expired", event="reuse")
+
+
+def _after_loss(script: Script, name: str, title: str, **fields: Any) -> Case:
+    """Finish a case whose paused holder must have lost its lock. Only a lease guarantees that it does."""
+    script.require(requirements.granted("takeover", "the competing client"))
+    return script.case(name, USAGE, title, optional=script.subject.promises.lease not in ("ends", "renewed"), **fields)

@@ -7,7 +7,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
-from checker import run_warnings
+from checker.claims import fencing
+from checker.claims.catalog import EXCLUSION
 from checker.claims.unexpected_exceptions import CLAIM as ERRORS
 from checker.faults.fault_scope import FOREVER, nanoseconds
 from checker.operations import Operation, refused
@@ -16,9 +17,9 @@ from cluster import systems
 from cluster.places.base import Capability
 from cluster.places.networks import privileges
 from fencepost.locktest.cases import requirements
-from fencepost.locktest.cases.case_scenario import Case
+from fencepost.locktest.cases.case_scenario import EVERY_CLAIM, Case, Cause, Waiver
 from fencepost.locktest.cases.requirements import Evidence, Requirement
-from fencepost.locktest.cases.server_cases import CLUSTER_NODES, is_clustered
+from fencepost.locktest.cases.server_cases import CLUSTER_NODES, WALL_CLOCK, is_clustered
 from fencepost.locktest.clusters import faults, lock_states
 from fencepost.locktest.clusters.faults import Aim, ClusterFault
 from fencepost.locktest.clusters.rounds import FAILOVER_S, ClusterScript, Placement, Round
@@ -31,6 +32,10 @@ LEADER, FOLLOWER, PRIMARY, REPLICA = "leader", "follower", "primary", "replica"
 
 #: The shortest election that is told apart from a slow call.
 INTERRUPTED_NS = 300_000_000
+
+#: A lock that may be lost with a node may also lose a release, a token or what a holder is told. Whether that loss
+#: explains a second holder is for the checker to say.
+STATE_LOSS = Waiver(EVERY_CLAIM - set(EXCLUSION), "the loss of a node")
 
 #: The role of each node that reports one.
 Roles = Mapping[str, str]
@@ -89,8 +94,7 @@ class ClusterCase:
     roles: Roles
 
     def placement(self, key: str | None) -> Placement | None:
-        """Return what a key of the case's history, whose name has a prefix, was for."""
-        return self.script.keys.get((key or "").rpartition("-")[2])
+        return _placement(self.script, key)
 
     def interrupted(self, evidence: Evidence) -> bool:
         """Return whether the fault interrupted the service of the other nodes, as the loss of a leader does."""
@@ -148,14 +152,22 @@ class Plan:
         if planned.target in self.roles and roles.get(aim.node) != planned.target:
             requires.insert(0, lambda _: f"no node reported the role {planned.target}")
         title = fault.title.format(f"the {roles[aim.node]} {aim.node}" if aim.node in roles else aim.node)
-        # A lock that may be lost with a node may also lose a release, and then stays held.
-        promised = not fault.deposes or not {"failover", "minority"}.isdisjoint(self.subject.promises.survives)
-        promised &= not fault.shifts_clock or self.subject.promises.clock != "wall"
         scenario = script.scenario(planned.name)
         if fault is not faults.NONE:  # `errors` judges calls before any fault, and this cluster has had some
             scenario = replace(scenario, checks=tuple(one for one in scenario.checks if one != ERRORS))
-        case = Case(fault.row, title, scenario, promised=promised, requires=tuple(requires))
-        return ClusterCase(case, script, roles)
+        # Losing a follower shows nothing about a failover.
+        essential = fault.fails_over and planned.target in self.roles[:1] and not self._waiver(fault).claims
+        case = self._case(fault, title, script, scenario)
+        return ClusterCase(replace(case, requires=tuple(requires), essential=essential), script, roles)
+
+    def _waiver(self, fault: ClusterFault) -> Waiver:
+        promises = self.subject.promises
+        if fault.shifts_clock and promises.clock == "wall":
+            return WALL_CLOCK
+        return STATE_LOSS.unless(not fault.deposes or not {"failover", "minority"}.isdisjoint(promises.survives))
+
+    def _case(self, fault: ClusterFault, title: str, script: ClusterScript, scenario: Scenario) -> Case:
+        return Case(fault.row, title, scenario, waiver=self._waiver(fault), cause_of=partial(_cause, fault, script))
 
     def alone(
         self, planned: Planned, placement: Placement | None, roles: Roles, copies: int = 1, order: Sequence[str] = ()
@@ -180,7 +192,7 @@ class Plan:
             script.add_round(fault, aim, placements)
         state = "locks are in use" if placement is None else placement.state.title
         name = f"cluster.{fault.name}.{'all' if placement is None else placement.state.name}.alone"
-        return Case(fault.row, f"{state}, and {fault.title.format(who)}", script.scenario(name))
+        return self._case(fault, f"{state}, and {fault.title.format(who)}", script, script.scenario(name))
 
     def orders(self, node: str, roles: Roles, fresh: Roles) -> list[list[str]]:
         """Return two orders in which to repeat a fault that hit `node`, on a cluster that starts with `fresh` roles.
@@ -196,7 +208,7 @@ class Plan:
 
     def _requirements(self, round: Round, role: str | None) -> Iterator[Requirement]:
         held = [key for key in round.keys if key.placement == Placement(lock_states.HELD, inside=True)]
-        yield _all_faults_took_effect
+        yield requirements.all_faults_took_effect
         for key in round.keys:
             if key.placement is not None and key.placement.state is lock_states.RACED:
                 races = [step.id for step in round.script.steps if step.key == key.name and step.id is not None]
@@ -215,10 +227,18 @@ class Plan:
         yield ended(held[0].id(lock_states.ASK_AFTER), "after the fault, the competing client")
 
 
-def _all_faults_took_effect(evidence: Evidence) -> str | None:
-    """Require every fault of a case. Its minimum coverage is content with one of each kind."""
-    skipped = run_warnings.skipped_faults(evidence.history.events)
-    return next((f"a {kind} fault did not take effect: {reason}" for _, kind, reason in skipped), None)
+def _placement(script: ClusterScript, key: str | None) -> Placement | None:
+    """Return what a key of the script's history, whose name has a prefix, was for."""
+    return script.keys.get((key or "").rpartition("-")[2])
+
+
+def _cause(fault: ClusterFault, script: ClusterScript, claim: str, key: str | None) -> Cause:
+    """Return the cause of a violation: the fault, and the lock's state. Tokens and clocks affect all states alike."""
+    placement = _placement(script, key)
+    gone = placement is not None and placement.state is lock_states.GONE  # it has a fault of its own
+    origin = "cluster" if placement is None or claim == fencing.CLAIM else placement.state.title
+    origin = faults.FORWARD.row if fault.shifts_clock and not gone else origin
+    return Cause(claim, origin, faultless=fault is faults.NONE and not gone, fault=fault.name)
 
 
 def _still_lagging(evidence: Evidence) -> str | None:

@@ -5,7 +5,6 @@
 - A violation or an unclear result may mean that the cluster's state is damaged, so the next case gets a new cluster.
 - Too many holders, or another safety violation, is a failure even if no fresh cluster repeats it: the history is proof,
   and many bugs of a cluster are races. It stays in doubt if an earlier case had too many holders only with forks.
-- Once a fault has exposed a violation, its other targets are skipped.
 - If the leader is unknown, each node gets its turn. The leader can evade that by moving, which shows: no turn
   interrupted the other nodes. If half of the faults did interrupt them, there is a leader, and the rest are repeated.
 - Some faults stop a correct service for as long as they last. Once isolation and kills have shown how fast the service
@@ -18,16 +17,14 @@ import contextlib
 import itertools
 import math
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 
-from checker import Verdict
 from checker.claims import fencing
 from checker.claims.catalog import EXCLUSION
-from checker.severity import is_safety, worst_first
 from cluster.errors import PlaceError
-from fencepost.locktest.case_executor import Attempt, Executor
-from fencepost.locktest.cases.case_scenario import Case
+from fencepost.locktest.case_executor import Executor
+from fencepost.locktest.cases.case_scenario import Case, Cause
 from fencepost.locktest.cases.requirements import Evidence
 from fencepost.locktest.clusters import faults, lock_states, worker
 from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned, Roles, cluster_of
@@ -36,8 +33,7 @@ from fencepost.locktest.clusters.rounds import FAILOVER_S, Placement
 from fencepost.locktest.guarantee_states import state_of
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import State
-from fencepost.locktest.root_causes import Cause
-from fencepost.locktest.scheduler import Findings
+from fencepost.locktest.run_log import Findings, Run
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
 
@@ -76,9 +72,7 @@ class _Schedule:
         #: The faults whose case lacked evidence again when it was repeated.
         self._unexercised: set[ClusterFault] = set()
         self._confirmations: Counter[Cause] = Counter()
-        #: The causes whose only evidence so far is from a shared cluster.
-        self._unrepeated: set[Cause] = set()
-        doubted = (one for one in findings.by_cause if one.promised and findings.root_of(one) is None)
+        doubted = (one for one in findings.by_cause() if not findings.is_confirmed(one))
         self._distrusts_forks = plan.subject.forks and any(one.claim in EXCLUSION for one in doubted)
 
     async def run(self) -> None:
@@ -87,9 +81,8 @@ class _Schedule:
         findings.selected += len(self._selected)
         async with self._stack:
             for planned, case in self._selected.items():
-                if planned.fault in self._violated or not self._wanted(case):
+                if not self._wanted(case):
                     findings.planned -= 1
-                    findings.skipped += not self._wanted(case)
                 elif not await self._run(planned):
                     return
             passes = range(2, PASSES_MAX + 1) if self._has_unknown_leader() else ()
@@ -111,12 +104,14 @@ class _Schedule:
     async def _run(self, planned: Planned) -> bool:
         """Run one case, twice if its result is unclear. Return whether a cluster could be started."""
         try:
-            built, attempt = await self._attempt(planned, patience_s(self._failovers, self._selected))
+            built, run = await self._attempt(planned, patience_s(self._failovers, self._selected))
+            attempt = run.attempt
             unmet = attempt.unmet is not None and planned.fault not in self._unexercised
             if state_of(attempt)[0] in (State.UNKNOWN, State.ERROR) or unmet:
                 self._repeats += 1
                 if self._repeats <= REPEATS_MAX:
-                    built, attempt = await self._attempt(planned, FAILOVER_S)
+                    built, run = await self._attempt(planned, FAILOVER_S)
+                    attempt = run.attempt
                     self._unexercised |= {planned.fault} if unmet and attempt.unmet is not None else set()
         except PlaceError as problem:
             failure = f"the cluster did not start: {problem}"
@@ -124,17 +119,11 @@ class _Schedule:
             async def record(scenario: Scenario, folder: RunFolder) -> str:  # noqa: ARG001
                 return failure
 
-            self._findings.attempts.append(await self._executor.run(self._plan.shared(planned, {}).case, record))
+            self._findings.add(await self._executor.run(self._plan.shared(planned, {}).case, record))
             return False
-        self._findings.attempts.append(attempt)
         if attempt.violated:
             self._violated.add(planned.fault)
-            cause, placement = attribute(attempt, built, planned.fault, self._findings.by_cause.keys())
-            self._findings.by_cause[cause].append(attempt)
-            if cause.promised:
-                if is_safety(cause.claim) and not self._findings.root_of(cause) and not self._distrusts_forks:
-                    self._findings.confirmed[cause] = attempt  # at once, in case the test is interrupted
-                    self._unrepeated.add(cause)
+            for cause, placement in to_confirm(run, built, self._findings):
                 await self._confirm(cause, planned, built, placement)
         elif planned.fault.deposes and attempt.history is not None and attempt.outcome.results is not None:
             evidence = Evidence(attempt.history, attempt.outcome.results, attempt.outcome.folder.wire)
@@ -142,19 +131,20 @@ class _Schedule:
             self._failovers[planned] = built.failover_s(evidence)
         return True
 
-    async def _attempt(self, planned: Planned, failover_s: float) -> tuple[ClusterCase, Attempt]:
+    async def _attempt(self, planned: Planned, failover_s: float) -> tuple[ClusterCase, Run]:
         """Run a case on the shared cluster, starting one if there is none. Raises PlaceError if that fails."""
         cluster = self._cluster or await self._start()
         roles = await cluster.roles()
         self._first_roles = self._first_roles or roles
         built = self._plan.shared(planned, roles, failover_s)
         attempt = await self._executor.run(built.case, cluster.record)
+        run = self._findings.add(attempt, conclusive=not self._distrusts_forks)
         state, _ = state_of(attempt)
         skewed = state is State.NOT_PROMISED and planned.fault.shifts_clock
         if skewed or attempt.violated or state in (State.UNKNOWN, State.ERROR):
             self._cluster = None
             await self._stack.aclose()
-        return built, attempt
+        return built, run
 
     async def _start(self) -> worker.Worker:
         folder = RunFolder(self._executor.folder.path / "clusters" / str(next(self._numbers)))
@@ -170,15 +160,11 @@ class _Schedule:
         order, reverse = self._plan.orders(built.script.rounds[0].aim.node, built.roles, self._first_roles)
         alone = [(placement, 1, order), *[(placement, 1, reverse)] * planned.fault.deposes]
         for tried, copies, nodes in (*alone, (placement, RACE_COPIES, order), (None, 1, order)):
-            settled = self._findings.root_of(cause) not in {None, *self._unrepeated}
-            if settled or self._confirmations[cause] >= CONFIRMATIONS_MAX:
+            if self._findings.confirmation(cause) or self._confirmations[cause.kin] >= CONFIRMATIONS_MAX:
                 return
-            self._confirmations[cause] += 1
+            self._confirmations[cause.kin] += 1
             case = self._plan.alone(planned, tried, self._first_roles, copies, nodes)
-            attempt = await self._executor.run(case, _on_own_cluster)
-            if cause.claim in attempt.violated:
-                self._findings.confirmed[cause] = attempt
-                self._unrepeated.discard(cause)
+            self._findings.add(await self._executor.run(case, _on_own_cluster), confirms=cause)
 
 
 def patience_s(failovers: Mapping[Planned, float], selected: Iterable[Planned]) -> float:
@@ -195,27 +181,22 @@ async def _on_own_cluster(scenario: Scenario, folder: RunFolder) -> str | None:
         return await cluster.record(scenario, folder)
 
 
-def attribute(
-    attempt: Attempt, built: ClusterCase, fault: ClusterFault, known: Collection[Cause]
-) -> tuple[Cause, Placement | None]:
-    """Return the cause of a case's worst violation, and the lock state that showed it, if any.
+def to_confirm(run: Run, built: ClusterCase, findings: Findings) -> Iterator[tuple[Cause, Placement | None]]:
+    """Yield a cause and its lock state for each claim that a run violated, unless a fresh cluster has shown one.
 
-    Many faults expose one bug, usually in the same state, so the cause is that state. If several states show the
-    violation, one with a `known` cause is preferred. Tokens and clocks affect all states alike.
+    One bug usually shows in several states, so only the simplest is repeated.
     """
-    assert attempt.outcome.results is not None
-    claim = min(attempt.violated, key=worst_first)
-    findings = [one for one in attempt.outcome.results.claims[claim].findings if one.verdict is Verdict.INVALID]
-    shown = {built.placement(one.key) for one in findings}
-    placements = sorted(filter(None, shown), key=lambda one: (lock_states.STATES.index(one.state), not one.inside))
 
-    def cause_in(placement: Placement | None) -> Cause:
-        gone = placement is not None and placement.state is lock_states.GONE  # it has a fault of its own
-        origin = "cluster" if placement is None or claim == fencing.CLAIM else placement.state.title
-        origin = faults.FORWARD.row if fault.shifts_clock and not gone else origin
-        return Cause(claim, origin, None, promised=built.case.promised, faultless=fault is faults.NONE and not gone)
+    def simplest(cause: Cause) -> tuple[int, bool]:
+        placement = built.placement(run.causes[cause].key)
+        states = lock_states.STATES
+        return (len(states), False) if placement is None else (states.index(placement.state), not placement.inside)
 
-    if claim == fencing.CLAIM and built.script.subject.promises.tokens != "per-key":
-        placements = [Placement(lock_states.HELD, inside=True)]  # the shortest script that has grants on every node
-    placement = next((one for one in placements if cause_in(one) in known), next(iter(placements), None))
-    return cause_in(placement), placement
+    for claim in dict.fromkeys(cause.claim for cause in run.causes):
+        causes = sorted((cause for cause in run.causes if cause.claim == claim), key=simplest)
+        if any(map(findings.confirmation, causes)):
+            continue
+        if claim == fencing.CLAIM and built.script.subject.promises.tokens != "per-key":
+            yield causes[0], Placement(lock_states.HELD, inside=True)  # the shortest script with grants on every node
+        else:
+            yield causes[0], built.placement(run.causes[causes[0]].key)

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from pathlib import Path
 
 from junitparser import Error, Failure, Skipped, TestCase
+from msgspec.structs import replace
 
 from fencepost import command_hints
 from fencepost.junit_file import write_suite, xml_safe
 from fencepost.locktest.results import result as lock_test
 from fencepost.locktest.results.result import CaseResult, LockTestResult, State
 from fencepost.locktest.results.terminal import facts
+from fencepost.locktest.results.verdict import decide
 
 _ELEMENTS: dict[State, type[Failure | Error | Skipped]] = {
     State.BROKEN: Failure,
@@ -27,10 +30,23 @@ def write(path: Path, result: LockTestResult) -> None:
     Each reason why the test is incomplete becomes an error case. A tolerated failure is skipped.
     """
     gaps = [CaseResult("complete", "test", "the test is complete", State.ERROR, one) for one in result.problems]
-    failures = {name: failure for failure in result.parts for name in failure.cases}
+    failures: dict[str, lock_test.Failure] = {}
+    for failure in sorted((*result.parts, *result.unconfirmed), key=lambda one: one.tolerated is not None):
+        failures |= {name: failure for name in failure.cases if name not in failures}
+    # A tolerated failure hides no missing verdict.
+    unclear = (gap for gap in decide(result, tolerant=True).gaps if gap.case and gap.case.name in failures)
+    gaps += [
+        replace(gap.case, name=f"{gap.case.name}.verdict", state=State.UNKNOWN, reason=gap.reason)
+        for gap in unclear
+        if gap.case is not None and gap.reason != gap.case.reason
+    ]
     order = {name: position for position, name in enumerate(failures)}
     cases = sorted((*result.cases, *gaps), key=lambda case: order.get(case.name, len(order)))
     elements = [_element(case, failures.get(case.name), result) for case in cases]
+    names: Counter[str] = Counter()
+    for case, element in zip(cases, elements, strict=True):  # a rerun can have shown another violation
+        names[case.name] += 1
+        element.name += f" ({names[case.name]})" * (names[case.name] > 1)
     write_suite(path, result.library, elements, {"summary": result.summary})
 
 

@@ -8,29 +8,38 @@ from collections.abc import Sequence
 from checker import COVERAGE, Finding, Results, Verdict
 from checker.verdict import BELOW_FLOOR, ClaimResult
 from cluster.plurals import counted
+from fencepost.exits import Exit
 from fencepost.locktest.results.result import BASICS, LockTestResult, State
+from fencepost.locktest.results.verdict import Decision, decide
 
 _VERDICTS = {State.BROKEN: Verdict.INVALID, State.UNKNOWN: Verdict.UNKNOWN, State.HELD: Verdict.VALID}
 _NOT_ADDITIVE = ("nodes_with_clients", "fault_kinds")
 
 
 def merged(test: LockTestResult, runs: Sequence[Results]) -> Results:
-    """Combine the results of all runs of a `fencepost test` into one `Results`.
+    """Combine the results of all runs of a `fencepost test` into one `Results`, with the test's own verdict.
 
     Each claim's `judged` and `exempted` figures count test cases.
     """
-    claims = {claim: _claim(test, claim) for claim in (*test.claims, BASICS)}
-    data = {"kind": BELOW_FLOOR, "demand": "faults"}
-    gaps = tuple(Finding(COVERAGE, Verdict.UNKNOWN, problem, data=data) for problem in test.problems)
-    claims[COVERAGE] = ClaimResult(Verdict.UNKNOWN if gaps else Verdict.VALID, gaps)
+    decision = decide(test)
+    stated = (*test.claims, *(claim for case in test.cases for claim in case.claims_in(State.BROKEN)), BASICS)
+    claims = {claim: _claim(test, claim) for claim in stated} | {COVERAGE: _coverage(decision)}
     operations: Counter[str] = Counter(ok=0, fail=0, info=0)
     coverage: Counter[str] = Counter()
     for run in runs:
         operations.update(run.operations)
         coverage.update({name: count for name, count in run.coverage.items() if name not in _NOT_ADDITIVE})
     skipped = sum(case.state is State.NOT_EXERCISED for case in test.cases)
-    warnings = (*test.notes, *([f"{counted(skipped, 'case')} not exercised"] if skipped else []))
+    warnings = (*test.caveats, *test.notes, *([f"{counted(skipped, 'case')} not exercised"] if skipped else []))
     return Results(claims, dict(operations), dict(coverage), sum(run.seconds for run in runs), warnings)
+
+
+def _coverage(decision: Decision) -> ClaimResult:
+    """Return the gaps that no claim shows. They do not outrank an unknown claim, as in the decision."""
+    data = {} if decision.exit_code is Exit.UNKNOWN else {"kind": BELOW_FLOOR, "demand": "faults"}
+    gaps = (gap for gap in decision.gaps if gap.code is not Exit.UNKNOWN)
+    findings = tuple(Finding(COVERAGE, Verdict.UNKNOWN, gap.reason, data=data) for gap in gaps)
+    return ClaimResult(Verdict.UNKNOWN if findings else Verdict.VALID, findings)
 
 
 def _claim(test: LockTestResult, claim: str) -> ClaimResult:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from enum import StrEnum
 from pathlib import Path
 
@@ -14,7 +14,7 @@ from checker import severity
 from checker.claims import fencing
 from checker.claims.catalog import EXCLUSION
 from cluster.plurals import counted
-from fencepost.exits import Exit, UserError
+from fencepost.exits import UserError
 from fencepost.findings import lock_tests
 from fencepost.findings.lock_tests import Trigger
 from fencepost.findings.violations import Violation
@@ -35,11 +35,6 @@ class State(StrEnum):
     ERROR = "error"
     BROKEN = "broken"
 
-    @property
-    def exit(self) -> Exit:
-        codes = {State.BROKEN: Exit.VIOLATED, State.ERROR: Exit.HARNESS, State.UNKNOWN: Exit.UNKNOWN}
-        return codes.get(self, Exit.VALID)
-
     @staticmethod
     def worst(states: Iterable[State]) -> State:
         return max(states, key=list(State).index, default=State.NOT_EXERCISED)
@@ -51,7 +46,8 @@ class CaseResult(msgspec.Struct, frozen=True):
     `folder` is the case's run directory, relative to the test's directory. It is None for the checks of `fencepost
     try`, which have no run. `overlap` marks too many holders outside the lock's promises, unless most locks show them.
     An `optional` case tries something that an adapter need not offer. `unconfirmed` has the claims that the case
-    violated once, but not again.
+    violated once, but not again. `exempted` counts all its overlaps that are no failure, by reason, and `waived` has
+    the safety claims that it violated outside the promises. A `disturbed` run failed only beside other cases.
     """
 
     name: str
@@ -66,6 +62,18 @@ class CaseResult(msgspec.Struct, frozen=True):
     overlap: bool = False
     optional: bool = False
     unconfirmed: tuple[str, ...] = ()
+    exempted: dict[str, int] = {}
+    waived: tuple[str, ...] = ()
+    disturbed: bool = False
+
+    def claims_in(self, state: State) -> list[str]:
+        return [claim for claim, one in self.guarantees.items() if one is state]
+
+    @property
+    def doubts_safety(self) -> bool:
+        """Whether the checker left a safety claim undecided."""
+        undecided = set(self.claims_in(State.UNKNOWN)) - set(self.unconfirmed)
+        return any(map(severity.is_safety, undecided))
 
 
 class Frame(msgspec.Struct, frozen=True):
@@ -100,12 +108,13 @@ class Mistake(msgspec.Struct, frozen=True):
 
 
 class Failure(msgspec.Struct, frozen=True):
-    """One bug: the violating cases that share a cause.
+    """The violating cases that share a cause.
 
     `title`, `message`, `folder`, `source` and `mistake` come from the run that confirmed the violation. A failure of
     basic use `violates` a claim in effect, and may contradict a `promise`. `also` has other symptoms of the same bug.
     `id` is the signature that accepts the failure, and `tolerated` says why it does not fail the test. With
-    `stale_token`, the holders did not overlap, but a later one got a smaller token.
+    `stale_token`, the holders did not overlap, but a later one got a smaller token. `former` has the claims and
+    triggers under which earlier releases reported it.
     """
 
     claim: str
@@ -124,6 +133,7 @@ class Failure(msgspec.Struct, frozen=True):
     tolerated: str | None = None
     stale_token: bool = False
     severity: str = ""
+    former: tuple[tuple[str, Trigger], ...] = ()
 
     def __post_init__(self) -> None:
         force_setattr(self, "severity", str(severity.severity_of(self.violated)))
@@ -156,6 +166,9 @@ class LockTestResult(msgspec.Struct, frozen=True):
     `guarantees` maps fault to claim to state. `protocol` lists the requests that the client sent in each situation
     (`fencepost.locktest.cases.baseline_cases`), and `problems` says why the test is incomplete. `summary` says in one
     line how bad the result is.
+
+    `cases` has each case's last run, and any rerun that showed a new violation. `reruns` has all other runs.
+    `unconfirmed` has the failures that no rerun repeated. `skipped` counts the cases that a failure made meaningless.
     """
 
     library: str
@@ -171,6 +184,9 @@ class LockTestResult(msgspec.Struct, frozen=True):
     protocol: dict[str, list[str]]
     cases: list[CaseResult]
     summary: str = ""
+    reruns: list[CaseResult] = []
+    unconfirmed: list[Failure] = []
+    skipped: int = 0
 
     def __post_init__(self) -> None:
         force_setattr(self, "summary", "; ".join(self._summary()))
@@ -195,12 +211,39 @@ class LockTestResult(msgspec.Struct, frozen=True):
         else:
             yield "no verdict on safety"
             yield from minor
-        if self.overlaps:
-            yield f"too many holders in {counted(len(self.overlaps), 'case')} outside the lock's promises"
+        yield from self.caveats
         if self.unexercised:
             yield f"not exercised: {', '.join(self.unexercised)}"
         if self.problems and not unsafe:
             yield "incomplete"
+        if self.skipped:
+            yield "more may follow"
+
+    @property
+    def caveats(self) -> Iterator[str]:
+        """Yield a phrase for each kind of safety violation that was seen or suspected, and is no failure."""
+        if self.overlaps:
+            reasons = ", ".join(dict.fromkeys(reason for case in self.overlaps for reason in case.exempted))
+            cases = counted(len(self.overlaps), "case")
+            yield f"too many holders in {cases} outside the lock's promises" + f" ({reasons})" * bool(reasons)
+        usual = self._once(lambda case: bool(case.exempted) and not case.overlap)
+        if counts := sum((Counter(case.exempted) for case in usual), Counter[str]()):
+            yield f"{counted(counts.total(), 'usual overlap')} ({', '.join(sorted(counts))})"
+        if waived := self._once(lambda case: bool(case.waived) and not case.exempted):
+            claims = ", ".join(dict.fromkeys(claim for case in waived for claim in case.waived))
+            yield f"{claims} broken in {counted(len(waived), 'case')} outside the lock's promises"
+        if disturbed := self._once(lambda case: case.disturbed):
+            yield f"{counted(len(disturbed), 'case')} broken only beside other cases"
+        if doubts := sum(one.doubts_safety for one in self.reruns):
+            yield f"no verdict on safety in {counted(doubts, 'run')} of a repeated case"
+
+    @property
+    def runs(self) -> list[CaseResult]:
+        return [*self.cases, *self.reruns]
+
+    def _once(self, wanted: Callable[[CaseResult], bool]) -> list[CaseResult]:
+        """Return one `wanted` run of each case that has any."""
+        return list({case.name: case for case in self.runs if wanted(case)}.values())
 
     @property
     def contradicted(self) -> bool:
@@ -217,11 +260,11 @@ class LockTestResult(msgspec.Struct, frozen=True):
         cases = [failure.folder, *(case.folder for case in self.cases if case.name in failure.cases)]
         runs = (RunFolder(folder.path / case) for case in cases if case is not None)
         trigger = failure.trigger or Trigger(failure.request or failure.title)  # earlier releases stored none
-        return lock_tests.identify(folder, failure.violated, trigger, runs)
+        return lock_tests.identify(folder, failure.violated, trigger, runs, failure.former)
 
     @property
     def overlaps(self) -> list[CaseResult]:
-        return [case for case in self.cases if case.overlap]
+        return self._once(lambda case: case.overlap)
 
     @property
     def unexercised(self) -> list[str]:

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
+from msgspec.structs import replace
 from rich import box
 from rich.console import Console
 from rich.live import Live
@@ -17,6 +18,7 @@ from cluster.plurals import counted
 from fencepost import command_hints
 from fencepost.findings import accepted
 from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
+from fencepost.locktest.results.verdict import decide
 from fencepost.terminal_escaping import escape_controls, indented
 
 #: How often progress is shown in a terminal, and in a log.
@@ -90,9 +92,16 @@ def _details(result: LockTestResult) -> Iterator[str]:
     yield from _listed("Too many holders, outside the lock's promises", result.overlaps)
     for state, heading in _HEADINGS.items():
         cases = [case for case in result.cases if case.state is state]
+        if state is State.UNKNOWN:  # a run with a violation can lack a verdict on another claim
+            beside = (gap for gap in decide(result).gaps if gap.case is not None and gap.reason != gap.case.reason)
+            cases += [replace(gap.case, reason=gap.reason) for gap in beside if gap.case is not None]
         if state is State.NOT_EXERCISED:
             cases = [case for case in cases if not case.optional and not result.contradicted]
         yield from _listed(heading, cases)
+    if doubted := [one for one in result.unconfirmed if one.safety]:
+        yield "Seen, but not repeated:"
+        for failure in doubted:
+            yield from (f"   {name:<8}{text}" for name, text in (*facts(failure), *_commands(failure, result)))
     if result.notes:
         yield "Notes:"
         yield from (f"   {note}" for note in result.notes)
@@ -117,12 +126,12 @@ def facts(failure: Failure) -> Iterator[tuple[str, str]]:
         yield "seen", failure.mistake.seen
         yield "matches", f"{failure.mistake.name}: {command_hints.command(['docs', failure.mistake.page])}"
     for other in failure.also:
-        yield "also", f"{other.claim} is broken when {other.title}"
+        yield "also", f"{other.claim} is broken when {other.title} ({counted(len(other.cases), 'case')})"
     for reason in dict.fromkeys(part.tolerated for part in failure.parts if part.tolerated):
         yield "status", reason
     for part in failure.parts:
         if part.id is not None and part.tolerated is None and part.promise is None:
-            yield "accept", accepted.line(part.id) + f"  # {part.headline}" * bool(failure.also)
+            yield "accept", accepted.line(part.id) + f"  # {part.violated}: {part.title}" * bool(failure.also)
 
 
 def _commands(failure: Failure, result: LockTestResult) -> Iterator[tuple[str, str]]:

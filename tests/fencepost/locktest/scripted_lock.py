@@ -14,7 +14,8 @@ from cluster.wire.log import WireLog
 from fencepost.locktest import result_aggregation, scheduler
 from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.scheduler import Findings, Scheduler
+from fencepost.locktest.run_log import Findings
+from fencepost.locktest.scheduler import Scheduler
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Outcome
@@ -46,7 +47,9 @@ def attempt(case, text, path, **outcome):
             wire.add("reply", route, "OK", wire.add("request", route, LABELS[event.f]).index)
     wire.close()
     history = History.of(events)
-    results = checker.check(history, CLAIMS, Options(promises=Promises()))
+    results = checker.check(
+        history, [one for one in CLAIMS if one in case.scenario.checks], Options(promises=Promises())
+    )
     results = checker.Results(results.claims, results.operations, {"faults": len(case.scenario.nemesis)}, 0)
     case = replace(case, requires=())  # the history is not that of the case's steps
     return Attempt(case, Outcome(case.scenario, folder, results, **outcome), history, 0)
@@ -76,8 +79,8 @@ def subject(only=()):
     return subject_of(for_test("planted:Correct", LockTestSpec(only=only)))
 
 
-def result_of(folder, histories, basics=(), tolerance=None, only=(), **options):
+def result_of(folder, histories, basics=(), tolerance=None, only=(), executor=Executor, **options):
     lock, findings = subject(only), Findings(**options)
     with mock.patch.object(scheduler, "shared_launcher", return_value=contextlib.nullcontext()):
-        asyncio.run(Scheduler(lock, Executor(folder, histories, basics), findings, jobs=1).run())
+        asyncio.run(Scheduler(lock, executor(folder, histories, basics), findings, jobs=1).run())
     return result_aggregation.summarize(lock, findings, folder, "redis", 1, [], tolerance or Tolerance())

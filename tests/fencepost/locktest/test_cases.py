@@ -66,7 +66,7 @@ def test_a_candidate_has_time_to_watch_a_whole_lease():
 @pytest.mark.parametrize(("library", "promised"), [("redis-py", True), ("rslock", False)])
 def test_a_best_effort_release_need_not_work_in_an_outage(library, promised):
     cases = standard_cases.cases(subject_of(for_test(library, LockTestSpec())))
-    assert [case.promised for case in cases if case.name == "release-in-outage"] == [promised]
+    assert ["available" not in case.waiver.claims for case in cases if case.name == "release-in-outage"] == [promised]
 
 
 @pytest.mark.parametrize(

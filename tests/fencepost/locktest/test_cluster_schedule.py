@@ -14,18 +14,18 @@ import pytest
 from checker.history import History
 from cluster.errors import PlaceError
 from fencepost.locktest.case_executor import Attempt
+from fencepost.locktest.cases.baseline_cases import ACQUIRE
 from fencepost.locktest.cases.requirements import Evidence
 from fencepost.locktest.clusters import faults, schedule
 from fencepost.locktest.clusters.cases import Plan, Planned
 from fencepost.locktest.clusters.rounds import FAILOVER_S
 from fencepost.locktest.lock_under_test import subject_of, with_nodes
-from fencepost.locktest.root_causes import Cause
-from fencepost.locktest.scheduler import Findings
+from fencepost.locktest.run_log import Findings
 from fencepost.run_folder import RunFolder
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.checker import script
-from tests.fencepost.locktest.scripted_lock import FINE, TWO_HOLDERS, attempt
+from tests.fencepost.locktest.scripted_lock import FINE, TWO_HOLDERS, attempt, subject
 
 INTERRUPTED = f'{FINE}\n1 acquire k9 step="served"\n@ 3\n1 ok\n1 release k9\n1 ok'
 
@@ -64,38 +64,43 @@ def run(tmp_path, monkeypatch):
     return run
 
 
+def examples(findings):
+    """Return the run on a fresh cluster, or None, of each confirmed cause."""
+    runs = (findings.confirmation(cause) for cause in findings.by_cause() if findings.is_confirmed(cause))
+    return [run and run.name for run in runs]
+
+
 async def test_cases_share_a_cluster_until_one_fails_and_is_confirmed_alone(run):
     histories = {"kill.n2": TWO_HOLDERS, "kill.held.alone": TWO_HOLDERS, "pause.n1": TWO_HOLDERS}
     happened, findings = await run(("cluster.kill.n", "cluster.pause.n1"), histories)
-    assert happened == ["start", "kill.n1", "kill.n2", "kill.held.alone", "start", "pause.n1"]
-    ((cause, attempts),) = findings.entries().items()
-    assert [one.case.name for one in attempts] == ["cluster.kill.n2", "cluster.pause.n1"]
-    assert findings.confirmed[cause].case.name == "cluster.kill.held.alone"
+    assert happened == ["start", "kill.n1", "kill.n2", "kill.held.alone", "start", "kill.n3", "pause.n1"]
+    assert [cause.fault for cause in findings.by_cause()] == ["kill", "pause"]
+    assert examples(findings) == ["cluster.kill.held.alone"] * 2
 
 
 async def test_two_holders_are_a_failure_even_if_no_fresh_cluster_repeats_them(run):
     happened, findings = await run(("cluster.kill.n1",), {"kill.n1": TWO_HOLDERS})
     assert happened[2:] == [*["kill.held.alone"] * 3, "kill.all.alone"]
-    assert [one.case.name for one in findings.confirmed.values()] == ["cluster.kill.n1"]
+    assert examples(findings) == [None]
 
 
 async def test_a_later_case_still_provides_the_short_run(run):
     histories = dict.fromkeys(("kill.n1", "pause.n1", "pause.held.alone"), TWO_HOLDERS)
     _, findings = await run(("cluster.kill.n1", "cluster.pause.n1"), histories)
-    assert [one.case.name for one in findings.confirmed.values()] == ["cluster.pause.held.alone"]
+    assert examples(findings) == ["cluster.pause.held.alone"] * 2
 
 
-async def test_unrepeated_holders_stay_in_doubt_if_forked_clients_have_misbehaved_before(run):
+async def test_unrepeated_holders_stay_in_doubt_if_forked_clients_have_misbehaved_before(run, tmp_path):
     earlier = Findings()
-    earlier.by_cause[Cause("mutual-exclusion", "no fault", None, promised=True)] = []
+    earlier.add(attempt(ACQUIRE.traced(subject()), TWO_HOLDERS, tmp_path / "earlier"))
     _, findings = await run(("cluster.kill.n1",), {"kill.n1": TWO_HOLDERS}, earlier)
-    assert (len(findings.by_cause), findings.confirmed) == (2, {})
+    assert (len(findings.by_cause()), examples(findings)) == (2, [])
 
 
 @pytest.mark.parametrize(("clock", "failures"), [("monotonic", 2), ("wall", 1)])
 async def test_two_holders_after_a_clock_jump_are_another_failure_unless_declared(run, clock, failures):
     _, findings = await run(("cluster.kill.n1", "cluster.clock-forward.n1"), {"*": TWO_HOLDERS}, clock=clock)
-    assert len(findings.confirmed) == failures
+    assert len(examples(findings)) == failures
 
 
 @pytest.mark.parametrize(
@@ -151,7 +156,7 @@ async def test_a_fault_that_lacks_evidence_twice_is_not_repeated_on_other_nodes(
 
 
 def kill(action, kind="kill", id="f1"):
-    return f"nemesis {kind} {json.dumps({'fault': id, 'action': action, 'targets': ['n1']})}"
+    return f"nemesis {kind} {json.dumps({'fault': id, 'action': action, 'targets': ['n1'], 'evidence': 'seen'})}"
 
 
 def asks(step, copies, outcome, process=1):

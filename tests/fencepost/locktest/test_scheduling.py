@@ -1,11 +1,14 @@
 """Which cases run, and how their violations become failures."""
 
+import asyncio
+
 import pytest
 
 from fencepost.findings.accepted import Accepted
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest.tolerance import Tolerance
-from tests.fencepost.locktest.scripted_lock import LATE_RELEASE, SLOW, TWO_HOLDERS, result_of
+from fencepost.run_folder import RunFolder
+from tests.fencepost.locktest.scripted_lock import FINE, LATE_RELEASE, SLOW, TWO_HOLDERS, Executor, attempt, result_of
 
 RACE = "release.DEL.hold-request"
 TWO_THREADS = "0 acquire k1\n0 ok\n0 acquire k1 thread=1\n0 ok"
@@ -37,7 +40,7 @@ def test_a_failure_without_a_fault_absorbs_its_repeats(tmp_path, keep_going):
     cases = {case for part in failure.parts for case in part.cases}
     assert {"overrun", "try.1"} <= cases
     assert {case.name for case in result.cases if case.state == "broken"} == cases
-    assert (RACE in ran(result), not result.problems) == (keep_going, keep_going)
+    assert (RACE in ran(result), result.problems) == (True, [])
 
 
 def test_a_failure_without_a_fault_hides_no_race_from_a_suite(tmp_path):
@@ -55,17 +58,61 @@ def test_an_accepted_failure_without_a_fault_accepts_none_in_another_situation(t
 
 
 def test_a_race_keeps_its_id_whichever_contended_cases_hit_it(tmp_path):
-    race = {"acquire.SET.hold-request": TWO_HOLDERS}
-    rivals = {"combined.*.contention*": TWO_HOLDERS.replace("\n0 ", "\n2 ").replace("0", "2", 1)}
-    quiet, busy = (result_of(tmp_path / str(len(one)), one, keep_going=True) for one in (race, race | rivals))
-    assert [part.id for part in busy.parts] == [part.id for part in quiet.parts]
-    assert len(busy.parts[0].cases) > len(quiet.parts[0].cases)
+    race = {"acquire.SET.hold-request": CONCURRENT}
+    rivals = {"combined.*.contention*": CONCURRENT.replace("0 ", "2 ")}
+    quiet, busy = (result_of(tmp_path / str(len(one)), one) for one in (race, race | rivals))
+    (entry,) = busy.failures
+    assert (entry.id, len(entry.also)) == (quiet.failures[0].id, 1)
 
 
-def test_a_lost_request_keeps_one_id_if_it_also_fails_in_contention(tmp_path):
-    broken = {"acquire.SET.drop-*": TWO_HOLDERS, "combined.wait-SET.drop-*.contention*": TWO_HOLDERS}
-    (part,) = result_of(tmp_path, broken, keep_going=True).parts
-    assert any("contention" in name for name in part.cases)
+def test_a_race_in_contention_is_not_taken_for_a_late_release(tmp_path):
+    only = ("late-release", "contend-expired")
+    result = result_of(tmp_path, {"late-release": LATE_RELEASE, "contend-expired": CONCURRENT}, only=only)
+    assert [one.cases for one in result.failures] == [("late-release",), ("contend-expired",)]
+
+
+@pytest.mark.parametrize("keep_going", [False, True])
+def test_two_holders_in_a_trace_skip_only_the_cases_that_start_like_it(tmp_path, keep_going):
+    result = result_of(tmp_path, {"wait": CONCURRENT, RACE: LATE_RELEASE}, keep_going=keep_going)
+    assert len(result.failures) == 2
+    assert ("wait.SET.kill" in ran(result), not result.skipped, "follow" not in result.summary) == (keep_going,) * 3
+
+
+def test_a_lesser_failure_in_a_trace_hides_no_race_and_is_blamed_on_no_fault(tmp_path):
+    result = result_of(tmp_path, {RACE: LATE_RELEASE, "release*": SLOW}, only=("release.",))
+    assert entries(result)[:2] == [("mutual-exclusion", "DEL in release"), ("timely", None)]
+    assert not any(one.request for one in result.parts if one.claim == "timely")
+
+
+def test_one_exception_under_many_faults_is_one_entry(tmp_path):
+    closed = "0 acquire k1 lease_ms=3000 wait_ms=1000\n@ 20\n0 info raised InterfaceError: connection {} closed"
+    cases = ("acquire.SET.drop-reply", "release.DEL.drop-request", "holder-reset")
+    histories = {name: f"{FINE}\n{closed.format(number)}" for number, name in enumerate(cases)}
+    (entry,) = result_of(tmp_path, histories, only=cases).failures
+    assert len(entry.parts) == 3
+
+
+def test_the_id_of_the_last_release_still_covers_what_it_absorbed(tmp_path):
+    histories, only = {"acquire.SET.hold-request": CONCURRENT, "contend-free": CONCURRENT}, ("SET.hold-r", "contend-f")
+    found = result_of(tmp_path / "found", histories, only=only)
+    race = found.failures[0]
+    earlier = found.identify(race, RunFolder(tmp_path / "found")).former[0].id
+    for name, code in ((earlier, 0), (race.id, 1)):
+        tolerance = Tolerance(accepted={name: Accepted(name, "known")})
+        assert result_of(tmp_path / name, histories, (), tolerance, only).exit_code == code
+
+
+def test_a_violation_is_confirmed_on_a_server_of_its_own(tmp_path):
+    class Sweeping(Executor):
+        async def run(self, case):
+            shared = case.name in ("overrun", "holder-killed", "beside-others") and not case.alone
+            await asyncio.sleep(0)
+            return attempt(case, TWO_HOLDERS if shared else FINE, self.folder / str(next(self.numbers)))
+
+    result = result_of(tmp_path, {}, only=("overrun", "holder-killed"), executor=Sweeping)
+    assert (result.exit_code, result.failures) == (0, [])
+    assert {one.name for one in result.reruns if one.disturbed} == {"overrun", "holder-killed", "beside-others"}
+    assert "3 cases" in result.summary
 
 
 @pytest.mark.parametrize(("history", "count"), [(SLOW, 1), (TWO_HOLDERS, 2)])
@@ -75,11 +122,10 @@ def test_a_lesser_symptom_is_one_entry_under_all_faults_that_blame_no_request(tm
     assert (len(result.failures), len(result.parts)) == (count, 2)
 
 
-def test_an_availability_problem_ends_the_test_early_but_hides_no_race(tmp_path):
+def test_an_availability_problem_hides_no_race(tmp_path):
     result = result_of(tmp_path, {"wait-11s": SLOW, "holder-killed": SLOW, RACE: LATE_RELEASE})
     assert entries(result) == [("mutual-exclusion", "DEL in release"), ("timely", None)]
-    assert "acquire.SET.kill" not in ran(result)
-    assert result.problems
+    assert "acquire.SET.kill" in ran(result)
 
 
 def test_a_problem_in_a_special_case_does_not_absorb_one_at_a_request(tmp_path):
@@ -126,8 +172,8 @@ def test_a_basic_check_without_a_verdict_is_not_a_pass(tmp_path):
     assert result_of(tmp_path, {}, [CheckResult("a lock", "raised", CheckStatus.UNKNOWN)]).exit_code == 2
 
 
-@pytest.mark.parametrize(("first_acquires", "goes_on"), [([SLOW], True), (SLOW, False)])
-def test_only_a_confirmed_failure_of_the_first_acquire_ends_the_test(first_acquires, goes_on, tmp_path):
+@pytest.mark.parametrize(("first_acquires", "goes_on"), [([SLOW], True), (SLOW, True), (TWO_HOLDERS, False)])
+def test_only_two_holders_at_the_first_acquire_end_the_test(first_acquires, goes_on, tmp_path):
     result = result_of(tmp_path, {"acquire": first_acquires})
     assert any(case.name.startswith("acquire.") for case in result.cases) is goes_on
     assert result.exit_code != 0

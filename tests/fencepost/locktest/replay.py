@@ -1,0 +1,221 @@
+"""Stores the runs of a whole `fencepost test`, and replays them through the real scheduler, checker and verdict.
+
+    python -m tests.fencepost.locktest.replay NAME ADAPTER TEST_DIRECTORY [VARIABLE=VALUE...]
+
+writes `recordings/NAME.json.xz`. ADAPTER is a shipped name, or a path from the repository's root. The variables are
+those that its Compose file needs. A recording shows what the rules decide, but not that a changed case still provokes
+its bug:
+
+- A case that was not recorded does not run, and one whose steps have changed is judged without its requirements.
+- A case that is asked for more often than it was recorded gets its last run again.
+"""
+
+import asyncio
+import contextlib
+import json
+import lzma
+import os
+import re
+import sys
+from collections import Counter
+from dataclasses import replace
+from itertools import accumulate, pairwise
+from pathlib import Path
+from types import SimpleNamespace
+from unittest import mock
+
+import msgspec
+import yaml
+
+import checker
+from fencepost.atomic_files import document, write_json
+from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
+from fencepost.locktest import result_aggregation, scheduler
+from fencepost.locktest.case_executor import Attempt
+from fencepost.locktest.clusters import schedule
+from fencepost.locktest.clusters.cases import Plan, cluster_of
+from fencepost.locktest.lock_under_test import subject_of
+from fencepost.locktest.results import result
+from fencepost.locktest.run_log import Findings
+from fencepost.locktest.tolerance import Tolerance
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results import judging
+from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.results.stored_run import StoredRun
+from fencepost.scenario import adapters, dump
+from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.scenario.reader import for_test, override
+
+ROOT = Path(__file__).parents[3]
+RECORDINGS = Path(__file__).with_name("recordings")
+#: The precision of recorded times.
+TICK_NS = 100_000
+_PATHS = re.compile(r"/(?:tmp|work|root|home|var|usr)/[\w./@+-]*")
+_MARKS = {"broken": CheckStatus.WRONG, "unknown": CheckStatus.UNKNOWN}
+
+
+def _script(scenario_text):
+    """Return the steps and faults that a case's requirements refer to."""
+    scenario = yaml.load(scenario_text, yaml.CSafeLoader)
+    parts = (*scenario["workload"].get("steps", ()), *(scenario.get("nemesis") or ()))
+    return sorted(str(one.get("id")) for one in parts)
+
+
+def _packed(path):
+    """Return a log's lines without their times and positions, and the steps between the times. That compresses well."""
+    lines = [json.loads(line) for line in path.read_text().splitlines()] if path.exists() else []
+    ticks = [line.pop("time") // TICK_NS for line in lines]
+    for place, line in enumerate(lines):
+        index = line.pop("index")
+        line.update(
+            {"shift": index - place} if index != place else {}, **({"of": index - line["of"]} if "of" in line else {})
+        )
+    return lines, [later - earlier for earlier, later in pairwise([0, *ticks])]
+
+
+def _unpacked(lines, steps):
+    whole = []
+    for place, (line, ticks) in enumerate(zip(map(dict, lines), accumulate(steps), strict=True)):
+        index = place + line.pop("shift", 0)
+        line.update({"of": index - line["of"]} if "of" in line else {})
+        whole.append(json.dumps({"index": index, "time": ticks * TICK_NS, **line}) + "\n")
+    return "".join(whole)
+
+
+def _run(folder):
+    return {
+        "case": document(folder.record)["name"],
+        "script": _script(folder.scenario.read_text()),
+        "record": {**document(folder.record), "harness": ""},
+        "failure": document(folder.results)["run"]["failure"],
+        "history": _packed(folder.history),
+        "wire": _packed(folder.wire),
+    }
+
+
+def _basics(test):
+    """Return the rounds of basic checks that give the stored results."""
+    failures = {name: one for one in (*test.parts, *test.unconfirmed) for name in one.cases}
+    rounds = [], []
+    for case in (one for one in test.cases if one.fault == result.BASICS):
+        failure, answer = failures.get(case.name), CheckResult(case.title, case.reason)
+        wrong = failure and CheckResult(case.title, case.reason, CheckStatus.WRONG, failure.violated, failure.promise)
+        rounds[0].append(wrong or replace(answer, mark=_MARKS.get(case.state, CheckStatus.FINE)))
+        rounds[1].append(answer if case.unconfirmed else rounds[0][-1])
+    return rounds
+
+
+def record(name, adapter, directory, variables):
+    test, stored = RunFolder(directory), StoredRun(RunFolder(directory))
+    folders = [RunFolder(path) for path in test.cases.iterdir() if RunFolder(path).results.exists()]
+    scenario = yaml.safe_load(test.scenario.read_text())
+    spec = stored.scenario.test if not scenario.get("compose") else LockTestSpec()
+    recording = {
+        "adapter": adapter,
+        "variables": variables,
+        "options": [spec.thorough, spec.lease_ms, scenario.get("seed", 0)],
+        "server": result.read(directory).server,
+        "versions": {name: document(test.versions).get(name) for name in ("system", "library", "subject")},
+        "basics": _basics(result.read(directory)),
+        "runs": [_run(one) for one in sorted(folders, key=lambda one: one.results.stat().st_mtime_ns)],
+    }
+    RECORDINGS.mkdir(exist_ok=True)
+    text = _PATHS.sub("PATH", msgspec.json.encode(recording).decode())
+    (RECORDINGS / f"{name}.json.xz").write_bytes(lzma.compress(text.encode(), preset=9))
+
+
+class Replay:
+    """An executor that returns recorded runs, judged by today's rules."""
+
+    admission = SimpleNamespace(quiet=contextlib.nullcontext)
+
+    def __init__(self, recording, folder):
+        self.folder, self.asked, self.recorded = RunFolder(folder), Counter(), {}
+        self.rounds = msgspec.convert(recording["basics"], list[list[CheckResult]])
+        for run in recording["runs"]:
+            self.recorded.setdefault(run["case"], []).append(run)
+
+    async def basics(self):
+        return self.rounds.pop(0)
+
+    async def run(self, case, record=None):
+        await asyncio.sleep(0)
+        self.asked[case.name] += 1
+        number, runs = self.asked[case.name], self.recorded.get(case.name)
+        folder = RunFolder(self.folder.cases / f"{case.name}.{number}")
+        folder.path.mkdir(parents=True)
+        if not runs:
+            return Attempt(replace(case, optional=True), Outcome(case.scenario, folder, checker.check([])), None, 0)
+        run = runs[min(number, len(runs)) - 1]
+        folder.history.write_text(_unpacked(*run["history"]))
+        folder.wire.write_text(_unpacked(*run["wire"]))
+        write_json(folder.record, run["record"])
+        stored, history = StoredRun(folder), checker.read(folder.history)
+        then = stored.planned_rules.options
+        if run["script"] != _script(dump(case.scenario)):
+            workload = replace(case.scenario.workload, clients=then.plan.clients)
+            case = replace(case, requires=(), scenario=replace(case.scenario, workload=workload))
+        rules = judging.rules_of(case.scenario, then.tokens_span_keys, adapters.promises(case.scenario))
+        rules = type(rules)(rules.claims, replace(rules.options, plan=then.plan))
+        outcome = Outcome(case.scenario, folder, stored.judge(history, rules), run["failure"])
+        write_json(folder.results, outcome.to_dict())
+        return Attempt(case, outcome, history, 0)
+
+
+def _cluster_for(lock):
+    """Return a stand-in for `worker.started`. Requirements name steps, so any node may be the one that leads."""
+
+    async def start(*_):
+        pass
+
+    async def roles():
+        plan = Plan(lock, cluster_of(lock))
+        return {
+            node: plan.roles[min(place, len(plan.roles) - 1)] for place, node in enumerate(plan.nodes) if plan.roles
+        }
+
+    @contextlib.asynccontextmanager
+    async def started(*_):
+        yield SimpleNamespace(start=start, roles=roles, record=None)
+
+    return started
+
+
+def replayed(name, folder, tolerance=None, only=None):
+    """Return the result of the recording `name`, or of its cases `only`. `folder` becomes the test's directory."""
+    recording = json.loads(lzma.decompress((RECORDINGS / f"{name}.json.xz").read_bytes()))
+    folder.mkdir(exist_ok=True)
+    write_json(RunFolder(folder).versions, recording["versions"])
+    executor, findings = Replay(recording, folder), Findings()
+    thorough, lease_ms, seed = recording["options"]
+    selected = LockTestSpec(only=only or ()).selects
+
+    def selects(_, case):
+        return selected(case) and (case in executor.recorded or (case == "try" and bool(executor.rounds[0])))
+
+    async def run():
+        first = scheduler.Scheduler(lock, executor, findings, jobs=1)
+        await first.run()
+        if findings.unusable is None:
+            await schedule.run(lock, executor, findings, first.wants)
+
+    with contextlib.chdir(ROOT), mock.patch.dict(os.environ, recording["variables"]):
+        lock = subject_of(override(for_test(recording["adapter"], LockTestSpec(thorough, lease_ms)), seed=seed))
+        with (
+            mock.patch.object(LockTestSpec, "selects", selects),
+            mock.patch.object(scheduler, "shared_launcher", return_value=contextlib.nullcontext()),
+            mock.patch.object(schedule.worker, "started", _cluster_for(lock)),
+            mock.patch("cluster.places.networks.privileges.unsupported", return_value=None),
+        ):
+            asyncio.run(run())
+        done = result_aggregation.summarize(
+            lock, findings, folder, recording["server"], 0, [], tolerance or Tolerance()
+        )
+    unasked = set(executor.recorded) - set(executor.asked)
+    assert only or len(unasked) <= len(executor.recorded) / 3, f"record {name} again: {sorted(unasked)} are not cases"
+    return done
+
+
+if __name__ == "__main__":
+    name, adapter, directory, *settings = sys.argv[1:]
+    record(name, adapter, Path(directory).resolve(), dict(one.split("=", 1) for one in settings))
