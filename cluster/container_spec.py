@@ -43,6 +43,8 @@ class Deployment:
     leader: LeaderProbe | None = None
     #: Values for the variables that Compose expands, where the environment does not set them.
     variables: tuple[tuple[str, str], ...] = ()
+    #: The directories of a node that disk faults apply to, with `{node}` for its name; none: all its volumes.
+    data: tuple[str, ...] = ()
 
     def compose_environment(self) -> dict[str, str]:
         return {**dict(self.variables), **os.environ}

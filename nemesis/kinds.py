@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from types import MappingProxyType
 
+from cluster.fuse_disk.requests import Keeps
 from cluster.places.base import Capability, Clock
 
 
@@ -29,6 +30,7 @@ class Form(StrEnum):
     CHOICE = "a choice"  # one of the parameter's `choices`
     PATTERN = "a file's name, or a pattern such as *.log"  # str
     LABEL = "the label of a request, such as SET"  # str
+    CALL = "a call to the disk, such as `rename *.tmp`"  # str
     ORDINAL = "a position, from 1"  # int
     KINDS = "a list of faults"  # their names
 
@@ -105,6 +107,7 @@ DISK_SLOW = "disk-slow"
 DISK_FULL = "disk-full"
 DISK_ERROR = "disk-error"
 DISK_LOSE_UNSYNCED = "disk-lose-unsynced"
+POWER_CUT = "power-cut"
 DISK_FLIP = "disk-flip"
 DISK_TRUNCATE = "disk-truncate"
 DISK_RESTORE = "disk-restore"
@@ -206,6 +209,17 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
         DISK_FULL: Kind(Capability.BREAK_DISKS, TargetType.NODES),
         DISK_ERROR: Kind(Capability.BREAK_DISKS, TargetType.NODES),
         DISK_LOSE_UNSYNCED: Kind(Capability.BREAK_DISKS, TargetType.NODES, {"slow": Parameter(Form.SPAN, (20, 60))}),
+        POWER_CUT: Kind(
+            Capability.CUT_POWER,
+            TargetType.NODES,
+            {
+                "before": Parameter(Form.CALL),
+                "nth": Parameter(Form.ORDINAL, 1),
+                "within": Parameter(Form.SPAN, (10_000, 10_000), limits=_PHASE),
+                "error": Parameter(Form.SPAN, limits=(0, 10_000)),
+                "keeps": Parameter(Form.CHOICE, Keeps.NOTHING.value, choices=tuple(one.value for one in Keeps)),
+            },
+        ),
         DISK_FLIP: Kind(
             Capability.CHANGE_FILES,
             TargetType.NODES,

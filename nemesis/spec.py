@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from types import MappingProxyType
 
+from cluster.fuse_disk.requests import CALLS
 from cluster.places.base import Capability, Clock
 from cluster.plurals import counted
 from cluster.systems.base import Feature
@@ -26,6 +27,7 @@ from nemesis.kinds import (
     MEMBERSHIP,
     PARTITION,
     PAUSE,
+    POWER_CUT,
     RANDOM,
     Form,
     Kind,
@@ -175,7 +177,17 @@ class Problem:
 
 
 #: The system has whatever the place's capabilities need.
-NO_MISSING_FEATURES: Mapping[Capability, Feature] = MappingProxyType({})
+@dataclass(frozen=True, slots=True)
+class Unavailable:
+    """Why a capability is missing, as a clause that follows a fault's name, and what to do about it."""
+
+    reason: str
+    remedy: str
+
+
+#: For each missing capability, the system feature that it needs, or another explanation.
+Lacking = Mapping[Capability, Feature | Unavailable]
+NO_MISSING_FEATURES: Lacking = MappingProxyType({})
 
 
 def validate(
@@ -184,7 +196,7 @@ def validate(
     time_limit_ns: int,
     capabilities: Collection[Capability] = tuple(Capability),
     clients: int | None = None,
-    lacking: Mapping[Capability, Feature] = NO_MISSING_FEATURES,
+    lacking: Lacking = NO_MISSING_FEATURES,
     ports: Collection[str] | None = None,
     files: Collection[str] | None = None,
     roles: Collection[str] = ROLES,
@@ -371,12 +383,14 @@ def _unexpected_shape_problems(spec: FaultSpec) -> list[Problem]:
     ]
 
 
-def _why_unsupported(field: str, fault: str, needs: Capability, lacking: Mapping[Capability, Feature]) -> Problem:
+def _why_unsupported(field: str, fault: str, needs: Capability, lacking: Lacking) -> Problem:
     """Explain whether the place, the system or the clients lack support for a fault."""
     if needs is Capability.HAVE_CLIENT_PROCESSES:
         return Problem(
             field, f"{fault}, which needs clients with their own OS processes", "`library:`, a client library to test"
         )
+    if isinstance(lack := lacking.get(needs), Unavailable):
+        return Problem(field, f"{fault}, {lack.reason}", lack.remedy)
     if needs in lacking:
         found = f"{fault}, which needs a system with the feature {lacking[needs]}"
         remedy = "another fault, or a system with that feature (`fencepost docs systems`)"
@@ -385,7 +399,7 @@ def _why_unsupported(field: str, fault: str, needs: Capability, lacking: Mapping
 
 
 def _option_problems(
-    spec: FaultSpec, kind: Kind, capabilities: Collection[Capability], lacking: Mapping[Capability, Feature]
+    spec: FaultSpec, kind: Kind, capabilities: Collection[Capability], lacking: Lacking
 ) -> Iterator[Problem]:
     given = dict(spec.options)
     for name in given:
@@ -401,6 +415,9 @@ def _option_problems(
     if kind.one_of and len(chosen) != 1:
         found = f"both {' and '.join(chosen)}" if chosen else f"none of {_listing(kind.one_of)}"
         yield Problem(chosen[1] if chosen else "fault", found, f"one of {_listing(kind.one_of)}")
+    if spec.fault == POWER_CUT and "before" not in given:
+        needless = (name for name in ("nth", "within", "error") if name in given)
+        yield from (Problem(name, f"{name} without before", "`before` as well") for name in needless)
     if spec.fault == RANDOM:
         for name in spec.named_kinds:
             wanted = needed_by(name, capabilities) if name in KINDS else None
@@ -417,6 +434,8 @@ def _value_problems(name: str, parameter: Parameter, value: Value) -> Iterator[P
             yield Problem(name, repr(value), f"one of {_listing(tuple(Clock))}")
         case Form.CHOICE if value not in parameter.choices:
             yield Problem(name, repr(value), f"one of {_listing(parameter.choices)}")
+        case Form.CALL if str(value).partition(" ")[0] not in CALLS:
+            yield Problem(name, repr(value), f"one of {_listing(CALLS)}, and optionally a pattern for the file")
         case Form.STEP if value == 0:
             yield Problem(name, "0s", "a step such as +60s or -500ms")
         case Form.FACTOR if value == 1:

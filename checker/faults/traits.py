@@ -83,6 +83,7 @@ TRAITS: Mapping[str, FaultTraits] = {
     "disk-full": FaultTraits("disks", Effect.RESTARTS),
     "disk-error": FaultTraits("disks", Effect.RESTARTS),
     "disk-lose-unsynced": FaultTraits("disks", Effect.RESTARTS),
+    "power-cut": FaultTraits("disks", Effect.RESTARTS, "{} without power", Topology.DOWN),
     "disk-flip": FaultTraits("files", Effect.RESTARTS),
     "disk-truncate": FaultTraits("files", Effect.RESTARTS),
     "disk-restore": FaultTraits("files", Effect.RESTARTS),

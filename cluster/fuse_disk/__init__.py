@@ -1,8 +1,12 @@
-"""A FUSE file system that fails on demand, for the disks of systems other than lockd.
+"""A FUSE file system that fails on demand, for the disks of servers and containers.
 
-unsynced   the undo log of unsynced writes
-files      the file system, which passes calls to a backing directory and injects the control file's faults
-__main__   the program that mounts it, and unmounts it when its parent exits
+fuse_file_system   the operations, which pass calls to a backing directory
+disk_faults        stalls, errors and power cuts, and the calls that trigger a cut
+journal            what a power failure loses, and what it must keep
+unsynced_writes    the undo log of one file
+owners             owners and modes of files, for containers with any user ID
+requests           what the testbed asks of the file system
+__main__           the program that mounts it, and unmounts it when its parent exits
 
 `cluster.places.fuse_mount` starts that program and cleans up after it.
 """

@@ -1,123 +1,97 @@
-"""An undo log of unsynced writes.
+"""The undo log of one file's unsynced writes.
 
-Writes reach the files immediately, so readers see them, and the bytes that they replace are logged first. A sync
-discards its file's log. Losing unsynced data replays the log backwards.
+Writes reach the file immediately, so readers see them. The pages that they replace are saved first, each once per
+layer, so the log of a file that is never synced stays about as small as the file. Positions are those of the journal.
 """
 
 from __future__ import annotations
 
 import os
 import random
-import threading
 from dataclasses import dataclass, field
 
-#: Device and inode, which identify a file across renames.
-Key = tuple[int, int]
-
-
-@dataclass(frozen=True, slots=True)
-class _UndoRecord:
-    """The data needed to undo one write.
-
-    `before` has the bytes that it overwrote at `offset`, `size` is the earlier file size, and `written` is its length.
-    """
-
-    offset: int
-    before: bytes
-    size: int
-    written: int
+#: The kernel writes whole pages back, so a write is torn only at a multiple of this size.
+PAGE_BYTES = 4096
 
 
 @dataclass(slots=True)
-class _File:
-    descriptor: int  # a duplicate owned by the undo log
-    notes: list[_UndoRecord] = field(default_factory=list)
+class _Layer:
+    """The changes that began at the journal's `position`, with the file's `size` and `pages` before them."""
+
+    position: int
+    size: int
+    resizes: bool
+    pages: dict[int, bytes] = field(default_factory=dict)
+    written: int = 0
+    #: The offset and data of the first write.
+    first: tuple[int, bytes] = (0, b"")
 
 
 class UndoLog:
-    """The thread-safe undo log. File errors propagate as OSError."""
+    """Writes to a file so that the writes can be undone. File errors propagate as OSError."""
 
-    def __init__(self) -> None:
-        self._files: dict[Key, _File] = {}
-        self._lock = threading.RLock()
+    def __init__(self, descriptor: int) -> None:
+        """`descriptor` must be readable and writable. The log keeps a duplicate until `close`."""
+        self.descriptor = os.dup(descriptor)
+        #: The position of the latest change.
+        self.position = 0
+        self._layers: list[_Layer] = []
 
     @property
-    def total(self) -> int:
-        with self._lock:
-            return sum(note.written for file in self._files.values() for note in file.notes)
+    def written(self) -> int:
+        """The number of bytes in the writes that can be undone."""
+        return sum(layer.written for layer in self._layers)
 
-    def write(self, descriptor: int, data: bytes, offset: int) -> int:
-        """Write with an undo record. The descriptor must also be readable."""
-        with self._lock:
-            self._note(descriptor, offset, len(data), len(data))
-            return os.pwrite(descriptor, data, offset)
+    def write(self, data: bytes, offset: int, position: int, mark: int) -> int:
+        """Write data. It stays separable from the changes before the position `mark`."""
+        if not self._layers or self._layers[-1].resizes or self._layers[-1].position < mark:
+            self._begin(position, resizes=False).first = offset, data
+        self._save(offset, offset + len(data))
+        self.position = position
+        count = os.pwrite(self.descriptor, data, offset)
+        self._layers[-1].written += count
+        return count
 
-    def truncate(self, descriptor: int, size: int) -> None:
-        with self._lock:
-            now = os.fstat(descriptor).st_size
-            self._note(descriptor, size, max(0, now - size), 0)
-            os.ftruncate(descriptor, size)
+    def truncate(self, size: int, position: int) -> None:
+        self._save(size, self._begin(position, resizes=True).size)
+        self.position = position
+        os.ftruncate(self.descriptor, size)
 
-    def _note(self, descriptor: int, offset: int, replaces: int, written: int) -> None:
-        status = os.fstat(descriptor)
-        file = self._files.get((status.st_dev, status.st_ino))
-        if file is None:
-            file = self._files[status.st_dev, status.st_ino] = _File(os.dup(descriptor))
-        before = _read(descriptor, replaces, offset) if replaces else b""
-        file.notes.append(_UndoRecord(offset, before, status.st_size, written))
+    def keep_before(self, position: int) -> None:
+        """Make the changes before `position` durable, which must be that of a mark."""
+        self._layers = [layer for layer in self._layers if layer.position >= position]
 
-    def synced(self, descriptor: int) -> None:
-        """Mark the file's writes as durable."""
-        status = os.fstat(descriptor)
-        with self._lock:
-            self._forget((status.st_dev, status.st_ino))
+    def keep_truncation(self, position: int) -> None:
+        """Make the truncation at `position` durable, and with it the changes before it."""
+        self._layers = [one for one in self._layers if (one.position, not one.resizes) > (position, False)]
 
-    def _forget(self, key: Key) -> None:
-        file = self._files.pop(key, None)
-        if file is not None:
-            os.close(file.descriptor)
+    def undo(self, draws: random.Random, torn_before: int) -> int:
+        """Undo all changes, and return the bytes lost.
 
-    def keep(self) -> None:
-        """Mark the writes to all files as durable."""
-        with self._lock:
-            for key in tuple(self._files):
-                self._forget(key)
-
-    def lose(self, draws: random.Random) -> int:
-        """Simulate a power failure. Each file loses all its unsynced data, or everything after a random point, possibly
-        within a write. Return the bytes lost, at least one if any were unsynced."""
-        lost = 0
-        with self._lock:
-            for file in self._files.values():
-                written = sum(note.written for note in file.notes)
-                lost += _undo(file, draws.choice((0, draws.randrange(written))) if written else 0)
-            self.keep()
+        Half of the time the first pages of the oldest write survive, if its position is below `torn_before`.
+        """
+        lost, layers, self._layers = self.written, self._layers, []
+        for layer in reversed(layers):
+            os.ftruncate(self.descriptor, layer.size)
+            for number, page in layer.pages.items():
+                os.pwrite(self.descriptor, page, number * PAGE_BYTES)
+        if layers and layers[0].position < torn_before:
+            offset, data = layers[0].first
+            tears = range(PAGE_BYTES - offset % PAGE_BYTES, len(data), PAGE_BYTES)
+            if tears and draws.random() < 0.5:
+                lost -= os.pwrite(self.descriptor, data[: draws.choice(tears)], offset)
         return lost
 
+    def close(self) -> None:
+        os.close(self.descriptor)
 
-def _undo(file: _File, survives: int) -> int:
-    """Undo the file's unsynced writes, except for the first `survives` bytes written. Return the bytes lost."""
-    ends: list[int] = []
-    for note in file.notes:
-        ends.append((ends[-1] if ends else 0) + note.written)
-    lost = 0
-    for note, end in zip(reversed(file.notes), reversed(ends), strict=True):
-        begin = end - note.written
-        if survives and end <= survives:
-            break
-        kept = max(0, survives - begin)
-        size = max(note.size, note.offset + kept) if kept else note.size
-        os.ftruncate(file.descriptor, size)
-        if note.before[kept:]:
-            os.pwrite(file.descriptor, note.before[kept:], note.offset + kept)
-        lost += note.written - kept
-    return lost
+    def _begin(self, position: int, *, resizes: bool) -> _Layer:
+        self._layers.append(layer := _Layer(position, os.fstat(self.descriptor).st_size, resizes))
+        return layer
 
-
-def _read(descriptor: int, count: int, offset: int) -> bytes:
-    pieces = []
-    while count > 0 and (piece := os.pread(descriptor, count, offset)):
-        pieces.append(piece)
-        count -= len(piece)
-        offset += len(piece)
-    return b"".join(pieces)
+    def _save(self, start: int, end: int) -> None:
+        layer = self._layers[-1]
+        for number in range(start // PAGE_BYTES, -(-min(end, layer.size) // PAGE_BYTES)):
+            if number not in layer.pages:
+                offset = number * PAGE_BYTES
+                layer.pages[number] = os.pread(self.descriptor, min(PAGE_BYTES, layer.size - offset), offset)

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple, Protocol, runtime_checkable
 from cluster.errors import PlaceError as PlaceError
 from cluster.faulty.control import FORGETFUL as FORGETFUL
 from cluster.faulty.control import DiskMode as DiskMode
+from cluster.fuse_disk.requests import Activity, Keeps, Loss, Trap
 from cluster.systems.base import Address, Feature, NodeStatus, System, features
 
 LOOPBACK = "127.0.0.1"
@@ -53,6 +54,8 @@ class Capability(StrEnum):
     TURN_WALL_CLOCKS = "turn-wall-clocks"  # SupportsClockSkew
     BREAK_DISKS = "break-disks"  # SupportsDiskFaults
     MOUNT_DISKS = "mount-disks"  # SupportsDiskFaults, through FUSE for systems without Feature.DISK
+    MOUNT_VOLUMES = "mount-volumes"  # the same for containers, whose volumes say where their data is
+    CUT_POWER = "cut-power"  # SupportsPowerCuts
     CUT_PORTS = "cut-ports"  # CutsPorts
     STARVE_CPU = "starve-cpu"  # SupportsResourceLimits
     STARVE_MEMORY = "starve-memory"  # SupportsResourceLimits
@@ -85,6 +88,7 @@ NEEDED_FEATURES: Mapping[Capability, Feature] = MappingProxyType(
         Capability.TURN_LEASE_CLOCKS: Feature.LEASE_CLOCK,
         Capability.BREAK_DISKS: Feature.DISK,
         Capability.MOUNT_DISKS: Feature.DATA,
+        Capability.CUT_POWER: Feature.DISK,
         Capability.CUT_PORTS: Feature.PORTS,
         Capability.MOVE_LEADERSHIP: Feature.TRANSFER,
         Capability.CHANGE_MEMBERS: Feature.MEMBERS,
@@ -100,14 +104,15 @@ def usable(capabilities: Collection[Capability], system: System) -> frozenset[Ca
 def lacking(capabilities: Collection[Capability], system: System) -> Mapping[Capability, Feature]:
     """Map each of a place's `capabilities` that `system` cannot use to the system feature that it would need."""
     offered = features(system)
-    if Capability.MOUNT_DISKS in capabilities and Feature.DATA in offered:
+    if Capability.MOUNT_VOLUMES in capabilities or (Capability.MOUNT_DISKS in capabilities and Feature.DATA in offered):
         offered |= {Feature.DISK}
     return {able: need for able, need in NEEDED_FEATURES.items() if able in capabilities and need not in offered}
 
 
 def mounts_disks(capabilities: Collection[Capability], system: System) -> bool:
     """Return whether disk faults need a FUSE mount, because the system cannot inject them itself."""
-    return Capability.BREAK_DISKS in usable(capabilities, system) and Feature.DISK not in features(system)
+    able = usable(capabilities, system)
+    return Capability.CUT_POWER in able or (Capability.BREAK_DISKS in able and Feature.DISK not in features(system))
 
 
 class Place(Protocol):
@@ -372,6 +377,30 @@ class SupportsDiskFaults(Protocol):
         PlaceError."""
 
     async def disk_report(self, node: str) -> DiskReport: ...
+
+
+class MountedDisk(Protocol):
+    """A node's disk that can lose power. Its methods raise PlaceError."""
+
+    #: What the node's latest kill has lost.
+    lost: Loss
+
+    async def begin_run(self) -> None:
+        """Report that the nodes are ready for a run, which ends their set-up."""
+
+    async def watch(self, trap: Trap | None) -> None:
+        """Replace the trap. If the previous one has cut the power, restore it."""
+
+    async def activity(self) -> Activity: ...
+
+    async def cut(self, keeps: Keeps) -> None:
+        """Store nothing more. `Place.kill_node` then discards the unsynced data, and restores the power."""
+
+
+@runtime_checkable
+class SupportsPowerCuts(Protocol):
+    def disks(self) -> Mapping[str, MountedDisk]:
+        """Return the disk of each node; none if the run was not equipped for it."""
 
 
 @runtime_checkable

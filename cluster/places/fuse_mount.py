@@ -9,6 +9,7 @@ import asyncio
 import contextlib
 import ctypes.util
 import importlib.util
+import json
 import os
 import shutil
 import signal
@@ -21,6 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster.errors import PlaceError
+from cluster.fuse_disk.requests import Activity, Keeps, Loss, Trap
 from cluster.optional_dependencies import install_command
 from cluster.places import host_maintenance_script
 from cluster.places.networks import privileges as namespaces
@@ -30,6 +32,11 @@ from cluster.systems.base import python_here
 
 FUSE_TYPE = "fuse.fencepost"
 BACKING_DIRECTORY = "behind"
+#: Holds the files whose removal a power failure can still undo.
+REMOVED_DIRECTORY = "removed"
+#: The argument of the FUSE process for a disk with a container's volumes.
+VOLUMES = "volumes"
+FUSE_CONFIGURATION = Path("/etc/fuse.conf")
 
 #: Starting an interpreter takes 0.1 s here; on a loaded machine more.
 START_BUDGET_S = 20.0
@@ -65,6 +72,16 @@ def unsupported(*, hosts: bool = False) -> str | None:
     return None
 
 
+def unsupported_for_volumes() -> str | None:
+    """Return why containers, whose users differ from this one, cannot use a FUSE mount; None if they can."""
+    if (problem := unsupported()) is not None or os.geteuid() == 0:
+        return problem
+    with contextlib.suppress(OSError):
+        if "user_allow_other" in map(str.strip, FUSE_CONFIGURATION.read_text(errors="replace").splitlines()):
+            return None
+    return f"containers may not use this user's FUSE mounts: add the line user_allow_other to {FUSE_CONFIGURATION}"
+
+
 def _privileges() -> dict[str, int]:
     """Return this process's capability sets and NoNewPrivs flag."""
     lines = (line.partition(":") for line in Path("/proc/self/status").read_text().splitlines())
@@ -72,10 +89,11 @@ def _privileges() -> dict[str, int]:
 
 
 class Mount:
-    """A FUSE mount over one node's data directory. Its methods raise PlaceError.
+    """A FUSE mount over one node's data directory. It is a `cluster.places.base.MountedDisk`.
 
-    Only the user who mounted it has access; even root is refused. The argument `start` is the function that spawns the
-    FUSE process, and `options`, such as user and group, are passed to it.
+    Only the user who mounted it has access; even root is refused. With `volumes` every user has, and the files are
+    deleted at the end. The argument `start` is the function that spawns the FUSE process, and `options`, such as user
+    and group, are passed to it.
     """
 
     def __init__(
@@ -84,28 +102,34 @@ class Mount:
         control: Path,
         *,
         start: Callable[..., Awaitable[PipedProcess]] = start_piped_process,
+        volumes: bool = False,
         **options: Any,
     ) -> None:
         self._data = data
         self._control = control
         self._start = start
+        self._volumes = volumes
         self._options = options
         self._process: PipedProcess | None = None
         self._log = data.parent / "mount.log"
         self._lock = asyncio.Lock()
+        #: What the latest kill has lost.
+        self.lost = Loss()
 
     async def start(self, run: Path) -> None:
         """Mount the FUSE file system over the data directory, keeping its files. `run` is the run directory."""
         behind = self._data.parent / BACKING_DIRECTORY
         self._data.rename(behind)
-        self._data.mkdir()
-        if "user" in self._options:
-            os.chown(self._data, self._options["user"], self._options["group"])
+        for folder in (self._data, self._data.parent / REMOVED_DIRECTORY):
+            folder.mkdir(exist_ok=True)
+            if "user" in self._options:
+                os.chown(folder, self._options["user"], self._options["group"])
         name = urllib.parse.quote(str(Harness.this()), safe="")
         python = python_here()
         with self._log.open("ab") as log:
             self._process = await self._start(
                 *(*python.command, "cluster.fuse_disk", str(self._control), str(behind), str(self._data), name),
+                *([VOLUMES] if self._volumes else []),
                 stderr=log,
                 env={**os.environ, **python.env, **environment(run)},
                 start_new_session=True,
@@ -119,20 +143,45 @@ class Mount:
             why = next((line for line in log_lines if line.startswith("fuse")), log_lines[-1])
             raise PlaceError(f"{self._data} could not be mounted: {why}")
 
+    async def settle(self) -> None:
+        """Make the present files durable, as those are with which a node is installed."""
+        await self._ask("settle")
+
+    async def begin_run(self) -> None:
+        await self._ask("begin_run")
+
+    async def watch(self, trap: Trap | None) -> None:
+        await self._ask("watch", trap)
+
+    async def activity(self) -> Activity:
+        return Activity(*await self._ask("activity"))
+
+    async def cut(self, keeps: Keeps) -> None:
+        await self._ask("cut", keeps)
+
     async def lose(self) -> int:
-        """Discard unsynced writes and return the number of bytes lost."""
+        """Report that the node has been killed. Return the bytes lost, if the power is cut or the disk is volatile."""
+        self.lost = Loss(*await self._ask("lose"))
+        return sum(self.lost)
+
+    async def _ask(self, *request: object) -> Any:
+        # A cancelled request would leave its reply for the next one.
+        return await asyncio.shield(self._exchange(json.dumps(request)))
+
+    async def _exchange(self, request: str) -> Any:
         async with self._lock:
             if self._process is None:
                 raise PlaceError(f"{self._data} is not mounted")
             try:
-                self._process.writer.write(b"lose\n")
+                self._process.writer.write(request.encode() + b"\n")
                 await self._process.writer.drain()
             except OSError as problem:
                 raise PlaceError(f"the FUSE process for {self._data} has exited: {problem}") from problem
-            word, _, count = (await self._line(STEP_BUDGET_S)).partition(" ")
-            if word != "lost":
+            if not (line := await self._line(STEP_BUDGET_S)):
                 raise PlaceError(f"the FUSE process for {self._data} did not respond")
-            return int(count)
+        if "error" in (reply := json.loads(line)):
+            raise PlaceError(f"the FUSE process for {self._data} failed: {reply['error']}")
+        return reply["answer"]
 
     async def _line(self, budget_s: float) -> str:
         assert self._process is not None
@@ -165,6 +214,7 @@ def restore(data: Path) -> None:
         unmount(data)
         if data in {mounted.point for mounted in mounts()}:
             raise PlaceError(f"{data} could not be unmounted: run `fusermount3 -uz {data}`, or `umount -l` as root")
+    shutil.rmtree(data.parent / REMOVED_DIRECTORY, ignore_errors=True)
     try:
         # Replace the empty mount point atomically, so that a kill never leaves it missing and concurrent restores are
         # safe.

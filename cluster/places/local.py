@@ -85,7 +85,7 @@ class LocalPlace(LinkDelegation):
             Capability.CHANGE_MEMBERS,
             Capability.HOST_CLIENTS,
             *([Capability.TURN_WALL_CLOCKS] if vdso_clock.supported() or faketime.installed() else []),
-            *([Capability.MOUNT_DISKS] if fuse_mount.unsupported(hosts=True) is None else []),
+            *([Capability.MOUNT_DISKS, Capability.CUT_POWER] if fuse_mount.unsupported(hosts=True) is None else []),
         }
     )
 
@@ -272,6 +272,9 @@ class LocalPlace(LinkDelegation):
 
     async def break_disk(self, node: str, mode: DiskMode | None, slow_ms: int = 0) -> None:
         self._controls.break_disk(node, mode, slow_ms)
+
+    def disks(self) -> Mapping[str, Mount]:
+        return self._mounts
 
     async def disk_report(self, node: str) -> DiskReport:
         return self._controls.disk_report(node)

@@ -19,9 +19,7 @@ import yaml
 
 from cluster import systems
 from cluster.code_identity import git, repository_of, source_files
-from cluster.places.base import Capability
 from cluster.systems import version_selection
-from cluster.systems.base import Feature, features
 from cluster.systems.server import Server
 from fencepost import command_hints
 from fencepost.ci import gitlab_pipeline, install_source, own_adapters
@@ -157,8 +155,6 @@ def _extras(scenario: Scenario) -> Iterator[str]:
         wanted = scenario.server_version or (None if system.packages else system.default_version)
         if system.conda_packages and re.fullmatch(version_selection.NUMBER, wanted or ""):
             yield "conda"
-    if Capability.BREAK_DISKS in fault_plan.needs(scenario) and Feature.DISK not in features(system):
-        yield "fuse"
 
 
 def _render(provider: str, scenarios: Sequence[Scenario], source: str, stage: str) -> str:
@@ -166,8 +162,8 @@ def _render(provider: str, scenarios: Sequence[Scenario], source: str, stage: st
     for scenario in scenarios:
         if scenario.place == "local":
             packages |= set(getattr(systems.create(scenario.system), "packages", ()))
-        if "fuse" in _extras(scenario):
-            packages.add("fuse3")
+        if scenario.library or fault_plan.DISK_CAPABILITIES & fault_plan.needs(scenario):
+            packages.add("fuse3")  # a lock test cuts the power of a cluster
         if scenario.place == "docker":
             packages |= {"mmdebstrap", "debian-archive-keyring"}
         if (adapter := adapters.for_scenario(scenario)) is not None and (python := scenario.python or adapter.python):

@@ -13,7 +13,7 @@ from nemesis.kinds import CLOCK, KINDS, RANDOM, STARVE, Value, needs
 #: The `fencepost doctor` checks that each place, and each capability, requires.
 NEEDED_BY_PLACE: Mapping[str, Collection[str]] = MappingProxyType({"docker": ("docker", "image"), "ssh": ("paramiko",)})
 NEEDED_BY_CAPABILITY: Mapping[Capability, Collection[str]] = MappingProxyType(
-    {Capability.TURN_WALL_CLOCKS: ("proc mem",), Capability.MOUNT_DISKS: ("fuse",)}
+    {Capability.TURN_WALL_CLOCKS: ("proc mem",), Capability.MOUNT_DISKS: ("fuse",), Capability.CUT_POWER: ("fuse",)}
 )
 
 #: Fault kinds whose requirements depend on their options.

@@ -18,6 +18,7 @@ from cluster.places.base import (
     SupportsDiscovery,
     SupportsLeaderProbe,
     SupportsOtherServices,
+    SupportsPowerCuts,
 )
 from cluster.places.proxies.client_proxies import ClientProxies
 from cluster.places.simulation_options import SupportsSimulationOptions
@@ -89,6 +90,8 @@ class Service:
             problems = [f"the cluster did not become ready: {ready.describe()}", *self.contract.breaches()]
             slow = ready.seconds >= ready_budget_s(self._scenario)
             raise PhaseError("; ".join(problems) + (await self._remedy(ready.missing) if slow else ""))
+        if isinstance(self.place, SupportsPowerCuts):
+            await all_of(disk.begin_run() for disk in self.place.disks().values())
         if self.owns_nodes and isinstance(self.place, SupportsOtherServices):
             await self._note_other_services(self.place)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 from cluster import places, systems
 from cluster.places.base import Capability, lacking, usable
@@ -13,7 +13,9 @@ from fencepost.scenario import adapters
 from fencepost.scenario.model import Scenario
 from nemesis import kinds, random_faults, schedule
 from nemesis.schedule import PlannedFault
-from nemesis.spec import FaultSpec
+from nemesis.spec import FaultSpec, Lacking, Unavailable
+
+DISK_CAPABILITIES = frozenset({Capability.BREAK_DISKS, Capability.CUT_POWER})
 
 
 def capabilities(scenario: Scenario) -> frozenset[Capability]:
@@ -32,13 +34,25 @@ def harness_capabilities(place: str, *, library: bool) -> frozenset[Capability]:
     return frozenset([*replies, *([Capability.HAVE_CLIENT_PROCESSES] if library else [])])
 
 
-def lacking_features(scenario: Scenario) -> Mapping[Capability, Feature]:
-    """Return the fault capabilities that the place has but the system cannot use. Raises UnknownNameError.
+def lacking_features(scenario: Scenario) -> Lacking:
+    """Explain the fault capabilities that the system, this machine or the user's containers rule out.
 
-    Each maps to the system feature that it would require.
+    Raises UnknownNameError.
     """
     system = systems.create(scenario.system, scenario.mutant)
-    return lacking(places.capabilities(scenario.place, scenario.deployment), system)
+    offered, own = places.capabilities(scenario.place, scenario.deployment), scenario.deployment is not None
+    found: dict[Capability, Feature | Unavailable] = {**lacking(offered, system)}
+    if own:
+        remedy = "another fault, or a service that a system module starts (`fencepost docs systems`)"
+        ruled_out = Unavailable("which is not available with `compose` or `image`", remedy)
+        found |= dict.fromkeys(set(Capability) - offered, ruled_out)
+    if scenario.place in ("local", "docker") and Capability.CUT_POWER not in offered:
+        from cluster.places import fuse_mount  # it needs Linux
+
+        problem = fuse_mount.unsupported_for_volumes() if own else fuse_mount.unsupported()
+        no_fuse = Unavailable(f"which needs FUSE, but {problem}", "another fault, or a machine with FUSE")
+        found |= dict.fromkeys(DISK_CAPABILITIES, no_fuse) if problem else {}
+    return found
 
 
 def ports(scenario: Scenario) -> tuple[str, ...]:
@@ -66,17 +80,26 @@ def faults(scenario: Scenario) -> tuple[FaultSpec, ...]:
     """Return the scenario's faults, with `random` expanded from the seed. Raises UnknownNameError."""
     drawn = any(spec.fault == kinds.RANDOM for spec in scenario.nemesis)
     failovers = drawn and scenario.library is not None and scenario.nodes > 1
+    able = capabilities(scenario)
+    if drawn and not _draws_disk_faults(scenario):
+        able -= DISK_CAPABILITIES
     return random_faults.expand(
         scenario.nemesis,
         scenario.seed,
         scenario.node_names(),
         scenario.time_limit_ns,
-        capabilities(scenario),
+        able,
         scenario.workload.clients,
         has_leader(scenario),
         failovers=failovers,
         pause_holder=failovers and _outlasts_pause(scenario),
     )
+
+
+def _draws_disk_faults(scenario: Scenario) -> bool:
+    """Return whether `random` may draw disk faults. The user's containers may have no volume that can get them."""
+    named = {kinds.needs(name, {}) for spec in scenario.nemesis for name in spec.named_kinds if name in kinds.KINDS}
+    return scenario.deployment is None or not DISK_CAPABILITIES.isdisjoint(named)
 
 
 def _outlasts_pause(scenario: Scenario) -> bool:

@@ -140,6 +140,7 @@ _FORMS: Mapping[Form, Callable[[Item], Value]] = MappingProxyType(
         Form.CHOICE: value_parsers.text("a word"),
         Form.PATTERN: value_parsers.text("a file's name, or a pattern such as *.log"),
         Form.LABEL: value_parsers.text(Form.LABEL),
+        Form.CALL: value_parsers.text(Form.CALL),
         Form.ORDINAL: lambda item: item.integer(1, COUNT_MAX),
         Form.KINDS: lambda item: item.each("faults", one_of(tuple(KINDS))),
     }

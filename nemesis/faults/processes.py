@@ -41,9 +41,11 @@ class ProcessOwners:
     def of(self, fault: Fault) -> list[str]:
         return [node for node in fault.targets if self._holders.get(node) == fault.id]
 
-    def release(self, nodes: Collection[str]) -> None:
+    def release(self, nodes: Collection[str], fault: Fault | None = None) -> None:
+        """Free the nodes. With a `fault`, leave those that another has taken over while it was being healed."""
         for node in nodes:
-            self._holders.pop(node, None)
+            if fault is None or self._holders.get(node) == fault.id:
+                self._holders.pop(node, None)
 
     def holder(self, node: str) -> str | None:
         return self._holders.get(node)
@@ -116,7 +118,7 @@ class ProcessFaults(ABC):
         held = self._holds.of(fault)
         self._healed.setdefault(fault.id, held)
         await self._heal_nodes(fault, held)
-        self._holds.release(held)
+        self._holds.release(held, fault)
 
     async def _heal_nodes(self, fault: Fault, nodes: Sequence[str]) -> None:
         await all_of(map(self._heal_node, nodes))

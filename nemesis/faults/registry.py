@@ -14,6 +14,7 @@ from nemesis.faults.leader_transfers import Transfers
 from nemesis.faults.link_shaping import ActiveShaping, Resets, ShapedLinks
 from nemesis.faults.membership import MembershipChanges
 from nemesis.faults.partition import FlappingPartitions, Partitions
+from nemesis.faults.power_cuts import PowerCuts
 from nemesis.faults.processes import CrashLoops, Kills, Pauses, ProcessOwners, Stops
 from nemesis.faults.starvation import ResourceStarvation
 from nemesis.injector import FaultInjector
@@ -47,6 +48,7 @@ def built_in(place: Place, clock_bound: ClockBound) -> list[FaultInjector]:
         ClientPartitions(place, nodes),
         Clocks(place, nodes, clock_bound),
         *(Disks(kind, place, nodes, holds, broken_disks) for kind in MODES),
+        PowerCuts(place, nodes, holds),
         BitFlips(place, nodes, holds, undamaged),
         FileCuts(place, nodes, holds, undamaged),
         Rollbacks(place, nodes, holds, undamaged),

@@ -64,7 +64,7 @@ class DockerPlace(ContainerPlace[DockerNode]):
             Capability.CHANGE_FILES,
             Capability.MOVE_LEADERSHIP,
             Capability.CHANGE_MEMBERS,
-            *([Capability.MOUNT_DISKS] if fuse_mount.unsupported() is None else []),
+            *([Capability.MOUNT_DISKS, Capability.CUT_POWER] if fuse_mount.unsupported() is None else []),
         }
     )
 
@@ -173,6 +173,9 @@ class DockerPlace(ContainerPlace[DockerNode]):
 
     async def break_disk(self, node: str, mode: DiskMode | None, slow_ms: int = 0) -> None:
         self._controls.break_disk(node, mode, slow_ms)
+
+    def disks(self) -> Mapping[str, Mount]:
+        return self._mounts
 
     async def disk_report(self, node: str) -> DiskReport:
         return self._controls.disk_report(node)

@@ -29,8 +29,8 @@ class ControlPaths(NamedTuple):
 
 def names(capabilities: Collection[Capability]) -> tuple[str, ...]:
     """Return the names of the control files that these capabilities need."""
-    wanted = ((Capability.TURN_LEASE_CLOCKS, CLOCK_NAME), (Capability.BREAK_DISKS, DISK_NAME))
-    return tuple(name for capability, name in wanted if capability in capabilities)
+    needs = {CLOCK_NAME: {Capability.TURN_LEASE_CLOCKS}, DISK_NAME: {Capability.BREAK_DISKS, Capability.CUT_POWER}}
+    return tuple(name for name, users in needs.items() if not users.isdisjoint(capabilities))
 
 
 def paths(wanted: Collection[str], seen_as: PurePath) -> ControlPaths:

@@ -83,6 +83,8 @@ class SimPlace:
         Capability.CUT_PORTS,
         Capability.STARVE_MEMORY,
         Capability.MOUNT_DISKS,
+        Capability.MOUNT_VOLUMES,
+        Capability.CUT_POWER,
     }
     new_loop = VirtualLoop
 

@@ -103,7 +103,11 @@ class SshPlace(LinkDelegation):
     #: Uploading and collecting files takes a while on a slow connection.
     start_budget_s = 120.0
     stop_budget_s = 120.0
-    capabilities = frozenset(Capability) - (frozenset() if fuse_mount.installed() else {Capability.MOUNT_DISKS})
+    capabilities = frozenset(Capability) - {
+        Capability.MOUNT_VOLUMES,
+        Capability.CUT_POWER,
+        *([] if fuse_mount.installed() else [Capability.MOUNT_DISKS]),
+    }
 
     def __init__(
         self,

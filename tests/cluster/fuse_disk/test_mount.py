@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import os
 import shutil
 import signal
 import subprocess
@@ -18,6 +19,7 @@ import pytest
 
 from cluster.errors import PlaceError
 from cluster.faulty.control import ControlFile, DiskMode, Order
+from cluster.fuse_disk.requests import Keeps, Trap
 from cluster.places import fuse_mount, host_maintenance_script, leftovers
 from cluster.places.fuse_mount import Mount
 from cluster.places.ownership_markers import Harness
@@ -29,13 +31,13 @@ pytestmark = needs(fuse_mount.unsupported())
 
 
 class Disk:
-    def __init__(self, run: Path) -> None:
+    def __init__(self, run: Path, *, volumes: bool = False) -> None:
         self.home = run / "nodes" / "n1"
         self.data = self.home / "data"
         self.data.mkdir(parents=True)
         (self.data / "old").write_text("was there")
         self.control = ControlFile(self.home / "disk", create=True)
-        self.mount = Mount(self.data, self.home / "disk")
+        self.mount = Mount(self.data, self.home / "disk", volumes=volumes)
 
     def order(self, mode: DiskMode | None, slow_ms: int = 0) -> None:
         self.control.give(Order(self.control.order().serial + 1, mode, slow_ms))
@@ -178,9 +180,7 @@ time.sleep(600)
     await writer.wait()
     lost = await disk.mount.lose()
     assert disk.control.report().unsynced_bytes == lost
-    assert await says("import sys; print(open(sys.argv[1]).read())", disk.data / "log") == "s" * 100 + "u" * (
-        100 - lost
-    )
+    assert await says("import sys; print(open(sys.argv[1]).read())", disk.data / "log") == "s" * 100
 
 
 async def test_what_was_not_synced_when_the_fault_ends_stays(disk: Disk) -> None:
@@ -190,6 +190,100 @@ async def test_what_was_not_synced_when_the_fault_ends_stays(disk: Disk) -> None
     assert await says(WRITE_AND_SYNC, disk.data / "old") == "synced"
     assert await disk.mount.lose() == 0
     assert (disk.home / fuse_mount.BACKING_DIRECTORY / "f").read_text() == "12345"
+
+
+async def test_a_power_cut_loses_old_unsynced_data_and_a_kill_does_not(disk: Disk) -> None:
+    script = """
+import os, sys
+os.chdir(sys.argv[1])
+os.write(os.open("synchronous", os.O_CREAT | os.O_WRONLY | os.O_DSYNC), b"kept")
+with open("old", "a") as file:
+    file.write(" and more")
+"""
+    await says(script, disk.data)
+    assert await disk.mount.lose() == 0
+    assert (disk.data / "old").read_text() == "was there and more"
+    await disk.mount.cut(Keeps.NOTHING)
+    assert await disk.mount.lose() == len(" and more")
+    assert [(disk.data / name).read_text() for name in ("old", "synchronous")] == ["was there", "kept"]
+
+
+REPLACE_OPEN_FILE = """
+import os, sys
+os.chdir(sys.argv[1])
+old = open("old")
+with open("12.tmp", "w") as file:
+    file.write("new")
+    file.flush()
+    os.fsync(file.fileno())
+try:
+    os.rename("12.tmp", "old")
+    assert os.listdir(".") == ["old"] and os.fstat(old.fileno()).st_size == len(old.read()) == 9
+    os.fsync(os.open(".", os.O_RDONLY))
+    print("synced")
+except OSError as problem:
+    print(problem.errno)
+"""
+
+
+async def test_a_node_sees_no_hidden_file_and_its_calls_are_its_own(disk: Disk) -> None:
+    assert await says(REPLACE_OPEN_FILE, disk.data) == "synced"
+    calls = (await disk.mount.activity()).calls
+    assert list(calls) == ["create N.tmp", "write N.tmp", "sync N.tmp", "rename N.tmp", "sync ./"]
+
+
+@pytest.mark.parametrize(
+    ("call", "keeps", "left"),
+    [
+        ("create", Keeps.WRITES, {"old": "was there"}),
+        ("sync *.tmp", Keeps.NOTHING, {"old": "was there"}),
+        ("sync *.tmp", Keeps.NAMES, {"old": "was there", "12.tmp": ""}),
+        ("sync *.tmp", Keeps.WRITES, {"old": "was there", "12.tmp": "new"}),
+        ("rename N.tmp", Keeps.NAMES, {"old": "was there", "12.tmp": "new"}),
+        ("sync ./", Keeps.NOTHING, {"old": "was there", "12.tmp": "new"}),
+        ("sync ./", Keeps.NAMES, {"old": "new"}),
+    ],
+)
+async def test_nothing_is_stored_or_confirmed_after_the_trapped_call(disk: Disk, call, keeps, left) -> None:
+    await disk.mount.watch(Trap(call))
+    writer = await elsewhere(REPLACE_OPEN_FILE, disk.data)
+    async with asyncio.timeout(PATIENCE_S):
+        while (await disk.mount.activity()).trapped is None:
+            await asyncio.sleep(0.01)
+    await asyncio.sleep(0.1)  # a late kill
+    await disk.mount.cut(keeps)
+    writer.kill()
+    assert (await asyncio.wait_for(writer.communicate(), PATIENCE_S))[0] == b""
+    await disk.mount.lose()
+    assert {path.name: path.read_text() for path in disk.data.iterdir()} == left
+
+
+async def test_a_rename_that_fails_leaves_its_target(disk: Disk) -> None:
+    await disk.mount.watch(Trap("rename", fails=True))
+    assert await says(REPLACE_OPEN_FILE, disk.data) == str(errno.EIO)
+    assert (disk.home / fuse_mount.BACKING_DIRECTORY / "old").read_text() == "was there"
+
+
+@needs(fuse_mount.unsupported_for_volumes() or (None if os.geteuid() == 0 else "it needs root to change its user"))
+async def test_volumes_serve_any_user_and_are_deleted(tmp_path: Path) -> None:
+    script = """
+import os, socket, sys
+os.chdir(sys.argv[1])
+os.mkdir("mine", 0o700)
+os.chown("mine", 4321, 4321)
+os.setgid(4321); os.setuid(4321)
+os.close(os.open("mine/f", os.O_CREAT, 0o640))
+socket.socket(socket.AF_UNIX).bind("mine/socket")
+status = os.stat("mine/f")
+print(status.st_uid, status.st_gid, oct(status.st_mode), os.access("old", os.W_OK))
+"""
+    disk = Disk(tmp_path, volumes=True)
+    await disk.mount.start(tmp_path)
+    try:
+        assert await says(script, disk.data) == "4321 4321 0o100640 False"
+    finally:
+        await disk.mount.end()
+    assert not [path for path in disk.home.iterdir() if path.is_dir()]
 
 
 async def test_the_files_are_in_their_place_in_the_end(tmp_path: Path) -> None:

@@ -29,7 +29,7 @@ def test_what_is_missing_takes_the_faults_that_need_it_and_no_others() -> None:
     if vdso_clock.supported():
         assert found["local"] == found["docker"] == {"clock: wall": "proc mem"}
         assert unsupported_faults(["proc mem"])["local"] == {}, "libfaketime serves as well"
-        assert found["ssh"] == {}, "a host's memory is not this machine's"
+        assert found["ssh"].keys() == {"power-cut"}, "a host's memory is not this machine's"
     assert found["sim"].get("clock: wall") != "proc mem", "virtual time needs no memory of anybody"
 
 

@@ -148,7 +148,7 @@ def test_the_shell_steps_run_in_a_fresh_container(tmp_path, provider, user):
         ("library: redis-py", ""),
         ("library: valkey", "[conda]"),
         ('library: redis-py\nversion: {server: "8.8"}', "[conda]"),
-        ("library: redis-py\nnemesis: [{fault: disk-full, target: n1, at: 1s, for: 1s}]", "[fuse]"),
+        ("library: redis-py\nnemesis: [{fault: disk-full, target: n1, at: 1s, for: 1s}]", ""),
     ],
 )
 def test_the_job_installs_the_extras_that_its_scenarios_need(tmp_path, fields, extras):

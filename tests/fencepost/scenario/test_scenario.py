@@ -203,9 +203,9 @@ VALUES: dict[Form, st.SearchStrategy[Value]] = {
     Form.MEMORY: st.integers(2**20, 2**45),
     Form.PORT: st.just("main"),
     Form.LABEL: st.sampled_from(["SET", "POST /v3/kv/txn"]),
+    Form.CALL: st.sampled_from(["sync", "rename *.tmp"]),
     Form.ORDINAL: st.integers(1, 9),
     Form.PATTERN: st.sampled_from(["*", "log", "snap/*"]),
-    Form.CHOICE: st.sampled_from(["remove", "replace"]),
     Form.CLOCK: st.sampled_from(["lease", "wall"]),
     Form.KINDS: st.lists(st.sampled_from(sorted(set(KINDS) - {"random"})), unique=True, min_size=1).map(tuple),
 }
@@ -214,9 +214,9 @@ VALUES: dict[Form, st.SearchStrategy[Value]] = {
 @st.composite
 def options(draw: st.DrawFn, kind: str) -> tuple[tuple[str, Value], ...]:
     return tuple(
-        (name, draw(VALUES[parameter.form]))
+        (name, draw(st.sampled_from(parameter.choices) if parameter.choices else VALUES[parameter.form]))
         for name, parameter in sorted(parameters(kind).items())
-        if parameter.required or draw(st.booleans())
+        if parameter.required or name == "before" or draw(st.booleans())
     )
 
 

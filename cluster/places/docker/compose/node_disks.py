@@ -1,0 +1,176 @@
+"""Puts the volumes of a project's nodes on faulty disks, without changing their images.
+
+Each node gets one FUSE mount, with a directory for each of its volumes. The volume stays a Docker volume, bound to that
+directory, so the engine still fills it from the image, and a job that prepares it still shares it.
+
+A node's volumes are those of its service and its image, or the ones that hold the directories in `data`. A directory in
+`data` that is in no volume becomes one. Left out are volumes in memory, read-only ones, and those that nodes share.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+import urllib.parse
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from pathlib import Path, PurePosixPath
+
+import docker
+
+from cluster.concurrency import all_of
+from cluster.container_spec import Deployment
+from cluster.errors import PlaceError
+from cluster.places import fuse_mount
+from cluster.places.docker import engine
+from cluster.places.docker.compose import images, isolation, project
+from cluster.places.docker.compose.compose_cli import Document
+from cluster.places.fuse_mount import Mount
+from cluster.places.processes.control_files import DISK_NAME, ControlFiles
+
+_OF_CONTAINERS = engine.NODE_LABEL, engine.ROLE_LABEL
+_NAME_DATA = "name its data directory, as in `compose: {file: FILE, data: /var/lib/service}`"
+
+
+def unsupported(deployment: Deployment, system: str) -> str | None:
+    """Return why the deployment's nodes cannot get faulty disks; None if they can. Its images must exist."""
+    if problem := fuse_mount.unsupported_for_volumes():
+        return problem
+    try:
+        with contextlib.closing(engine.connect()) as client, engine.explained("Docker could not be queried"):
+            loaded = project.load(deployment)
+            entries = project.node_services(loaded, deployment.services, system)
+            nodes = {entry.partition(":")[0]: (entry.partition(":")[0], "") for entry in entries}
+            for name in nodes:
+                loaded["services"][name]["image"] = images.reference(loaded["services"][name])
+            derived = isolation.derive(loaded, nodes, "", {})[0]
+            _volumes(client, derived, {name: name for name in nodes}, deployment.data)
+    except PlaceError as failure:
+        return str(failure)
+    return None
+
+
+class NodeDisks:
+    """The faulty disks of one run's nodes. Its methods raise PlaceError."""
+
+    def __init__(self, run: Path) -> None:
+        self.controls = ControlFiles()
+        self.mounts: dict[str, Mount] = {}
+        self._run = run
+
+    async def attach(
+        self, docker_engine: engine.Engine, derived: Document, services: Mapping[str, str], data: Sequence[str]
+    ) -> None:
+        """Mount the disks, and bind the volumes of `derived` to them. `services` maps each node to its service."""
+        volumes = await docker_engine.call(
+            "the nodes' volumes could not be found", _volumes, docker_engine.client, derived, services, data
+        )
+        for node, targets in volumes.items():
+            home = self._run / "nodes" / node
+            for name, target in targets.items():
+                folder = home / "data" / urllib.parse.quote(target.replace("$$", "$"), safe="")
+                folder.mkdir(parents=True)
+                folder.chmod(0o755)
+                device = str(folder).replace("$", "$$")
+                derived["volumes"][name]["driver_opts"] = {"type": "none", "o": "bind", "device": device}
+            self.controls.lay_out_files(node, home, [DISK_NAME])
+            self.mounts[node] = Mount(home / "data", home / DISK_NAME, volumes=True)
+        await all_of(mount.start(self._run) for mount in self.mounts.values())
+
+    async def settle(self) -> None:
+        """Make durable what the engine and the testbed have copied into the volumes."""
+        await all_of(mount.settle() for mount in self.mounts.values())
+
+    def heal(self) -> None:
+        """End all disk faults, because a process that waits for its disk cannot exit."""
+        for node in self.mounts:
+            self.controls.break_disk(node, None, 0)
+
+    async def close(self) -> None:
+        mounts, self.mounts = self.mounts, {}
+        self.controls.close()
+        await all_of(mount.end() for mount in mounts.values())
+
+
+def _volumes(
+    client: docker.DockerClient, derived: Document, services: Mapping[str, str], data: Sequence[str]
+) -> dict[str, dict[str, str]]:
+    """Map each node to the names and paths of its volumes, after naming them all in `derived`. Raises PlaceError."""
+    if problem := _engine_problem(client):
+        raise PlaceError(problem)
+    declared = {
+        node: client.images.get(derived["services"][name]["image"]).attrs["Config"].get("Volumes") or ()
+        for node, name in services.items()
+    }
+    return choose(derived, services, declared, data)
+
+
+def _engine_problem(client: docker.DockerClient) -> str | None:
+    """Return why the engine cannot see the mounts of this process; None if it can."""
+    info = client.info()
+    if info.get("Name") != socket.gethostname() or "Docker Desktop" in info.get("OperatingSystem", ""):
+        return f"the Docker engine runs on another machine ({info.get('Name')}), which cannot see a FUSE mount here"
+    options = [option.partition(",")[0].removeprefix("name=") for option in info.get("SecurityOptions") or ()]
+    confined = next((name for name in ("rootless", "userns", "selinux") if name in options), None)
+    return (
+        confined and f"FUSE volumes are not supported on a Docker engine with the option {confined}"
+    )
+
+
+def choose(
+    derived: Document, services: Mapping[str, str], declared: Mapping[str, Collection[str]], data: Sequence[str]
+) -> dict[str, dict[str, str]]:
+    """Map each node to the names and paths of the volumes for its disk. Raises PlaceError if a node has none.
+
+    `declared` has the volumes of each node's image. Volumes without a name get one in `derived`.
+    """
+    chosen: dict[str, dict[str, str]] = {}
+    for node, name in services.items():
+        service = derived["services"][name]
+        others = (derived["services"][other] for other in services.values() if other != name)
+        shared = {mount.get("source") for other in others for mount in other["volumes"] if isinstance(mount, dict)}
+        mounts: dict[PurePosixPath, Document | None] = {PurePosixPath(path): {} for path in declared[node]}
+        mounts |= dict(_mounts(service, derived["volumes"], shared - {None}))
+        if named := [PurePosixPath(path.replace("{node}", node).replace("$", "$$")) for path in data]:
+            holders = {path: _holder(path, mounts) for path in named}
+            mounts |= {path: {} for path, holder in holders.items() if holder is None}
+            wanted = {*holders.values(), *(one for one in mounts for path in named if one.is_relative_to(path))}
+            mounts = {path: mount for path, mount in mounts.items() if path in wanted}
+        chosen[node] = {}
+        for number, (path, mount) in enumerate(mounts.items()):
+            if mount is None:
+                continue
+            if not mount:
+                service["volumes"].append(mount := {"type": "volume", "target": str(path)})
+            if not mount.get("source"):
+                mount["source"] = f"fencepost-disk-{name}-{number}"
+                labels = {key: value for key, value in service["labels"].items() if key not in _OF_CONTAINERS}
+                derived["volumes"][mount["source"]] = {"labels": labels}
+            chosen[node][mount["source"]] = str(path)
+        if not chosen[node]:
+            raise PlaceError(f"{name} has no volume of its own for a faulty disk: {_NAME_DATA}")
+    return chosen
+
+
+def _holder(path: PurePosixPath, mounts: Mapping[PurePosixPath, Document | None]) -> PurePosixPath | None:
+    """Return the path of the volume that holds a directory; None if it is in none that can go on a faulty disk."""
+    innermost = next((one for one in (path, *path.parents) if one in mounts), None)
+    if innermost == path and mounts[path] is None:
+        raise PlaceError(f"`data` names {path}, but that mount is shared, read-only or in memory")
+    return None if innermost is None or mounts[innermost] is None else innermost
+
+
+def _mounts(
+    service: Document, volumes: Document, shared: Collection[object]
+) -> Iterator[tuple[PurePosixPath, Document | None]]:
+    """Yield the path of each of a service's mounts, with the mount if it can go on a faulty disk."""
+    in_memory = service.get("tmpfs", ())
+    for entry in [in_memory] if isinstance(in_memory, str) else in_memory:
+        yield PurePosixPath(entry.partition(":")[0]), None
+    for mount in service["volumes"]:
+        if isinstance(mount, str):
+            yield PurePosixPath(mount.split(":")[-2]), None
+            continue
+        settings = volumes.get(mount.get("source"), {})
+        own = mount["type"] == "volume" and not mount.get("read_only") and mount.get("source") not in shared
+        plain = not settings.get("driver_opts") and not settings.get("external")
+        yield PurePosixPath(mount["target"]), mount if own and plain else None
