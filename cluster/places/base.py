@@ -71,6 +71,8 @@ class Capability(StrEnum):
 SHAPING = frozenset(
     {Capability.SHAPE_LINKS, Capability.SHAPE_FRAMES, Capability.CORRUPT_LINKS, Capability.LOSE_PACKETS}
 )
+#: The capabilities for faults of disk calls, which may need a FUSE mount.
+DISK_FAULTS = frozenset({Capability.BREAK_DISKS, Capability.CUT_POWER})
 
 
 class Clock(StrEnum):
@@ -443,6 +445,19 @@ class SupportsResourceLimits(Protocol):
 
     async def usage(self, node: str) -> Usage:
         """Return the node's CPU usage and limits. Raises PlaceError, also if the node is not running."""
+
+
+class Exit(NamedTuple):
+    """How a node has ended: whether with the code 0, and whether its restart policy would start it again."""
+
+    clean: bool
+    restarts: bool
+
+
+@runtime_checkable
+class SupportsRestartPolicies(Protocol):
+    async def exit_of(self, node: str) -> Exit:
+        """Describe the end of a dead node. Raises PlaceError."""
 
 
 @runtime_checkable

@@ -19,6 +19,7 @@ import yaml
 
 from cluster import systems
 from cluster.code_identity import git, repository_of, source_files
+from cluster.places.base import DISK_FAULTS
 from cluster.systems import version_selection
 from cluster.systems.server import Server
 from fencepost import command_hints
@@ -162,7 +163,7 @@ def _render(provider: str, scenarios: Sequence[Scenario], source: str, stage: st
     for scenario in scenarios:
         if scenario.place == "local":
             packages |= set(getattr(systems.create(scenario.system), "packages", ()))
-        if scenario.library or fault_plan.DISK_CAPABILITIES & fault_plan.needs(scenario):
+        if scenario.library or DISK_FAULTS & fault_plan.needs(scenario):
             packages.add("fuse3")  # a lock test cuts the power of a cluster
         if scenario.place == "docker":
             packages |= {"mmdebstrap", "debian-archive-keyring"}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from cluster import places, systems
-from cluster.places.base import Capability, lacking, usable
+from cluster.places.base import DISK_FAULTS, Capability, lacking, usable
 from cluster.systems.base import MAIN_PORT, Feature, data_files, other_ports
 from cluster.systems.base import roles as system_roles
 from cluster.systems.server import reports_leader
@@ -14,8 +14,6 @@ from fencepost.scenario.model import Scenario
 from nemesis import kinds, random_faults, schedule
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec, Lacking, Unavailable
-
-DISK_CAPABILITIES = frozenset({Capability.BREAK_DISKS, Capability.CUT_POWER})
 
 
 def capabilities(scenario: Scenario) -> frozenset[Capability]:
@@ -51,7 +49,7 @@ def lacking_features(scenario: Scenario) -> Lacking:
 
         problem = fuse_mount.unsupported_for_volumes() if own else fuse_mount.unsupported()
         no_fuse = Unavailable(f"which needs FUSE, but {problem}", "another fault, or a machine with FUSE")
-        found |= dict.fromkeys(DISK_CAPABILITIES, no_fuse) if problem else {}
+        found |= dict.fromkeys(DISK_FAULTS, no_fuse) if problem else {}
     return found
 
 
@@ -82,7 +80,7 @@ def faults(scenario: Scenario) -> tuple[FaultSpec, ...]:
     failovers = drawn and scenario.library is not None and scenario.nodes > 1
     able = capabilities(scenario)
     if drawn and not _draws_disk_faults(scenario):
-        able -= DISK_CAPABILITIES
+        able -= DISK_FAULTS
     return random_faults.expand(
         scenario.nemesis,
         scenario.seed,
@@ -99,7 +97,7 @@ def faults(scenario: Scenario) -> tuple[FaultSpec, ...]:
 def _draws_disk_faults(scenario: Scenario) -> bool:
     """Return whether `random` may draw disk faults. The user's containers may have no volume that can get them."""
     named = {kinds.needs(name, {}) for spec in scenario.nemesis for name in spec.named_kinds if name in kinds.KINDS}
-    return scenario.deployment is None or not DISK_CAPABILITIES.isdisjoint(named)
+    return scenario.deployment is None or not DISK_FAULTS.isdisjoint(named)
 
 
 def _outlasts_pause(scenario: Scenario) -> bool:

@@ -124,6 +124,10 @@ class ContainerNode:
         config = await self._containers.inspect(self._container, "HostConfig")
         return f"{self._name} {describe_state(state, config['Memory'])}; {self.log.tail()}"
 
+    async def exit_code(self) -> int:
+        assert self._container is not None
+        return int((await self._containers.inspect(self._container))["ExitCode"])
+
     async def unhealthy(self) -> str | None:
         """Return the health check's status and last output; None if it passes or there is none."""
         assert self._container is not None

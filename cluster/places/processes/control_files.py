@@ -14,7 +14,7 @@ from typing import NamedTuple
 from cluster.errors import PlaceError
 from cluster.faulty.control import ControlFile, DiskMode, Order
 from cluster.node.clock import ControlledClock
-from cluster.places.base import Capability, ClockSetting, DiskReport, usable
+from cluster.places.base import DISK_FAULTS, Capability, ClockSetting, DiskReport, usable
 from cluster.systems.base import System
 
 CLOCK_NAME, DISK_NAME = "clock", "disk"
@@ -29,7 +29,7 @@ class ControlPaths(NamedTuple):
 
 def names(capabilities: Collection[Capability]) -> tuple[str, ...]:
     """Return the names of the control files that these capabilities need."""
-    needs = {CLOCK_NAME: {Capability.TURN_LEASE_CLOCKS}, DISK_NAME: {Capability.BREAK_DISKS, Capability.CUT_POWER}}
+    needs = {CLOCK_NAME: frozenset({Capability.TURN_LEASE_CLOCKS}), DISK_NAME: DISK_FAULTS}
     return tuple(name for name, users in needs.items() if not users.isdisjoint(capabilities))
 
 

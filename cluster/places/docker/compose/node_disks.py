@@ -52,17 +52,15 @@ def unsupported(deployment: Deployment, system: str) -> str | None:
 class NodeDisks:
     """The faulty disks of one run's nodes. Its methods raise PlaceError."""
 
-    def __init__(self, run: Path) -> None:
+    def __init__(self, run: Path, data: Sequence[str]) -> None:
         self.controls = ControlFiles()
         self.mounts: dict[str, Mount] = {}
-        self._run = run
+        self._run, self._data = run, data
 
-    async def attach(
-        self, docker_engine: engine.Engine, derived: Document, services: Mapping[str, str], data: Sequence[str]
-    ) -> None:
+    async def attach(self, docker_engine: engine.Engine, derived: Document, services: Mapping[str, str]) -> None:
         """Mount the disks, and bind the volumes of `derived` to them. `services` maps each node to its service."""
         volumes = await docker_engine.call(
-            "the nodes' volumes could not be found", _volumes, docker_engine.client, derived, services, data
+            "the nodes' volumes could not be found", _volumes, docker_engine.client, derived, services, self._data
         )
         for node, targets in volumes.items():
             home = self._run / "nodes" / node
@@ -111,9 +109,7 @@ def _engine_problem(client: docker.DockerClient) -> str | None:
         return f"the Docker engine runs on another machine ({info.get('Name')}), which cannot see a FUSE mount here"
     options = [option.partition(",")[0].removeprefix("name=") for option in info.get("SecurityOptions") or ()]
     confined = next((name for name in ("rootless", "userns", "selinux") if name in options), None)
-    return (
-        confined and f"FUSE volumes are not supported on a Docker engine with the option {confined}"
-    )
+    return confined and f"FUSE volumes are not supported on a Docker engine with the option {confined}"
 
 
 def choose(

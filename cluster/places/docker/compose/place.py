@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from copy import deepcopy
 from pathlib import Path
 
@@ -13,14 +13,16 @@ from cluster.code_identity import Subject
 from cluster.concurrency import all_of
 from cluster.container_spec import Deployment
 from cluster.errors import PlaceError
-from cluster.places import node_names, ownership_markers
+from cluster.faulty.control import DiskMode
+from cluster.places import fuse_mount, node_names, ownership_markers
 from cluster.places.agents.network_agent import AGENT_PORT
-from cluster.places.base import Capability, Directory, Link, ProcessState
+from cluster.places.base import DISK_FAULTS, Capability, Directory, DiskReport, Exit, Link, MountedDisk, ProcessState
 from cluster.places.docker import engine, networks, node_image
 from cluster.places.docker.compose import compose_cli, images, isolation, masking, mounts, project
 from cluster.places.docker.compose.compose_cli import Document
 from cluster.places.docker.compose.directory import Host, directory_of
 from cluster.places.docker.compose.leader_probe import LeaderTracker
+from cluster.places.docker.compose.node_disks import NodeDisks
 from cluster.places.docker.container_settings import Containers
 from cluster.places.docker.node_base import ContainerNode
 from cluster.places.docker.place_base import AGENT, ContainerPlace
@@ -35,10 +37,15 @@ _SERVICE_LABEL = "com.docker.compose.service"
 class ComposePlace(ContainerPlace[ContainerNode]):
     """Runs the user's image or Compose project as the nodes. Call `prepare` first. Methods raise PlaceError."""
 
+    capabilities = ContainerPlace.capabilities | (
+        frozenset() if fuse_mount.unsupported_for_volumes() else DISK_FAULTS | {Capability.MOUNT_VOLUMES}
+    )
+
     def __init__(self, system: System, nodes: Sequence[str], folder: Path, deployment: Deployment) -> None:
         super().__init__(system, nodes, folder)
         self._project = project.load(deployment, nodes)
         self._masked = masking.masked(self._project)
+        self._disks = NodeDisks(self._folder, deployment.data)
         self._services: dict[str, str] = {}
         self._endpoints: dict[str, networks.Endpoint] = {}
         self._subjects: list[Subject] = []
@@ -74,6 +81,9 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         if deployment.services and deployment.node_names() is None:
             say(", ".join(f"n{number} is {name}" for number, name in enumerate(deployment.services, start=1)))
 
+    def equip(self, capabilities: Collection[Capability]) -> None:
+        super().equip({*capabilities, Capability.MOUNT_VOLUMES})
+
     def subjects(self) -> Sequence[Subject]:
         return self._subjects
 
@@ -99,10 +109,13 @@ class ComposePlace(ContainerPlace[ContainerNode]):
             "a mount was not copied", mounts.fill_enclosing, containers, self._project
         )
         derived, copies = isolation.derive(self._project, agents, self._networks.name, containers.labels(), filled)
+        if self._equipment & DISK_FAULTS:
+            await self._disks.attach(containers.engine, derived, self._services)
         # Compose 1 would wait for dependencies that it has not started.
         independent = {name: service | {"depends_on": {}} for name, service in derived["services"].items()}
         await self._up(derived | {"services": independent}, "--no-start")
         created = await self._adopt(containers, copies)
+        await self._disks.settle()
         try:
             await self._up(derived, "--detach")
         except PlaceError as problem:
@@ -213,8 +226,30 @@ class ComposePlace(ContainerPlace[ContainerNode]):
                 return False
         return True
 
+    def disks(self) -> Mapping[str, MountedDisk]:
+        return self._disks.mounts
+
+    async def break_disk(self, node: str, mode: DiskMode | None, slow_ms: int = 0) -> None:
+        self._disks.controls.break_disk(node, mode, slow_ms)
+
+    async def disk_report(self, node: str) -> DiskReport:
+        return self._disks.controls.disk_report(node)
+
+    async def kill_node(self, node: str) -> None:
+        await super().kill_node(node)
+        if node in self._disks.mounts:
+            await self._disks.mounts[node].lose()
+
+    async def exit_of(self, node: str) -> Exit:
+        code = await self._node(node).exit_code()
+        return Exit(code == 0, project.restarts(self._project["services"][self._services[node]], code))
+
     async def close(self) -> None:
+        self._disks.heal()
         if self._leader is not None:
             self._leader.close()
         await self._relays.aclose()
-        await super().close()
+        try:
+            await super().close()
+        finally:
+            await self._disks.close()

@@ -221,6 +221,13 @@ def client_port(name: str, service: Document, exposed: Collection[str], usual: i
     return usual
 
 
+def restarts(service: Document, exit_code: int) -> bool:
+    """Return whether the service's restart policy starts its container again after it has exited with this code."""
+    swarm = service.get("deploy", {}).get("restart_policy")
+    policy = str(service.get("restart", "no") if swarm is None else swarm.get("condition", "any"))
+    return policy in ("always", "unless-stopped", "any") or (policy.startswith("on-failure") and exit_code != 0)
+
+
 def declared_ports(service: Document) -> frozenset[int]:
     """Return the container's TCP ports in the service's `ports` and `expose`."""
     return _tcp_ports((*service.get("ports", ()), *service.get("expose", ())))
