@@ -85,11 +85,16 @@ class Contact:
         return max(restart.end, max(failures, default=0))
 
     def _caused_by(self, one: Impact, client: int, node: str | None, needed_ns: int) -> Iterator[Interruption]:
-        if self._cuts_off(one, client, node):
+        out = self._among_servers(one)
+        # A client that is cut off together with its server has lost no more than that server has.
+        together = (
+            one.outage and node in out.nodes and not any({f"{CLIENT}{client}", node} == {*link} for link in one.cuts)
+        )
+        if not together and self._cuts_off(one, client, node):
             yield Interruption(one, CUT_OFF)
         if not one.outage:
             return
-        service, out = self._service(node, needed_ns), self._among_servers(one)
+        service = self._service(node, needed_ns)
         if self._impacts.servers == 1 or node in out.nodes or not (out.nodes or one.cuts):
             end = _failing_until(service, one.end) if one.restarts else one.end
             yield Interruption(one._replace(end=end), SERVER_OUT, bool(one.cuts) and self._impacts.servers > 1)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
@@ -68,10 +69,10 @@ def judge(
     if not isinstance(history, checker.History):
         history = checker.History.of(history)
     options = rules.options
-    if wire and options.plan is not None and options.plan.clients:
-        options = replace(options, round_trips=_round_trips(wire, options.plan.clients))
-        if (promises := options.promises) is not None and promises.connects_to is None:
-            shown = _connects_to(wire, history, options.plan.clients)
+    if wire and options.plan is not None and (clients := options.plan.clients):
+        options = replace(options, round_trips=_round_trips(wire, clients))
+        if (promises := options.promises) is not None and promises.connects_to is None and options.nodes != 1:
+            shown = connects_to(wire, history, clients)
             options = replace(options, promises=replace(promises, connects_to=shown))
     results = checker.check(history, rules.claims, options)
     if parts and sum(results.operations.values()) <= OPERATIONS_MAX_FOR_PARTS:
@@ -79,14 +80,21 @@ def judge(
     return results
 
 
-def _connects_to(wire: Sequence[log.Record], history: checker.History, clients: int) -> ConnectsTo | None:
-    """Return which servers the recorded requests show the clients to use; None if the record is incomplete."""
+def connects_to(wire: Sequence[log.Record], history: checker.History, clients: int) -> ConnectsTo | None:
+    """Return which servers the recorded requests show the clients to use; None if the record is incomplete.
+
+    It is incomplete if a lock was granted without a request: that client has found a route around its proxies.
+    """
     assigned = {client_name(one.process % clients): one.node for one in history.operations}
-    used = {(one.client, one.node) for one in wire if one.kind == "request" and one.client in assigned}
-    if not used <= assigned.items():
+    requests = [one for one in wire if one.kind == "request" and one.client in assigned]
+    if any(one.node != assigned[one.client] for one in requests):
         return "any"
-    holders = {client_name(one.process % clients) for one in granted(history)}
-    return "assigned" if holders <= {client for client, _ in used} and wire[-1].kind != "truncated" else None
+    sent = sorted((one.client, one.time) for one in requests)
+    for grant in granted(history):
+        client = client_name(grant.process % clients)
+        if bisect_left(sent, (client, grant.invoke.time)) == bisect_right(sent, (client, grant.last_time)):
+            return None
+    return "assigned" if requests and wire[-1].kind != "truncated" else None
 
 
 def _round_trips(wire: Sequence[log.Record], clients: int) -> dict[int, list[tuple[int, int]]]:

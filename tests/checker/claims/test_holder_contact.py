@@ -48,6 +48,7 @@ RAISES = "info raised TimeoutError"
 LEADER_OUT = [LEADER, *fault("pause", "n2", 3, 30)]
 ISOLATED = fault("partition", "n1", 3, 30, cuts=apart("n1", "n2 n3"))
 SPLIT = [LEADER, *elected(3.5), *fault("partition", "n2", 3, 30, cuts=[*apart("n2", "n1 n3"), ["client-1", "n2"]])]
+WITH_ITS_NODE = fault("partition", "n1", 3, 30, cuts=[*apart("n1", "n2 n3"), *apart("client-1", "n2 n3")])
 ALL_KILLED = fault("kill", "n1 n2 n3", 3, 4)
 JUMP = {"clock": "wall", "jump": 60 * 10**9}
 
@@ -86,6 +87,8 @@ CASES = {
         CUT_OFF,
     ),
     "its node is isolated": (SESSION, ISOLATED, 12, SERVER_OUT),
+    "it is isolated with its node": (SESSION, WITH_ITS_NODE, 12, SERVER_OUT),
+    "it releases on that side": (SESSION, WITH_ITS_NODE + release(18, 1), 12, "invalid"),
     "it releases there": (SESSION, ISOLATED + release(18, 1), 12, "invalid"),
     "it is told that it holds": (SESSION, [*ISOLATED, (18, "1 lost a\n1 fail held")], 12, "invalid"),
     "its release says nothing": (SESSION, ISOLATED + release(18, 1, "ok unconfirmed=true"), 12, SERVER_OUT),
@@ -142,13 +145,18 @@ def test_a_system_may_fail_over_without_reporting_a_leader():
 
 
 @pytest.mark.parametrize(
-    ("node", "last", "verdict"),
-    [("n1", "reply", "invalid"), ("n3", "reply", "unknown"), ("n1", "truncated", "unknown")],
+    ("node", "at_s", "last", "verdict"),
+    [
+        ("n1", 2, "reply", "invalid"),
+        ("n3", 2, "reply", "unknown"),
+        ("n1", 1, "reply", "unknown"),
+        ("n1", 2, "truncated", "unknown"),
+    ],
 )
-def test_recorded_requests_show_which_server_a_client_uses(node, last, verdict):
+def test_recorded_requests_show_which_server_a_client_uses(node, at_s, last, verdict):
     history = events([LEADER, *acquire(2, 1), *fault("pause", "n3", 3, 9), *acquire(8, 2)])
-    records = [("request", "client-1", node), ("request", "client-2", "n2"), (last, "client-2", "n2")]
-    wire = [log.Record(index, 0, *one, 1, "SET") for index, one in enumerate(records)]
+    records = [(at_s, "request", "client-1", node), (8, "request", "client-2", "n2"), (9, last, "client-2", "n2")]
+    wire = [log.Record(index, at * 10**9, *one, 1, "SET") for index, (at, *one) in enumerate(records)]
     options = Options(promises=Promises(**SESSION), nodes=3, plan=checker.Plan(clients=4, scripted=True))
     assert (
         judging.judge(history, Rules(("mutual-exclusion",), options), wire).claims["mutual-exclusion"].verdict
