@@ -122,7 +122,37 @@ _DECODER = msgspec.json.Decoder(Event)
 UNREADABLE = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 
 
+#: No event comes near this, and reading one takes many times its size in memory.
+LINE_BYTES_MAX = 64_000_000
+
+
+def short_lines(pieces: Iterable[bytes]) -> Iterator[bytes]:
+    """Yield the consecutive pieces of a file. Raise HistoryError at a line that is longer than LINE_BYTES_MAX.
+
+    A file that is one array may have it all on one line.
+    """
+    line, length, is_array = 1, 0, None
+    for piece in pieces:
+        if is_array is None and piece:
+            is_array = piece[:1000].removeprefix(BOM).lstrip().startswith((b"[", b"("))
+        start = -length
+        while not is_array and len(piece) - start > LINE_BYTES_MAX:
+            if (end := piece.rfind(b"\n", max(start, 0), start + LINE_BYTES_MAX + 1)) < 0:
+                problem = f"the line is longer than {LINE_BYTES_MAX // 10**6} MB; shorten its value"
+                raise HistoryError(problem, line=line + piece.count(b"\n", 0, max(start, 0)))
+            start = end + 1
+        yield piece
+        line += piece.count(b"\n")
+        length = len(piece) - end - 1 if (end := piece.rfind(b"\n")) >= 0 else length + len(piece)
+
+
+def require_short_lines(data: bytes) -> None:
+    """Raise HistoryError if a file's content has a line that is longer than LINE_BYTES_MAX."""
+    next(short_lines([data]))
+
+
 def _decode(data: bytes) -> tuple[list[Event], list[str]]:
+    require_short_lines(data)
     data = data.removeprefix(BOM)
     whole, _, tail = data.rpartition(b"\n")
     warnings: list[str] = []

@@ -38,7 +38,10 @@ def in_processes(
 
     context = multiprocessing.get_context("fork")
     with ProcessPoolExecutor(jobs, context, _begin, (shared,)) as pool:
-        return [future.result() for future in [pool.submit(_do, work, task) for task in tasks]]
+        try:
+            return [future.result() for future in [pool.submit(_do, work, task) for task in tasks]]
+        finally:
+            pool.shutdown(cancel_futures=True)
 
 
 def as_finished(work: Callable[[Task], T], tasks: Sequence[Task], jobs: int) -> Generator[tuple[int, T | None]]:
@@ -82,13 +85,17 @@ def as_finished(work: Callable[[Task], T], tasks: Sequence[Task], jobs: int) -> 
 
 
 def _serve(parent: Connection, work: Callable[[Task], object], tasks: Sequence[Task]) -> None:
-    end_with_parent()
-    if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
-        signal.signal(signal.SIGINT, signal.SIG_DFL)  # the parent reports Ctrl-C
+    _become_worker()
     gc.freeze()  # a collection would copy every inherited page
     with suppress(EOFError):
         while True:
             parent.send(work(tasks[parent.recv()]))
+
+
+def _become_worker() -> None:
+    if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
+        signal.signal(signal.SIGINT, signal.SIG_DFL)  # the parent reports Ctrl-C
+    end_with_parent()
 
 
 def end_with_parent() -> None:
@@ -108,7 +115,7 @@ _shared: Sequence[object] = ()
 
 def _begin(shared: Sequence[object]) -> None:
     global _shared
-    end_with_parent()
+    _become_worker()
     _shared = shared
 
 

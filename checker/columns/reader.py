@@ -29,6 +29,9 @@ PARTS_PER_PROCESS = 3
 #: Bytes decoded at a time: enough to amortise the call, and few enough to stay in the CPU cache.
 PIECE_BYTES = 1 << 18
 
+#: A file with a longer line is left to the general reader: joining its pieces here would take quadratic time.
+LINE_BYTES_MAX = 16 * PIECE_BYTES
+
 
 def read_columns(path: str | os.PathLike[str], jobs: int = 1) -> Columns:
     """Read a history file with `jobs` processes. Raises UnsupportedHistoryError if it is malformed or unusual."""
@@ -98,7 +101,7 @@ def _ranges(path: Path, jobs: int) -> list[tuple[int, int]]:
         cuts = [start]
         for number in range(1, PARTS_PER_PROCESS * jobs if jobs > 1 else 1):
             file.seek(start + (size - start) * number // (PARTS_PER_PROCESS * jobs))
-            file.readline()
+            require(len(file.readline(LINE_BYTES_MAX + 1)) <= LINE_BYTES_MAX, "a line is very long")
             if file.tell() > cuts[-1]:
                 cuts.append(file.tell())
     ends = [*cuts[1:], size]
@@ -111,6 +114,7 @@ def _pieces(path: Path, start: int, end: int) -> Iterator[tuple[int, bytes]]:
     with path.open("rb", buffering=0) as file:
         file.seek(start)
         while data := file.read(min(PIECE_BYTES, end - file.tell())):
+            require(len(rest) <= LINE_BYTES_MAX, "a line is very long")
             data = rest + data
             cut = data.rfind(b"\n") + 1
             rest = data[cut:]

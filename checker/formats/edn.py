@@ -2,13 +2,16 @@
 
 Keywords become `Keyword`, a subclass of str. Vectors and lists become lists, and a tagged value becomes the value
 without its tag (`#jepsen.history.Op{...}` is a map). The reader tracks line numbers.
+
+A history is mostly plain maps whose entries repeat. Each distinct entry of those is parsed once (`_Entries`), so equal
+values may be one shared object, and must not be changed. Everything else is read token by token.
 """
 
 from __future__ import annotations
 
 import re
 from bisect import bisect_right
-from collections.abc import Iterator, Mapping
+from collections.abc import Generator, Iterator, Mapping
 from fractions import Fraction
 from typing import Any
 
@@ -48,6 +51,18 @@ _TOKEN = r"""(?xs)
     )
     """
 
+_PLAIN = r'[^{}"\\;#]*+'
+_PLAIN_STRING = r'"[^"\\]*+"'
+_INNER_MAP = rf"\{{{_PLAIN}(?:{_PLAIN_STRING}{_PLAIN})*+\}}"
+#: A map, perhaps a record, without escapes, comments or tags, and with at most one level of maps inside.
+_PLAIN_MAP = rf"[\s,]*+(?:#[A-Za-z][\w.]*+)?\{{({_PLAIN}(?:(?:{_PLAIN_STRING}|{_INNER_MAP}){_PLAIN})*+)\}}"
+_ATOM = r'[^\s,"()\[\]{}]++'
+_VECTOR = r'\[(?:[^"()\[\]{}]++|\[[^"()\[\]{}]*+\])*+\]'
+#: One entry of such a map. Anything else takes all the rest.
+_ENTRY = rf"(?s)[\s,]*+(:{_ATOM} (?:{_ATOM}|{_PLAIN_STRING}|{_INNER_MAP}|{_VECTOR})|.+)"
+#: So many distinct entries are remembered.
+ENTRIES_MAX = 50_000
+
 _SPACE = re.compile(r"[\s,]*")
 _ESCAPES = {"n": "\n", "t": "\t", "r": "\r", "b": "\b", "f": "\f"}
 _ESCAPE = re.compile(r"\\(u[0-9A-Fa-f]{4}|.)", re.DOTALL)
@@ -74,11 +89,60 @@ class Lines:
         return bisect_right(self._starts, position) + 1
 
 
+class _Entries(dict[str, tuple[Keyword, Any]]):
+    """Maps the text of a map's entry, such as `:f :read`, to its key and value. Raises ValueError for other text."""
+
+    def __init__(self) -> None:
+        self.split = re.compile(_ENTRY).findall
+        self._names: dict[str, Keyword] = {}
+
+    def __missing__(self, entry: str) -> tuple[Keyword, Any]:
+        name, _, text = entry.partition(" ")
+        if (key := self._names.get(name)) is None:
+            if not re.fullmatch(f":{_ATOM}", name):
+                raise ValueError(entry)
+            key = self._names[name] = Keyword(name[1:])
+        if text.isdigit():
+            if len(text) > 3:  # times and indexes do not repeat
+                return key, int(text)
+            value: Any = int(text)
+        elif text[:2] == "{:" and text.find("}") == len(text) - 1 and text.count("{") == 1:
+            value = dict(map(self.__getitem__, self.split(text[1:-1])))
+        elif text[:1] == "[" and text[-1:] == "]" and text[1:-1].replace(" ", "").isdigit():
+            value = list(map(int, text[1:-1].split()))
+        else:
+            try:
+                ((_, value),) = _read(text, False, None)
+            except HistoryError:
+                raise ValueError(entry) from None
+        if len(self) >= ENTRIES_MAX:
+            self.clear()
+        self[entry] = key, value
+        return key, value
+
+
 def read_all(text: str, *, unwrap: bool = False) -> Iterator[tuple[int, Any]]:
     """Yield the values in a text, each with the line where it starts. Raises HistoryError, with the line.
 
     With `unwrap`, the elements of top-level vectors and lists are yielded individually.
     """
+    return _read(text, unwrap, _Entries() if unwrap else None)
+
+
+def _plain_maps(text: str, position: int, lines: Lines, entries: _Entries) -> Generator[tuple[int, Any], None, int]:
+    """Yield the plain maps that follow `position`, and return the position after them."""
+    next_map, split, parsed = re.compile(_PLAIN_MAP).match, entries.split, entries.__getitem__
+    while match := next_map(text, position):
+        try:
+            value = dict(map(parsed, split(match[1])))
+        except ValueError:
+            break
+        yield lines.at(match.start(1)), value
+        position = match.end()
+    return position
+
+
+def _read(text: str, unwrap: bool, entries: _Entries | None) -> Iterator[tuple[int, Any]]:
     lines, next_token = Lines(text), re.compile(_TOKEN).match
     stack: list[tuple[str, int, list[Any]]] = []
     wrappers: list[tuple[str, int]] = []
@@ -87,6 +151,8 @@ def read_all(text: str, *, unwrap: bool = False) -> Iterator[tuple[int, Any]]:
     position = 0
     keywords: dict[str, Keyword] = {}
     while position < len(text):
+        if entries is not None and not stack and not pending:
+            position = yield from _plain_maps(text, position, lines, entries)
         match = next_token(text, position)
         if match is None:
             position = _SPACE.match(text, position).end()  # type: ignore[union-attr]
@@ -199,7 +265,7 @@ def _number(token: str, line: int) -> int | float | Fraction:
             return read(plain)
         except (ValueError, ZeroDivisionError):
             pass
-    raise HistoryError(f"not EDN: {token!r} is not a number", line=line)
+    raise HistoryError(f"not EDN: {token[:40]!r} is not a number", line=line)
 
 
 def _of_base(text: str) -> int:

@@ -7,7 +7,6 @@ import codecs
 import gzip
 import lzma
 import os
-import shutil
 import sys
 import tempfile
 import zlib
@@ -18,6 +17,7 @@ from typing import IO, Any
 
 from checker.events import HistoryError
 from checker.formats import code_pages
+from checker.history import short_lines
 
 
 def _gzip(file: IO[bytes]) -> Any:
@@ -136,7 +136,7 @@ def _copied(write: Callable[[IO[bytes]], object], name: str) -> Iterator[Path]:
         try:
             write(copy)
         except HistoryError as problem:
-            raise HistoryError(problem.problem, path=name) from None
+            raise HistoryError(problem.problem, line=problem.line, path=name) from None
         except (OSError, EOFError, zlib.error, lzma.LZMAError) as problem:
             raise HistoryError(f"cannot be read: {getattr(problem, 'strerror', None) or problem}", path=name) from None
         copy.flush()
@@ -185,7 +185,7 @@ def _copy(file: Any, copy: IO[bytes]) -> None:
         copy.write(lines[lines.find(b"\n") :] if b"\n" in lines else b"")  # each line keeps its number
         return
     if encoding is None:
-        shutil.copyfileobj(file, copy, PIECE_BYTES)
+        copy.writelines(short_lines(iter(lambda: file.read(PIECE_BYTES), b"")))  # a small archive may never end
         return
     decoder = codecs.getincrementaldecoder(encoding)()
     try:

@@ -43,12 +43,14 @@ def with_locks_in_values(
     """
     own = [one for one in records if one.process is not None]
     invokes = [one for one in own if one.type == "invoke"]
+    if any(one.key is not None for one in invokes):
+        return records, []
     for name in _LOCK_FIELDS:
-        if invokes and all(one.key is None and _is_scalar(_field(one, name)) for one in invokes):
+        if invokes and all(_is_scalar(_field(one, name)) for one in invokes):
             several = len({_field(one, name) for one in invokes}) > 1
             return _keyed(records, partial(_field, name=name)), [f"`{name}` was read as the lock's name"] * several
     acquired = {one.value for one in invokes if _acquires(names.function(one.f) or one.f) and _is_scalar(one.value)}
-    if not acquired or not all(one.key is None and _is_scalar(one.value) and one.value in acquired for one in invokes):
+    if not acquired or not all(_is_scalar(one.value) and one.value in acquired for one in invokes):
         return records, []
     if (
         tokens
@@ -105,6 +107,8 @@ def _is_shared(records: Sequence[Record]) -> bool:
 
 def with_clients(records: Sequence[Record]) -> Sequence[Record]:
     """Copy each process's client name to all of its records. Jepsen's Hazelcast tests name it only in replies."""
+    if all(one.client is None for one in records):
+        return records
     answered: dict[int, Any] = {}
     latest: dict[Any, Any] = {}
     invoked: dict[Any, int] = {}

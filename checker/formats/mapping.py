@@ -76,14 +76,25 @@ class Names:
         return self.errors.get(error) or ERRORS.get(error, error)
 
     def token_of(self, value: Any) -> int | None:
-        if isinstance(value, Mapping):
-            fields = TOKEN_FIELDS if self.token is None else (self.token,)
-            value = next((value[name] for name in fields if name in value), None)
+        if _is_map(value):
+            value = self._token_field(value)
         return value if type(value) is int else None
 
     def token_beside(self, record: Record) -> int | None:
         """Return the token in a field of the record itself, rather than of its value."""
-        return self.token_of({name: coerce_int(value) for name, value in record.fields.items()})
+        value = self._token_field(record.fields)
+        return token if value is not None and type(token := coerce_int(value)) is int else None
+
+    def _token_field(self, fields: Mapping[Any, Any]) -> Any:
+        for name in TOKEN_FIELDS if self.token is None else (self.token,):
+            if name in fields:
+                return fields[name]
+        return None
+
+
+def _is_map(value: object) -> bool:
+    """Return whether the value is a Mapping, without the slow abstract check for the usual types."""
+    return value is not None and isinstance(value, (dict, Mapping))
 
 
 def numbered(records: Sequence[Record]) -> tuple[list[Record], list[str]]:
@@ -91,6 +102,8 @@ def numbered(records: Sequence[Record]) -> tuple[list[Record], list[str]]:
 
     Return the new records and, if any name was replaced, a warning that shows which name got which number.
     """
+    if not any(isinstance(record.process, str) for record in records):
+        return list(records), []
     numbers: dict[str, int] = {}
     free = max((record.process for record in records if isinstance(record.process, int)), default=-1) + 1
     found = []
@@ -135,6 +148,7 @@ def to_events(records: Iterable[Record], names: Names) -> list[Event]:
             raise HistoryError(f"cannot map {theirs!r} to {ours!r}; expected one of {', '.join(OPERATIONS)}")
     records = list(records)
     _require_lock_history(records, names)
+    functions = {f: names.function(f) for f in {record.f for record in records}}
     events: list[Event] = []
     granted: dict[tuple[Any, str], int] = {}
     timed = False
@@ -148,7 +162,7 @@ def to_events(records: Iterable[Record], names: Names) -> list[Event]:
         if record.process is None:
             events.append(Event(index, time, NEMESIS, "info", str(record.f), None, _nemesis_value(record.value)))
             continue
-        f = names.function(record.f)
+        f = functions[record.f]
         assert f is not None
         key = names.key if record.key is None else str(record.key)
         value = _value(record, f, key, names, granted)
@@ -164,8 +178,8 @@ def _require_lock_history(records: Sequence[Record], names: Names) -> None:
 
     clients = [record for record in records if record.process is not None]
     functions = {str(record.f) for record in clients}
-    strange = next((record for record in clients if names.function(record.f) is None), None)
-    if strange is not None:
+    if unknown := {f for f in functions if names.function(f) is None}:
+        strange = next(record for record in clients if record.f in unknown)
         shown = (
             advice(functions)
             or f"; --map {strange.f}=acquire (for example) renames it, and --model checks other objects"
@@ -189,13 +203,10 @@ def _value(
     record: Record, f: str, key: str, names: Names, granted: dict[tuple[Any, str], int]
 ) -> dict[str, Any] | None:
     owner = record.process if record.client is None else record.client, key
-    token = names.token_of(record.value)
-    if token is None or (names.token in record.fields and not isinstance(record.value, Mapping)):
-        token = names.token_beside(record)
-    extra = _kept(record.value)
     if record.type == "invoke":
+        extra = _kept(record.value)
         if f in ("release", "renew", "write"):
-            token = granted.get(owner) if token is None else token
+            token = granted.get(owner) if (token := _token(record, names)) is None else token
             if token is None:
                 raise HistoryError(
                     f"{record.f!r} names no token, and {owner[0]!r} was granted none before; without tokens, check it"
@@ -205,6 +216,7 @@ def _value(
             return {"token": token, **extra}
         return extra or None
     if record.type == "ok" and f in ("acquire", "inspect", "read"):
+        token = _token(record, names)
         if f == "acquire":
             if token is None:
                 raise HistoryError(
@@ -217,10 +229,17 @@ def _value(
     return None
 
 
+def _token(record: Record, names: Names) -> int | None:
+    token = names.token_of(record.value)
+    if token is None or (names.token in record.fields and not _is_map(record.value)):
+        return names.token_beside(record)
+    return token
+
+
 def _kept(value: Any) -> dict[str, Any]:
-    if not isinstance(value, Mapping):
+    if not _is_map(value):
         return {}
-    return {name: value[name] for name, kind in KEPT_FIELDS.items() if isinstance(value.get(name), kind)}
+    return {name: value[name] for name, kind in KEPT_FIELDS.items() if name in value and isinstance(value[name], kind)}
 
 
 def _nemesis_value(value: Any) -> dict[str, Any] | None:

@@ -73,7 +73,7 @@ def records_of(objects: Objects, layout: Layout, warnings: list[str]) -> list[Re
         _rename(objects, layout.fields)
     if objects and is_operation(objects[0][1]):
         objects = _split(objects)
-    fractional = any(isinstance(coerce_int(one.get("time")), float) for _, one in objects)
+    fractional = any(isinstance(time := one.get("time"), float) and not time.is_integer() for _, one in objects)
     unit = layout.time_unit or ("s" if fractional else "ns")
     records = [record_of(one, line, UNITS_NS[unit]) for line, one in objects]
     # Only leases depend on the unit.

@@ -15,7 +15,7 @@ from checker.formats import edn
 from checker.formats.detection import Format, bytes_of, detect, parse_log_line
 from checker.formats.normalization import Layout, records_of
 from checker.formats.records import Record, process_of
-from checker.history import cut_warning, read_events
+from checker.history import cut_warning, paused_collector, read_events, require_short_lines
 
 
 def read_records(path: str | os.PathLike[str], format: Format = Format.AUTO) -> list[Record]:
@@ -23,6 +23,7 @@ def read_records(path: str | os.PathLike[str], format: Format = Format.AUTO) -> 
     return read_file(path, format)[0]
 
 
+@paused_collector()
 def read_file(
     path: str | os.PathLike[str], format: Format = Format.AUTO, layout: Layout | None = None
 ) -> tuple[list[Record], list[str]]:
@@ -35,6 +36,7 @@ def read_file(
         if format is Format.JSONL and layout == Layout():
             return _of_events(path)
         data = bytes_of(path)
+        require_short_lines(data)
         try:
             text = data.decode("utf-8-sig")
         except UnicodeDecodeError as problem:
@@ -114,6 +116,8 @@ def _json(text: str, warnings: list[str]) -> Iterator[tuple[int, Any]]:
             return
         except RecursionError:
             raise HistoryError(edn.TOO_DEEP, line=line) from None
+        except ValueError:
+            raise HistoryError("a number has too many digits", line=line) from None
         if at - start > 2 * edn.DEPTH_MAX:
             _require_shallow(value, line)
         yield line, value

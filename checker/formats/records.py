@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+import sys
 from collections.abc import Container, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -24,7 +25,8 @@ CLIENT = "fencepost/client"
 NUMBERS = ("lease_ms", "wait_ms", "token", "fence", "fencing-token", "fencing_token", "revision", "zxid")
 
 
-@dataclass(frozen=True, slots=True)
+# Records are never changed, but a frozen dataclass is five times as slow to create.
+@dataclass(slots=True, unsafe_hash=True)
 class Record:
     """One event of another tool's history, before conversion.
 
@@ -49,7 +51,7 @@ class Record:
 def record_of(value: Mapping[Any, Any], line: int, unit_ns: int = 1) -> Record:
     """Build a record from a map with Jepsen's fields. Raises HistoryError."""
     type, f = value.get("type"), value.get("f")
-    if isinstance(type, str):
+    if type not in TYPES and isinstance(type, str):
         type = type.strip().removeprefix(":").lower()
     if type not in TYPES:
         raise HistoryError(
@@ -61,18 +63,20 @@ def record_of(value: Mapping[Any, Any], line: int, unit_ns: int = 1) -> Record:
         raise HistoryError(f"the operation has :f {edn.write(f)}; a name is needed", line=line)
     error, key, inner = value.get("error"), value.get("key"), value.get("value")
     client = inner["client"] if isinstance(inner, dict) and "client" in inner else value.get(CLIENT)
+    process, time, node = value.get("process"), value.get("time"), value.get("node")
+    # This runs for every line, so the usual types skip the conversions, and the arguments are positional.
     return Record(
-        line=line,
-        process=process_of(value.get("process"), type, line),
-        type=str(type),
-        f=f.strip().removeprefix(":"),
-        value=_with_numbers(inner),
-        key=coerce_int(key) if isinstance(key, float) else key,
-        time=time_of(value.get("time"), line, unit_ns),
-        error=None if error is None else error if isinstance(error, str) else edn.write(error),
-        node=str(node) if isinstance(node := value.get("node"), str) else None,
-        client=client if client is None or isinstance(client, int | str) else edn.write(coerce_int(client)),
-        fields=value,
+        line,
+        process if process.__class__ is int else process_of(process, type, line),
+        sys.intern(str(type)),
+        sys.intern(str(f).strip().removeprefix(":")),
+        inner if inner is None or inner.__class__ is int else _with_numbers(inner),
+        coerce_int(key) if isinstance(key, float) else key,
+        time * unit_ns if time.__class__ is int else time_of(time, line, unit_ns),
+        None if error is None else error if isinstance(error, str) else edn.write(error),
+        str(node) if isinstance(node, str) else None,
+        client if client is None or isinstance(client, int | str) else edn.write(coerce_int(client)),
+        value,
     )
 
 
@@ -82,7 +86,9 @@ def _with_numbers(value: Any) -> Any:
         return type(value)(coerce_int(part) if isinstance(part, float) else part for part in value)
     if not isinstance(value, dict):
         return coerce_int(value) if isinstance(value, float) else value
-    return {name: coerce_int(part) if name in NUMBERS else part for name, part in value.items()}
+    return {
+        name: part if part.__class__ is int or name not in NUMBERS else coerce_int(part) for name, part in value.items()
+    }
 
 
 def coerce_int(value: Any) -> Any:

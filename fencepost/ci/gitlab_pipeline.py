@@ -10,6 +10,7 @@ from typing import Any
 import yaml
 
 from fencepost.exits import UserError
+from fencepost.scenario.syntax import yaml_parsing
 
 _DEFAULT_STAGE = "test"
 #: A pipeline whose jobs are all in these stages does not run.
@@ -60,7 +61,10 @@ def read(file: Path) -> Pipeline:
 def _merged(file: Path, root: Path, seen: set[Path], unread: list[str]) -> dict[str, Any]:
     seen.add(file)
     try:
+        yaml_parsing.require_limits(file.read_bytes())
         *_, own = None, *yaml.load_all(file.read_bytes(), _Loader)  # a `spec` document may come first
+    except yaml_parsing.LimitError as problem:
+        raise UserError(f"new ci: {file}:{problem.line}: found {problem.found}") from None
     except (OSError, yaml.YAMLError) as problem:
         raise UserError(f"new ci: {file} cannot be read: {problem}") from None
     own = {str(key): value for key, value in own.items()} if isinstance(own, dict) else {}

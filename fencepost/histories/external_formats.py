@@ -13,7 +13,7 @@ from checker.formats import Format, Target, detect, key_and_client_inference
 from checker.formats.edn import read_all
 from checker.formats.input_decoding import plain_text
 from checker.formats.mapping import own_events
-from checker.history import Event, History, HistoryError
+from checker.history import Event, History, HistoryError, paused_collector
 from fencepost.exits import UserError
 from fencepost.histories.check_options import Reading
 from fencepost.histories.discovery import IN_FOLDERS
@@ -113,16 +113,18 @@ def check(
         from fencepost.histories import model_search
 
         return model_search.check(path, how, options), ()
-    records, odd = formats.read_file(path, how.format, how.layout)
-    warnings = (*odd, *(suspicion.describe() for suspicion in formats.lint(records)))
-    history = _history(path, records, how, warnings)
+    with paused_collector():
+        records, odd = formats.read_file(path, how.format, how.layout)
+        warnings = (*odd, *(suspicion.describe() for suspicion in formats.lint(records)))
+        history = _history(path, records, how, warnings)
+        del records  # the collector need not scan them during the check
     return checker.check(history, claims, options), history.events
 
 
 def _history(path: Path, records: Sequence[formats.Record], how: Reading, warnings: tuple[str, ...]) -> History:
     # Rewriting the numbers of our own format, as spreadsheets and data frames do, must not change its meaning.
     rewritten = how.layout.time_unit is not None or any(
-        isinstance(record.fields.get(name), float) for record in records for name in ("index", "time", "process")
+        float in map(type, [record.fields.get(name) for record in records]) for name in ("index", "time", "process")
     )
     if rewritten and how.names == formats.Names() and (own := own_events(records)):
         with suppress(HistoryError):  # the general reading below fills in what is missing, or reports it

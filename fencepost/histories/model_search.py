@@ -12,7 +12,7 @@ from typing import Any
 import checker
 from checker.formats import Format, Names, Record, detect, key_and_client_inference, lint, read_file
 from checker.formats.call_pairing import calls, named_for
-from checker.history import HistoryError, Operation
+from checker.history import HistoryError, Operation, paused_collector
 from checker.search import REENTRANT, Budget, Call, ModelError, create
 from checker.search import check as search
 from checker.search.models import BLANK, MODELS
@@ -40,30 +40,34 @@ def check(path: Path, how: Reading, options: checker.Options) -> checker.Results
     """Check a history against the model. Raises HistoryError."""
     assert how.model is not None
     started = time.perf_counter()
-    records, odd = read_file(path, how.format, how.layout)
-    warnings = (*odd, *(suspicion.describe() for suspicion in lint(records)))
     try:
-        keyed = how.model in MODELS and not how.independent and key_and_client_inference.has_keyed_values(records)
-        if keyed:
-            warnings += ("values were read as [key value] pairs, as with --independent",)
-        read = key_and_client_inference.with_clients(records)
-        if how.model in MODELS and how.model.endswith(("mutex", "lock", "semaphore")):
-            read, guesses = key_and_client_inference.with_locks_in_values(
-                read, how.names, tokens=how.model == "semaphore"
-            )
-            warnings += tuple(guesses)
-        if how.model in MODELS and "fenced" in how.model:
-            read = [_with_fence(record, how.names) for record in read]
-        found = calls(read, independent=how.independent or keyed)
-        if not found:
-            raise HistoryError("the history has no client operations, so there is nothing to check")
-        found = named_for(found, how.names, create(how.model, how.settings).functions or ())
+        found, warnings = _calls(path, how, how.model)
         settled = _settled(path, found, options) if detect(path) is Format.JSONL else None
         return _searched(settled or found, how, warnings, started)
     except HistoryError as problem:
         raise HistoryError(problem.problem, line=problem.line, path=str(path)) from None
     except ModelError as problem:
         raise HistoryError(str(problem), path=str(path)) from None
+
+
+@paused_collector()
+def _calls(path: Path, how: Reading, model: str) -> tuple[list[Call], tuple[str, ...]]:
+    """Return the file's calls as the model names them, and warnings."""
+    records, odd = read_file(path, how.format, how.layout)
+    warnings = (*odd, *(suspicion.describe() for suspicion in lint(records)))
+    keyed = model in MODELS and not how.independent and key_and_client_inference.has_keyed_values(records)
+    if keyed:
+        warnings += ("values were read as [key value] pairs, as with --independent",)
+    read = key_and_client_inference.with_clients(records)
+    if model in MODELS and model.endswith(("mutex", "lock", "semaphore")):
+        read, guesses = key_and_client_inference.with_locks_in_values(read, how.names, tokens=model == "semaphore")
+        warnings += tuple(guesses)
+    if model in MODELS and "fenced" in model:
+        read = [_with_fence(record, how.names) for record in read]
+    found = calls(read, independent=how.independent or keyed)
+    if not found:
+        raise HistoryError("the history has no client operations, so there is nothing to check")
+    return named_for(found, how.names, create(model, how.settings).functions or ()), warnings
 
 
 def _with_fence(record: Record, names: Names) -> Record:

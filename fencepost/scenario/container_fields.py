@@ -23,7 +23,7 @@ from cluster.systems.credentials import Tls
 from fencepost.scenario import container_replay, credentials
 from fencepost.scenario.credentials import Auth, CredentialError
 from fencepost.scenario.model import NODES_MAX, Scenario
-from fencepost.scenario.syntax import value_parsers
+from fencepost.scenario.syntax import value_parsers, yaml_parsing
 from fencepost.scenario.syntax.yaml_document import Document, Fields, InvalidValueError, Item, ScenarioError
 
 _AN_IMAGE = "an image, such as redis:7.2"
@@ -233,6 +233,13 @@ def with_node_services(scenario: Scenario, document: Document) -> Scenario:
         document.finish()
     from cluster.places.docker.compose import project  # the Docker SDK is slow to import
 
+    for file in project.with_override(deployment.files):
+        try:
+            yaml_parsing.require_limits(Path(file).read_bytes())  # Compose 1 would expand any number of aliases
+        except (yaml_parsing.LimitError, OSError) as problem:
+            found = problem.strerror if isinstance(problem, OSError) else problem.found
+            document.add_problem("compose", f"{file} ({found})", "a Compose file that can be read and expanded")
+            document.finish()
     try:
         resolved = project.load(deployment)
         services = project.node_services(resolved, deployment.services, scenario.system)

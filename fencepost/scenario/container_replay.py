@@ -17,6 +17,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.scenario import replay_code_lookup
 from fencepost.scenario.model import Scenario
 from fencepost.scenario.replay_code_lookup import COMPOSE, stored_compose_file
+from fencepost.scenario.syntax import yaml_parsing
 
 #: A variable that Compose expands, or passes on because `environment` gives it no value.
 _VARIABLE = re.compile(r"""(?m)\$\{?([A-Za-z_]\w*)|^\s*(?:- *["']?([A-Z_][A-Z0-9_]*)["']?|([A-Z_][A-Z0-9_]*):)\s*$""")
@@ -86,7 +87,8 @@ def _with_keys(scenario: Scenario, old: Path, new: Path) -> Scenario:
 
 def _is_complete(stored: Path) -> bool:
     """Return whether a stored configuration can run alone: it needs no secret, and no file of the project."""
-    with contextlib.suppress(OSError, UnicodeError, yaml.YAMLError):
+    with contextlib.suppress(OSError, UnicodeError, yaml.YAMLError, yaml_parsing.LimitError):
+        yaml_parsing.require_limits(stored.read_bytes())
         text = yaml.safe_dump(yaml.safe_load(stored.read_text("utf-8")))
         return redaction.MASK not in text and not re.search(r"(?m)\b(source|context|file): ['\"]?\./", text)
     return False

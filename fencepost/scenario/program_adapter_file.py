@@ -28,6 +28,7 @@ from fencepost.scenario.syntax.yaml_document import (
     one_of,
     open_yaml,
 )
+from fencepost.scenario.syntax.yaml_parsing import RECURSIVE
 
 SUFFIXES = (".yaml", ".yml")
 FIELDS = (
@@ -141,7 +142,10 @@ def _adapter(name: str, file: Path, fields: Fields) -> Adapter:
 
 def _plain(item: Item) -> Any:
     """Return the value as lists, dictionaries and strings."""
-    return yaml.load(yaml.serialize(item.node), yaml.BaseLoader)
+    try:
+        return yaml.load(yaml.serialize(item.node), yaml.BaseLoader)
+    except (yaml.YAMLError, RecursionError):
+        raise InvalidValueError(f"{RECURSIVE}, or a list as a key, in `{item.path}`", "plain values") from None
 
 
 def _text(item: Item) -> str:

@@ -20,6 +20,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.provenance import secret_files
 from fencepost.scenario import Scenario, replay_code_lookup
 from fencepost.scenario.replay_code_lookup import stored_compose_file
+from fencepost.scenario.syntax import yaml_parsing
 
 IMAGE_ID, MOUNTED = "x-image-id", "x-mounted-files"
 #: The settings of a service that are compared. Versions of Compose print the others differently.
@@ -104,9 +105,10 @@ def differences(scenario: Scenario, earlier: RunFolder, now: RunFolder) -> Itera
 def _settings(run: RunFolder) -> dict[str, dict[str, str]]:
     """Return the COMPARED settings of each service, flattened; {} if the run stored none that can be read."""
     try:
-        services = yaml.safe_load(stored_compose_file(run).read_bytes())["services"]
+        yaml_parsing.require_limits(content := stored_compose_file(run).read_bytes())
+        services = yaml.safe_load(content)["services"]
         return {name: dict(_flattened(service)) for name, service in services.items()}
-    except (OSError, yaml.YAMLError, TypeError, KeyError, AttributeError):
+    except (OSError, yaml.YAMLError, yaml_parsing.LimitError, TypeError, KeyError, AttributeError):
         return {}
 
 

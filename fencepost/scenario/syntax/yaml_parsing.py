@@ -6,6 +6,7 @@ why libyaml supplies only the events: its own composer has no limits, and overfl
 
 from __future__ import annotations
 
+import contextlib
 import re
 from functools import lru_cache
 from typing import Any
@@ -15,8 +16,14 @@ from yaml.composer import Composer, ComposerError
 
 VALUES_MAX = 20_000
 DEPTH_MAX = 100
+#: A long text counts as one value for so many characters, because each alias repeats it.
+VALUE_CHARACTERS = 1000
+#: The files of other tools, such as Compose projects, may be larger than a scenario.
+FOREIGN_VALUES_MAX = 200_000
 
 TOO_MANY = f"more than {VALUES_MAX} values, aliases included"
+RECURSIVE = "an alias inside the value that it names"
+_FOREIGN_TOO_MANY = f"more than {FOREIGN_VALUES_MAX} values, aliases included"
 
 _MERGE = "tag:yaml.org,2002:merge"
 #: libyaml accepts some of these, and then joins the line to the value above it.
@@ -35,19 +42,33 @@ class LimitError(Exception):
 class _Composer(Composer, yaml.resolver.Resolver):
     """PyYAML's composer, with limits and merge keys, on the events of any loader."""
 
-    def __init__(self, events: Any) -> None:
+    def __init__(self, events: Any, *, foreign: bool = False) -> None:
         Composer.__init__(self)
         yaml.resolver.Resolver.__init__(self)
         self.check_event, self.peek_event, self.get_event = events.check_event, events.peek_event, events.get_event
         self._depth = self._values = 0
+        self._foreign = foreign
+        #: The number of values that each complete anchor stands for.
+        self._sizes: dict[str, int] = {}
 
     def compose_node(self, parent: yaml.Node | None, index: Any) -> yaml.Node | None:
-        self._count(index is not None)  # a mapping's key has no index
+        event, before = self.peek_event(), self._values
+        if not isinstance(event, yaml.AliasEvent):
+            text = event.value if isinstance(event, yaml.ScalarEvent) else ""
+            self._count((index is not None) + len(text) // VALUE_CHARACTERS)  # a mapping's key has no index
+        elif event.anchor in self._sizes:
+            self._count(self._sizes[event.anchor])
+        elif event.anchor in self.anchors and self._foreign:  # our own readers name the field
+            raise LimitError(RECURSIVE, self._line())
+        else:
+            self._count(1)
         self._depth += 1
         if self._depth > DEPTH_MAX:
             raise LimitError("lists or mappings nested too deeply", self._line())
         node = super().compose_node(parent, index)
         self._depth -= 1
+        if event.anchor is not None and not isinstance(event, yaml.AliasEvent):
+            self._sizes[event.anchor] = max(self._values - before, 1)
         return node
 
     def compose_mapping_node(self, anchor: Any) -> yaml.MappingNode:
@@ -63,7 +84,6 @@ class _Composer(Composer, yaml.resolver.Resolver):
                 if not isinstance(source, yaml.MappingNode) or source is node or source.end_mark is None:
                     problem = "`<<` needs another mapping, or a list of them, such as `<<: *defaults`"
                     raise ComposerError(None, None, problem, key.start_mark)
-                self._count(1 + len(source.value))
                 merged += [pair for pair in source.value if _identity(pair[0]) not in taken]
                 taken.update(_identity(name) for name, _ in source.value)
         node.value = [*merged, *own]
@@ -71,8 +91,8 @@ class _Composer(Composer, yaml.resolver.Resolver):
 
     def _count(self, values: int) -> None:
         self._values += values
-        if self._values > VALUES_MAX:
-            raise LimitError(TOO_MANY, self._line())
+        if self._values > (FOREIGN_VALUES_MAX if self._foreign else VALUES_MAX):
+            raise LimitError(_FOREIGN_TOO_MANY if self._foreign else TOO_MANY, self._line())
 
     def _line(self) -> int:
         return int(self.peek_event().start_mark.line) + 1
@@ -94,3 +114,11 @@ def compose(text: str) -> yaml.Node | None:
         except yaml.YAMLError:
             pass  # the parser below names the character that it did not expect
     return _Composer(yaml.SafeLoader(text)).get_single_node()
+
+
+def require_limits(content: bytes) -> None:
+    """Raise LimitError if another tool's YAML file expands beyond the limits. Syntax errors are left to its reader."""
+    with contextlib.suppress(yaml.YAMLError):
+        composer = _Composer(getattr(yaml, "CSafeLoader", yaml.SafeLoader)(content), foreign=True)
+        while composer.check_node():
+            composer.get_node()
