@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterator, Sequence
 
 import checker
 from checker.claims.catalog import missing
 from checker.claims.coverage import FAULT_KINDS
+from checker.history import HistoryError, read_events
+from checker.timeline import Timeline
 from checker.verdict import Verdict
+from fencepost.run_folder import RunFolder
 from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, adapters, fault_plan
 from fencepost.stored_results import results_of
 from nemesis import kinds
@@ -30,7 +35,10 @@ _FAULT_NAMES = {
 
 
 def untested(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> list[str]:
-    """Return the applicable claims that got no verdict in any run, and the fault groups that never took effect."""
+    """Return the applicable claims that got no verdict in any run, and the faults that never took effect.
+
+    A group of faults is named as a whole if none of its kinds took effect.
+    """
     results = [results_of(entry.results) for entry in entries]
     decided = {
         name
@@ -40,10 +48,12 @@ def untested(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> list[st
     }
     injected = {name for one in results for name, count in one.coverage.items() if count}
     claims = {claim for scenario in scenarios for claim in _claims(scenario)}
-    faults = {group for scenario in scenarios for group in _fault_groups(scenario)}
+    faults = {one for scenario in scenarios for one in _faults(scenario)}
+    missed = {kind for group, kind in faults if group in injected}.difference(*map(_injected_kinds, entries))
     return [
         *(f"the claim {name}" for name in sorted(claims - decided)),
-        *sorted(_FAULT_NAMES.get(group, group) for group in faults - injected),
+        *sorted(_FAULT_NAMES.get(group, group) for group in {group for group, _ in faults} - injected),
+        *(f"the fault {kind}" for kind in sorted(missed)),
     ]
 
 
@@ -54,9 +64,22 @@ def _claims(scenario: Scenario) -> list[str]:
     return [claim for claim in (*checker.DEFAULT_CLAIMS, *scenario.checks) if missing(claim, promises) is None]
 
 
-def _fault_groups(scenario: Scenario) -> Iterator[str]:
+def _faults(scenario: Scenario) -> Iterator[tuple[str, str]]:
+    """Yield the group and the kind of each fault that the scenario's place can inject."""
     possible = {None, *fault_plan.capabilities(scenario)}
     for group, names in FAULT_KINDS.items():
-        # Any server has a wall clock, even if its lease clock cannot be skewed.
-        if any(kinds.needs(name, options) in possible for name in names for options in ({}, {"clock": "wall"})):
-            yield group
+        for name in names:
+            # Any server has a wall clock, even if its lease clock cannot be skewed.
+            if any(kinds.needs(name, options) in possible for options in ({}, {"clock": "wall"})):
+                yield group, name
+
+
+def _injected_kinds(entry: Entry) -> set[str]:
+    """Return the kinds of fault that took effect in a run, or in the cases of a test."""
+    if entry.folder is None:
+        return set()
+    run, found = StoredRun(RunFolder(entry.folder)), set[str]()
+    for one in (run, *run.cases):
+        with contextlib.suppress(HistoryError):  # a test has no history of its own
+            found |= {f.kind for f in Timeline.of(read_events(one.folder.history)[0]).faults if f.took_effect}
+    return found

@@ -57,6 +57,7 @@ class Audit:
             "compared with": self.baseline or "nothing",
             "suite, seed": f"{self.summary.name}, {self.seed}",
             "runs": str(len(self.summary.entries)),
+            "scope": "; ".join(self.result.extent),
             "Fencepost": version.own(),
             "machine": platform.platform(),
         }
@@ -79,7 +80,8 @@ class Audit:
                 "ran": list(self.ran),
                 "gotWorse": self.worse,
                 "distrust": self.result.distrust,
-                "untested": list(self.untested),
+                "tests": [scope.to_dict() for scope in self.result.scopes],
+                "untested": [*self.untested, *self.result.gaps],
                 "caveats": [f"{entry.name}: {line}" for entry in self.summary.entries for line in entry.caveats],
                 "runs": [run.to_dict() for run in self.result.runs],
             },

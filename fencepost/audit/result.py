@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from cluster.plurals import counted
+from fencepost.audit.scope import Scope
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
@@ -21,12 +22,14 @@ class AuditedRun:
     """One run of an audit.
 
     `planted` is set if the run tests a deliberately broken lock, to show that the suite finds bugs. `tied` is set if
-    the run recorded the SHA-256 digest of the audited artefact, which shows that it tested that artefact.
+    the run recorded the SHA-256 digest of the audited artefact, which shows that it tested that artefact. `scope`
+    is set if the run is a `fencepost test`.
     """
 
     entry: Entry
     planted: bool
     tied: bool
+    scope: Scope | None = None
 
     @staticmethod
     def of(entry: Entry, sha256: str, *, planted: bool) -> AuditedRun:
@@ -36,7 +39,7 @@ class AuditedRun:
         tied = any(one.sha256 == sha256 for one in run.components())
         # The subject is never installed into a planted run, so a violation in such a run is the subject's own.
         installed = tied and bool(run.section("library").get("substitute"))
-        return AuditedRun(entry, planted and entry.planted and not installed, tied)
+        return AuditedRun(entry, planted and entry.planted and not installed, tied, Scope.of(entry))
 
     @property
     def folder(self) -> str | None:
@@ -87,6 +90,22 @@ class Result:
     def tied(self) -> bool:
         return bool(self._real) and all(run.tied for run in self._real)
 
+    @property
+    def scopes(self) -> list[Scope]:
+        return [run.scope for run in self._real if run.scope is not None]
+
+    @property
+    def extent(self) -> list[str]:
+        """Lines that say how much ran."""
+        others = sum(run.scope is None and run.entry.folder is not None for run in self._real)
+        runs = [counted(others, "scenario run")] if others or not self.scopes else []
+        return [*(scope.extent for scope in self.scopes), *runs]
+
+    @property
+    def gaps(self) -> list[str]:
+        """Lines that name the faults which a test did not try."""
+        return list(dict.fromkeys(line for scope in self.scopes for line in scope.gaps))
+
     def headline(self, subject: str, regression: str | None = None) -> str:
         violating = [run.entry for run in self.runs if run.entry.status is Status.VIOLATION]
         if any(entry.known is None for entry in violating):
@@ -99,6 +118,9 @@ class Result:
             outcome = f"showed {counted(len(self.open_bugs), 'known open bug')}"
         else:
             outcome = "passed"
+        if filtered := [scope for scope in self.scopes if scope.only]:
+            cases = counted(sum(scope.cases for scope in filtered), "case")
+            outcome += f" ({counted(len(filtered), 'test')} filtered to {cases})"
         tied = sum(run.tied for run in self._real)
         if not tied:
             return f"{subject} is not tied to the runs; the code that ran {outcome}"

@@ -26,6 +26,7 @@ from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.results.verdict import decide
 from fencepost.run_folder import RunFolder
 from fencepost.runs.provenance import stored_secrets
+from fencepost.runs.results.caveats import caveats
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun
@@ -47,6 +48,12 @@ class _ListedRun(msgspec.Struct):
     planted: bool
 
 
+class _ListedTest(msgspec.Struct):
+    name: str
+    filter: tuple[str, ...]
+    cases: int
+
+
 class _Predicate(msgspec.Struct, rename="camel"):
     result: str
     configuration: list[_Resource]
@@ -56,6 +63,9 @@ class _Predicate(msgspec.Struct, rename="camel"):
     #: None in the first format, which did not tie its subject to the runs.
     runs: list[_ListedRun] | None = None
     fail_on: str = "any"
+    untested: list[str] = []
+    #: None in the formats that did not state the scope of tests.
+    tests: list[_ListedTest] | None = None
 
 
 class _Statement(msgspec.Struct):
@@ -123,6 +133,7 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
     if stated.runs is None:
         if any(RunFolder(store / run.folder).subject() for run in runs):
             found.problems.append(f"{checksums.STATEMENT}: its list of runs is missing")
+        found.facts += [("not tested", ", ".join(stated.untested))] if stated.untested else []
         derived = {"result": _legacy_result(stated, runs, entries, found)}
         found.facts.append(
             ("result", f"{derived['result']}: in this older format, the subject is not tied to the runs")
@@ -136,7 +147,10 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
                     f"{listed.name}: the statement says {listed.status}, but its run gives {entry.status}"
                 )
             entry = tolerance.safety_only(entry) if stated.fail_on == "safety" else entry
-            audited.append(AuditedRun.of(entry, subject.digest.get("sha256", ""), planted=listed.planted))
+            try:
+                audited.append(AuditedRun.of(entry, subject.digest.get("sha256", ""), planted=listed.planted))
+            except (ScenarioError, UserError) as problem:
+                found.problems.append(f"{listed.name}: cannot be verified: {problem}")
         # Only a run without a verdict is ever retried, and so left out of the list.
         found.problems += [
             f"{name}: the statement omits this run ({entry.status})"
@@ -147,9 +161,7 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
         derived = result.predicate()
         found.facts += [("planted", run.entry.name) for run in audited if run.planted]
         found.facts += [("open bug", name) for name in result.open_bugs]
-        found.facts += dict.fromkeys(
-            ("caveat", f"{run.entry.name}: {line}") for run in audited for line in run.entry.caveats
-        )
+        _add_scope(result, stated, found)
         found.facts.append(("result", f"{result.value}: {result.headline(subject.name)}"))
     predicate = document(folder / checksums.STATEMENT)["predicate"]
     found.problems += [
@@ -157,6 +169,21 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
         for name, value in derived.items()
         if predicate.get(name) != value
     ]
+
+
+def _add_scope(result: Result, stated: _Predicate, found: Verification) -> None:
+    """Record in `found` what the runs covered, their caveats, and whether the statement claims another scope."""
+    for run in result.runs:
+        # A test is not judged again as a whole, so its caveats are the stored ones.
+        stored = run.scope and run.entry.folder and caveats(document(RunFolder(run.entry.folder).results))
+        lines = (("caveat", f"{run.entry.name}: {line}") for line in stored or run.entry.caveats)
+        found.facts += [line for line in lines if line not in found.facts]
+    found.facts += [("scope", line) for line in result.extent]
+    of_tests = tuple(f"{scope.name}: " for scope in result.scopes)
+    in_no_run = ", ".join(one for one in stated.untested if not one.startswith(of_tests))
+    found.facts += [("not tested", line) for line in (in_no_run, *result.gaps) if line]
+    if stated.tests not in (None, [_ListedTest(one.name, one.only, one.cases) for one in result.scopes]):
+        found.problems.append("the runs contradict the statement: their tests have other filters or numbers of cases")
 
 
 def _legacy_result(stated: _Predicate, runs: list[index.Run], entries: Mapping[str, Entry], found: Verification) -> str:

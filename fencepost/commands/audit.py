@@ -64,7 +64,8 @@ def audit_run(
     console.print(tables.summary_table(audit.summary), soft_wrap=True)
     lines = [
         *(("open bug", name) for name in audit.result.open_bugs),
-        *([("not tested", ", ".join(audit.untested))] if audit.untested else []),
+        *(("scope", line) for line in audit.result.extent),
+        *(("not tested", line) for line in (", ".join(audit.untested), *audit.result.gaps) if line),
         ("result", audit.result.value),
         ("what ran", audit.facts["what ran"]),
         ("audit", f"{audit.headline}: {out / checksums.PAGE}"),

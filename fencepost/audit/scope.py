@@ -1,0 +1,86 @@
+"""States how much each `fencepost test` of an audit covered. `audit` and `audit verify` both read it from the runs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from cluster import systems
+from cluster.plurals import counted
+from fencepost.locktest.cases.server_cases import is_clustered
+from fencepost.locktest.clusters.faults import FAULTS
+from fencepost.locktest.results.result import BASICS, State
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.results.stored_run import StoredRun
+from fencepost.scenario import Scenario
+from fencepost.suites.lock_test_failures import test_of
+
+
+@dataclass(frozen=True, slots=True)
+class Scope:
+    """The scope of one test.
+
+    `cases` counts the cases that ran, without the basic checks, and `idle` those of them that exercised nothing.
+    `untried` has the kinds of fault for which no case ran, and `unexercised` those whose cases showed nothing.
+    """
+
+    name: str
+    only: tuple[str, ...]
+    thorough: bool
+    cases: int
+    idle: int
+    untried: tuple[str, ...]
+    unexercised: tuple[str, ...]
+
+    @staticmethod
+    def of(entry: Entry) -> Scope | None:
+        """Return the scope of an entry that ran a test, or else None. Raises ScenarioError, UserError."""
+        if entry.folder is None or (test := test_of(entry)) is None:
+            return None
+        scenario = StoredRun(RunFolder(entry.folder)).scenario
+        cases = [case for case in test.cases if case.fault != BASICS]
+        tried = {case.fault for case in cases}
+        # The table of guarantees has a row for a fault of the cluster only if one of its cases ran.
+        faults = dict.fromkeys([*test.guarantees, *(fault.row for fault in FAULTS if _has_cluster(scenario))])
+        return Scope(
+            entry.name,
+            scenario.test.only if scenario.test else (),
+            bool(scenario.test and scenario.test.thorough),
+            len(cases),
+            sum(case.state is State.NOT_EXERCISED for case in cases),
+            tuple(fault for fault in faults if fault not in tried),
+            tuple(test.unexercised),
+        )
+
+    @property
+    def extent(self) -> str:
+        selection = "the thorough test" if self.thorough else "the standard test"
+        if self.only:
+            selection += f", filtered to {', '.join(self.only)}"
+        idle = f", {self.idle} of them not exercised" if self.idle else ""
+        return f"{self.name}: {selection}; {counted(self.cases, 'case')} ran{idle}"
+
+    @property
+    def gaps(self) -> Iterator[str]:
+        if self.untried:
+            yield f"{self.name}: no case ran for: {', '.join(self.untried)}"
+        if self.unexercised:
+            yield f"{self.name}: no case was exercised for: {', '.join(self.unexercised)}"
+
+    def to_dict(self) -> dict[str, Any]:
+        return {
+            "name": self.name,
+            "filter": list(self.only),
+            "thorough": self.thorough,
+            "cases": self.cases,
+            "casesNotExercised": self.idle,
+            "faultsNotTried": list(self.untried),
+            "faultsNotExercised": list(self.unexercised),
+        }
+
+
+def _has_cluster(scenario: Scenario) -> bool:
+    # A system of the user's own is code, which `audit verify` does not run.
+    return is_clustered(scenario) if scenario.system in systems.names() else scenario.nodes > 1
