@@ -5,8 +5,14 @@ from __future__ import annotations
 import html
 import json
 
+import msgspec
 import pytest
 
+from fencepost.audit.result import AuditedRun, Result
+from fencepost.locktest.clusters import faults
+from fencepost.locktest.results.result import BASICS, CaseResult, LockTestResult, State
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
 from tests.fencepost import everyones_lock
 
 FLOCK = """
@@ -58,3 +64,22 @@ def test_the_filter_and_the_untried_faults_are_in_the_page_the_statement_and_ver
     scope["filter"] = []
     file.write_text(json.dumps(statement))
     assert everyones_lock.fencepost("audit", "verify", "audit", cwd=tmp_path).returncode == 1
+
+
+def test_a_filtered_test_of_a_cluster_names_the_faults_of_nodes_too(tmp_path):
+    cluster = "library: client\ncompose: {file: compose.yaml, services: [a, b, c]}\nnodes: 3\n"
+    (tmp_path / "scenario.yaml").write_text(cluster + "test: {only: [cluster.isolate]}\n")
+    cases = [
+        CaseResult("cluster.isolate", faults.ISOLATED, "", State.HELD),
+        CaseResult("try.1", BASICS, "", State.HELD),
+    ]
+    rows = {faults.ISOLATED: {}, "reply lost": {}}
+    test = LockTestResult("client", "a, b, c", "valid", 0, 1.0, str(tmp_path), rows, [], [], [], {}, cases)
+    (tmp_path / "test.json").write_bytes(msgspec.json.encode(test))
+    entry = Entry(tmp_path, "short", Status.PASSED, results={"run": {"folder": str(tmp_path)}})
+    result = Result([AuditedRun.of(entry, "", planted=False)])
+    (scope,) = result.scopes
+    assert (scope.only, scope.cases) == (("cluster.isolate",), 1)
+    assert {"reply lost", faults.PAUSED} <= set(scope.untried)
+    assert faults.ISOLATED not in scope.untried
+    assert "filtered" in result.headline("mylock")

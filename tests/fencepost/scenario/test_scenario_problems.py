@@ -126,7 +126,7 @@ def test_what_aliases_unfold_to_is_bounded(tmp_path: Path) -> None:
     faults = ", ".join(["*fault"] * 2000)
     text = f"first: &fault {{fault: partition, cuts: [{links}], at: 1s, for: 1s}}\nnemesis: [{faults}]\n"
     path.write_text(WHOLE + text)
-    assert f"found more than {VALUES_MAX} values, aliases included; expected a smaller file" in problems(path)
+    assert problems(path) == [f"4: found more than {VALUES_MAX} values, aliases included; expected a smaller file"]
 
 
 def test_a_byte_order_mark_is_no_mistake(tmp_path: Path) -> None:
