@@ -82,5 +82,8 @@ class Scope:
 
 
 def _has_cluster(scenario: Scenario) -> bool:
+    """Return whether the test may have had a cluster. Its stored scenario does not give the number of nodes."""
+    if scenario.deployment is not None:
+        return len(scenario.deployment.services) != 1
     # A system of the user's own is code, which `audit verify` does not run.
-    return is_clustered(scenario) if scenario.system in systems.names() else scenario.nodes > 1
+    return scenario.system not in systems.names() or is_clustered(scenario)

@@ -67,7 +67,7 @@ def test_the_filter_and_the_untried_faults_are_in_the_page_the_statement_and_ver
 
 
 def test_a_filtered_test_of_a_cluster_names_the_faults_of_nodes_too(tmp_path):
-    cluster = "library: client\ncompose: {file: compose.yaml, services: [a, b, c]}\nnodes: 3\n"
+    cluster = "library: client\ncompose: {file: compose.yaml, services: [a, b, c]}\n"
     (tmp_path / "scenario.yaml").write_text(cluster + "test: {only: [cluster.isolate]}\n")
     cases = [
         CaseResult("cluster.isolate", faults.ISOLATED, "", State.HELD),
