@@ -28,12 +28,26 @@ ANSWERS_AGAIN = "answers-again"
 
 
 class Leader(msgspec.Struct, frozen=True):
-    """A node that was observed as the leader from this history position on."""
+    """A node that was observed as the leader from this history position on.
+
+    If `counted`, the service reports no terms, and `term` only numbers the periods of leadership that a probe saw.
+    """
 
     index: int
     time_s: float
     node: str
     term: int | None
+    counted: bool = False
+
+    @property
+    def reported_term(self) -> int | None:
+        """The term, if the service knows it by this number. No other term may be shown to users."""
+        return None if self.counted else self.term
+
+    @property
+    def in_term(self) -> str:
+        """The words that follow the node's name, such as ", term 3"; empty without a reported term."""
+        return "" if self.reported_term is None else f", term {self.term}"
 
 
 class Phase(msgspec.Struct, frozen=True):
@@ -173,7 +187,8 @@ class TimelineBuilder:
         if event.process != NEMESIS or value is None:
             return
         if event.f == "leader" and isinstance(value.get("node"), str):
-            self.leaders.append(Leader(event.index, _seconds(event), value["node"], _whole(value.get("term"))))
+            term, counted = _whole(value.get("term")), value.get("counted") is True
+            self.leaders.append(Leader(event.index, _seconds(event), value["node"], term, counted))
         elif event.f == "ready":
             seconds, error = value.get("seconds"), value.get("error")
             seconds = float(seconds) if isinstance(seconds, int | float) else None

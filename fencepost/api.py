@@ -80,7 +80,7 @@ class Result:
         for found in explanation.worst_first(self.results)[:1]:
             stored = StoredRun(RunFolder(self.folder))
             told = explanation.explain_finding(*found, read(self.history).events, stored.drawing_options, stored.wire)
-            yield from explanation_text.lines(told, width)
+            yield from explanation_text.lines(explanation.with_logs(told, stored.folder), width)
         if self.results.coverage_short:
             yield from (f"coverage is too low: {one.message}" for one in self.results.claims[COVERAGE].findings)
         for name, claim in self.results.claims.items():

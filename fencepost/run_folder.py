@@ -68,6 +68,13 @@ class RunFolder(msgspec.Struct, frozen=True):
     def log(self) -> Path:
         return self.path / "harness.log"
 
+    def node_log(self, node: str) -> Path:
+        return self.path / "nodes" / node / "node.log"
+
+    def timed_log(self, node: str) -> Path:
+        """Return the path of a node's output during the run, with each line's time on the history's clock."""
+        return self.path / "nodes" / node / "timed.log"
+
     @property
     def versions(self) -> Path:
         return self.path / "versions.json"

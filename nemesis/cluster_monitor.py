@@ -184,7 +184,7 @@ class Monitor:
         self._clocks.see(node, status, middle_ns, error_ns)
         self._counted[node, status.incarnation] = status.counters
         if status.leads:
-            self._see(Leader(status.id, status.term))
+            self._see(Leader.of(status))
 
     def _see(self, leader: Leader) -> None:
         """Record a new leader. Two leaders in one term are a bug in the system, so both are recorded."""
@@ -192,4 +192,5 @@ class Monitor:
         if known is not None and (leader.term < known.term or leader in self._leaders):
             return
         self._leaders.append(leader)
-        self._record(NEMESIS, "info", "leader", value={"node": leader.node, "term": leader.term})
+        counted = {"counted": True} if leader.counted else {}
+        self._record(NEMESIS, "info", "leader", value={"node": leader.node, "term": leader.term, **counted})

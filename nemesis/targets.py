@@ -32,6 +32,12 @@ class NoTargetError(Exception):
 class Leader:
     node: str
     term: int
+    #: Whether `term` is a probe's count, which the service does not know.
+    counted: bool = False
+
+    @staticmethod
+    def of(status: NodeStatus) -> Leader:
+        return Leader(status.id, status.term, status.term_is_counted)
 
 
 def choose(
@@ -92,7 +98,7 @@ async def find_leader(place: Place, nodes: Collection[str], budget_s: float = LE
         best = max(leading, key=lambda answer: answer.term, default=None)
         settled = best is not None and best.term >= max(answer.term for answer in answers)
         if settled or clock() >= deadline:
-            return None if best is None else Leader(best.id, best.term)
+            return None if best is None else Leader.of(best)
         await asyncio.sleep(LEADER_POLL_S)
 
 

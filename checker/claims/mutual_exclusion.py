@@ -16,14 +16,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from checker.explain import two_op_cycles
+from checker.explain import renewals, two_op_cycles
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.faults.exemptions import CLOCK_ERROR, Exemptions, broken_assumption
 from checker.history import History, Operation
 from checker.lock import precedence
-from checker.lock.grant_intervals import PROOFS, LeaseTerms
+from checker.lock.grant_intervals import PROOFS, LeaseTerms, calls_by_grant
 from checker.lock.overlaps import find_overlaps
-from checker.lock.token_order_exclusion import NEVER, Overlap, Undecided
+from checker.lock.token_order_exclusion import NEVER, Hold, Moment, Overlap, Undecided
 from checker.operations import is_shared, thread_of
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ASSUMPTION_BROKEN, ClaimResult, Fault, Finding, Verdict
@@ -156,7 +156,7 @@ def finding(
     tokens = first.token is not None and second.token is not None and first.token != second.token
     known = clash.until < NEVER
     early_s = (clash.until[0] - clash.second.shown[0]) / NANOSECONDS
-    headline, seen = _what_happened(clash, operations, narrator)
+    headline, seen = _what_happened(clash, operations, narrator, terms)
     if broken is not None:
         headline += f"; the assumed clock error of {terms.clock_error:g} was exceeded by {narrator.clock_fault(broken)}"
     until = f"in force until {clash.until[0] / NANOSECONDS:.3f} s at least" if known else "in force"
@@ -194,7 +194,9 @@ def finding(
     return narrator.finding(claim, verdict, headline, roles, key=first.key, data=data)
 
 
-def _what_happened(clash: Overlap, operations: _Cited, narrator: FindingBuilder) -> tuple[str, dict[str, Any]]:
+def _what_happened(
+    clash: Overlap, operations: _Cited, narrator: FindingBuilder, terms: LeaseTerms
+) -> tuple[str, dict[str, Any]]:
     """Return the overlap as its clients saw it, in a sentence and as data.
 
     The search orders grants by token or by feasibility, so `clash.first` need not be the one that was answered first.
@@ -211,9 +213,13 @@ def _what_happened(clash: Overlap, operations: _Cited, narrator: FindingBuilder)
         holders = [_who(one, narrator) for one in (holder, *(operations.at(hold.grant) for hold in clash.beside))]
         sentence = f"{_who(rival, narrator)} acquired {key} while {' and '.join(holders)} held it"
         seen: dict[str, Any] = {"holder": holder.index, "rival": rival.index}
-        lease_end = earlier._replace(given_up=NEVER).over(begun)
-        renewed_later = all(since > later.shown for since, _ in earlier.leases)
-        if lease_end < NEVER and not clash.beside and not renewed_later:
+        lease_end, (before, after) = _lease_at(earlier, begun, later.shown, operations, terms)
+        if cited := [one.index for one in (before, after) if one is not None]:
+            seen["renewals"] = cited
+        if after is not None and lease_end <= later.shown:
+            seen |= {"late_renewal": after.index, "lease_ended_s": lease_end[0] / NANOSECONDS}
+            sentence = f"{_who(holder, narrator)} renewed {key} after losing it to {_who(rival, narrator)}"
+        elif later.shown < lease_end < NEVER and not clash.beside:
             left_s = seen["lease_left_s"] = (lease_end[0] - later.shown[0]) / NANOSECONDS
             left = f"{left_s:.1f} s" if left_s >= 1 else f"{left_s * 1000:.0f} ms" if left_s >= 0.001 else "under 1 ms"
             sentence += f", with {left} of its lease left"
@@ -222,6 +228,20 @@ def _what_happened(clash: Overlap, operations: _Cited, narrator: FindingBuilder)
         sentence = f"{narrator.who(rival)} acquired {key} with the stale token {rival.token}"
         return f"{sentence}, after {narrator.who(holder)} had held it with token {holder.token}", {"stale_token": True}
     return f"{_who(holder, narrator)} and {_who(rival, narrator)} must have held {key} at the same time", {}
+
+
+def _lease_at(
+    hold: Hold, begun: Moment, moment: Moment, operations: _Cited, terms: LeaseTerms
+) -> tuple[Moment, renewals.Renewals]:
+    """Return the end of the lease that a hold had at `moment`, and its renewals before and after that moment."""
+    grant = operations.at(hold.grant)
+    last = max((since[1] for since, _ in hold.leases), default=grant.index)
+    if last <= grant.index:
+        return hold._replace(given_up=NEVER).over(begun), renewals.Renewals(None, None)
+    during = [operations.at(place) for place, one in enumerate(operations.outlines) if grant.index <= one.index <= last]
+    calls = calls_by_grant(during, ("renew",))[grant.index]
+    end = renewals.lease_end(hold, begun, grant, calls, moment[1], terms.clock_error)
+    return end, renewals.around(calls, moment[1])
 
 
 def _who(grant: Operation, narrator: FindingBuilder) -> str:

@@ -79,7 +79,8 @@ class FindingBuilder:
 
     def _circumstances(self, start: int, end: int, faults: Sequence[Fault]) -> list[str]:
         changes = [
-            f"{before.node} -> {after.node} at {after.time_s:.3f} s" + (f" (term {after.term})" if after.term else "")
+            f"{before.node} -> {after.node} at {after.time_s:.3f} s"
+            + (f" (term {after.term})" if after.reported_term else "")
             for before, after in self._timeline.leader_changes()
             if start <= after.index <= end
         ]

@@ -151,6 +151,8 @@ class NodeStatus(msgspec.Struct, frozen=True):
     members: Mapping[str, Member] | None = None
     #: The node's current role, such as primary or replica; None if the system has no roles.
     role: str | None = None
+    #: Whether the system reports no terms, so that `term` only counts the leaders that a probe has seen.
+    term_is_counted: bool = False
 
 
 class Outcome(msgspec.Struct, frozen=True):

@@ -60,6 +60,7 @@ def explain(
     found = violations[number - 1]
     stored = StoredRun(RunFolder.context_of(run))
     explanation = story.explain_finding(*found, events, stored.drawing_options, stored.wire)
+    explanation = story.with_logs(explanation, stored.folder)
     if as_json:
         print_json(asdict(explanation))
         raise Finished(Exit.VIOLATED)
@@ -70,7 +71,7 @@ def explain(
         console.print(line, no_wrap=True, crop=True)
     for step_text in explanation_text.steps(explanation):
         console.print(step_text, highlight=False, markup=False)
-    for step_text in explanation_text.requests(explanation):
+    for step_text in (*explanation_text.logs(explanation), *explanation_text.requests(explanation)):
         console.print(step_text, highlight=False, markup=False, soft_wrap=True)
     console.print()
     for paragraph in explanation.meaning:

@@ -99,7 +99,7 @@ class Progress:
 
     def _leader_text(self) -> str:
         leaders = self._timeline.leaders
-        return f"{leaders[-1].node}, term {leaders[-1].term}" if leaders else "not known"
+        return f"{leaders[-1].node}{leaders[-1].in_term}" if leaders else "not known"
 
     def _fault_text(self) -> str:
         named = (f"{one.kind} of {', '.join(one.targets)}" if one.targets else one.kind for one in self._active())

@@ -14,7 +14,7 @@ from fencepost.atomic_files import write_text
 from fencepost.findings import history_excerpt
 from fencepost.findings.finding import Finding, Size
 from fencepost.findings.violations import Violation
-from fencepost.report import explanation, timeline_drawing
+from fencepost.report import explanation, node_logs, timeline_drawing
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.stored_run import StoredRun
@@ -46,6 +46,7 @@ class Example:
             meaning=tuple(self._told.meaning),
             run=f"{self._run.path.parent.name}/{self._run.path.name}",
             has_cause=self._told.has_cause,
+            logs=tuple(node_logs.as_text(explanation.with_logs(self._told, self._run).logs)),
         )
 
     def write(self, target: RunFolder) -> None:
@@ -69,6 +70,7 @@ def _keep(
             shutil.copy(file, draft.path)
         if run.code.is_dir():
             shutil.copytree(run.code, draft.code)
+        node_logs.copy(run, draft, told.moments)
         if draft.repro.exists():  # the run's own text may be about its other violation
             bug_report.write(draft, results, events)
         write_text(draft.path / "picture.svg", timeline_drawing.svg(told, alone=True))

@@ -95,6 +95,8 @@ class Finding:
     narrower: tuple[Signature, ...] = ()
     #: The other claims that its violations break as a consequence.
     also: tuple[str, ...] = ()
+    #: What the example's nodes logged around the violation, as lines of text.
+    logs: tuple[str, ...] = ()
 
     @property
     def id(self) -> str:
@@ -161,4 +163,5 @@ class Finding:
             tuple(document.get("former_ids", ())),
             tuple(map(Signature.parse, document.get("narrower", ()))),
             tuple(document.get("also", ())),
+            tuple(document.get("logs", ())),
         )

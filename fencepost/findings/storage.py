@@ -5,7 +5,7 @@ findings/f7c1e02a/finding.json    signature, counts per suite run, state
                   picture.svg     a diagram of the best example so far
                   history.jsonl   the part of its history that shows the violation
                   issue.md        the text for an issue tracker
-                  repro.yaml, versions.json, requirements.txt, code/    copied from its run
+                  repro.yaml, versions.json, requirements.txt, code/, nodes/*/*.log    copied from its run
 """
 
 from __future__ import annotations
@@ -130,7 +130,7 @@ def page(finding: Finding) -> str:
 - seen in {seen} of {runs} runs of {escaped(", ".join(finding.scenarios))}
 - this example: {finding.smallest.describe()}
 
-To reproduce it:
+{bug_report.logs(finding.logs)}To reproduce it:
 
     fencepost repro {finding.id}/repro.yaml --times 20
 """

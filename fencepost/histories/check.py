@@ -186,6 +186,7 @@ def about(request: Request) -> report.RunInfo:
         else [f"This report covers only what was recorded: {request.cut_short}."],
         minimums=request.options.coverage,
         wire=() if request.run is None else request.run.wire,
+        folder=None if request.run is None else request.run.folder,
         options=request.options,
         clock_error=request.options.clock_error,
     )

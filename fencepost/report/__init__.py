@@ -22,7 +22,7 @@ from checker.history import Event
 from checker.options import Options
 from checker.verdict import CitedOperation, Finding, Results, Verdict
 from cluster.wire.log import Record
-from fencepost.report import clocks, plot_data, timeline_drawing
+from fencepost.report import clocks, node_logs, plot_data, timeline_drawing
 from fencepost.report import explanation as story
 from fencepost.report.call_pairing import Call, Ending
 from fencepost.report.glossary import CLAIMS, VERDICTS
@@ -30,6 +30,7 @@ from fencepost.report.history_view import HistoryView
 from fencepost.report.key_lanes import Lanes, lanes
 from fencepost.report.leaders import leaders
 from fencepost.report.template_cache import TemplateCache
+from fencepost.run_folder import RunFolder
 from fencepost.stored_results import results_of
 from fencepost.terminal_escaping import escape_controls
 
@@ -58,6 +59,9 @@ class RunInfo:
     #: The options of the check, so that the holds are drawn as they were judged.
     options: Options | None = None
     wire: Sequence[Record] = ()
+    #: The run's directory, for its nodes' logs, and the prefix that leads there from the page.
+    folder: RunFolder | None = None
+    folder_url: str = ""
 
 
 def templates() -> jinja2.Environment:
@@ -86,12 +90,15 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) 
     clock_offsets = clocks.offsets(view.timeline)
     violation = next(iter(story.worst_first(checked)), None)
     explanation = None if violation is None else story.explain(*violation, view, about.wire)
+    if explanation is not None and about.folder is not None:
+        explanation = story.with_logs(explanation, about.folder)
     page = (
         templates()
         .get_template("report.html")
         .render(
             about=about,
             story=explanation,
+            log_rows=[] if explanation is None else _log_rows(explanation),
             severity=severity.headline_of(checked),
             warnings=checked.warnings,
             picture=None if explanation is None else Markup(timeline_drawing.svg(explanation)),
@@ -117,6 +124,13 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) 
         )
     )
     return str(page)
+
+
+def _log_rows(told: story.Explanation) -> list[tuple[int, int, story.Step | None, str, node_logs.Entry | None]]:
+    """Return the steps and the timed log entries in time order, as (time, step number, step, node, entry)."""
+    steps = [(step.time, number, step, "", None) for number, step in enumerate(told.steps, 1)]
+    entries = [(one.time, 0, None, node, one) for node, one in node_logs.merged(told.logs) if one.time is not None]
+    return sorted([*steps, *entries], key=lambda row: row[0]) if entries else []
 
 
 def _plots(

@@ -6,19 +6,22 @@ It needs only one finding and the history, so it works for recorded histories as
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
 from checker import severity
 from checker.claims import catalog
+from checker.explain import renewals
 from checker.history import Event
+from checker.operations import OPEN
 from checker.options import Options
 from checker.promises import EVERYTHING, Promises
+from checker.timeline import Timeline
 from checker.verdict import Finding, Verdict
 from cluster.wire.log import Record
-from fencepost.report import plot_data, suspect_slow_calls
+from fencepost.report import isolation, missing_calls, node_logs, plot_data, suspect_slow_calls
 from fencepost.report.call_pairing import Call, Ending
 from fencepost.report.glossary import MEANING_WITHOUT_LEASE, MEANINGS
 from fencepost.report.history_view import HistoryView
@@ -26,9 +29,10 @@ from fencepost.report.hold_intervals import Grant
 from fencepost.report.leaders import LeadershipPeriod, leaders
 from fencepost.report.phrases import asked_and_answered, describe_fault, headline, lease_left
 from fencepost.report.request_diagram import Diagram, diagram
+from fencepost.run_folder import RunFolder
 from fencepost.stored_results import AnyResults, finding_of, results_of
 
-#: Limits that keep an explanation short.
+#: Limits that keep an explanation short. Calls and faults are never dropped to meet `STEPS_MAX`.
 STEPS_MAX = 8
 FAULTS_MAX = 3
 LEADER_ROWS_MAX = 3
@@ -98,6 +102,12 @@ class Explanation:
     requests: Diagram | None = None
     #: Whether a step names a call that may have caused the violation.
     has_cause: bool = False
+    logs: Sequence[node_logs.Excerpt] = ()
+
+    @property
+    def moments(self) -> list[int]:
+        """The times of the steps, in ns."""
+        return [step.time for step in self.steps]
 
 
 @dataclass(slots=True)
@@ -109,9 +119,14 @@ class _ExplanationBuilder:
     grants: dict[int, Grant]
     end: int
     clock_error: float
+    timeline: Timeline
     #: Whether the history was recorded by the programs themselves, so `node` names a program rather than a server.
     self_recorded: bool = False
     cause: Call | None = None
+    #: The grant that each renewal in `calls` extends, by the renewal's index.
+    renewed: dict[int, Grant] = field(default_factory=dict)
+    #: The renewal that succeeded after its lock was lost, and the time at which the lease before it had ended.
+    late: tuple[Call, int] | None = None
     steps: list[tuple[Step, int]] = field(default_factory=list)
 
     def add_step(self, time: int, what: str, more: str = "", about: int = -1) -> None:
@@ -172,9 +187,24 @@ def explain_finding(
 
 def explain(claim: str, finding: Finding, view: HistoryView, wire: Sequence[Record]) -> Explanation:
     """Explain a finding of a history that has already been read."""
-    calls, last = view.calls, view.end
-    cited = {operation.index for operation in finding.operations}
-    cited |= _origins(finding, calls)
+    cited = {operation.index for operation in finding.operations} | _origins(finding, view.calls)
+    told = _explain_calls(claim, finding, view, wire, cited)
+    if missing := missing_calls.of(claim, finding, set(told.cited), view):
+        return _explain_calls(claim, finding, view, wire, cited | missing)
+    return told
+
+
+def with_logs(told: Explanation, folder: RunFolder) -> Explanation:
+    """Return the explanation with what the nodes of the run in `folder` logged around its steps."""
+    faults = [(bar.start, bar.end) for row in told.rows for bar in row.bars if bar.kind is Kind.FAULT]
+    return replace(told, logs=node_logs.around(folder, told.moments, faults))
+
+
+def _explain_calls(
+    claim: str, finding: Finding, view: HistoryView, wire: Sequence[Record], given: Collection[int]
+) -> Explanation:
+    """Explain a finding with the calls at the `given` indexes, their renewals and a likely cause."""
+    calls, last, cited = view.calls, view.end, set(given)
     data = finding.data
     # The cited grants are copied, because the explanation adjusts their ends.
     grants = [replace(one) if one.index in cited else one for one in view.grants]
@@ -184,6 +214,7 @@ def explain(claim: str, finding: Finding, view: HistoryView, wire: Sequence[Reco
         {one.index: one for one in grants if one.index in cited},
         last,
         view.options.clock_error,
+        view.timeline,
         claim == "alone",
     )
     if scene.self_recorded:  # what matters is how long the programs kept working
@@ -192,13 +223,18 @@ def explain(claim: str, finding: Finding, view: HistoryView, wire: Sequence[Reco
     if {"operations", "in_force_until_s"} <= data.keys():
         # A finding also cites grants that came before its two overlapping ones, or that were held beside them.
         scene.grants = dict(sorted(scene.grants.items(), key=lambda item: item[0] not in data["operations"][-2:]))
+    _add_renewals(scene, finding, calls)
+    cited |= scene.renewed.keys()
     both = _both(list(scene.grants.values())) if claim in _AT_ONCE else None
     if both is not None:
         # The second holder relied on the lock during the overlap, even if its own lease may have started long before.
         second = list(scene.grants.values())[1]
         second.in_force_until = max(second.in_force_until, both[1])
     _operations(scene, finding, both)
-    cause = _cause(claim, scene, both, calls, grants)
+    cause = None if scene.late else _cause(claim, scene, both, calls, grants)
+    if scene.late and both:  # the first client held the lock again only from its renewal on
+        again = _ended(scene.late[0])
+        both = (again, both[1]) if again < both[1] else None
     if cause is not None and cause.call.invoke.index not in cited:
         cited.add(cause.call.invoke.index)
         scene.calls.append(cause.call)
@@ -207,11 +243,7 @@ def explain(claim: str, finding: Finding, view: HistoryView, wire: Sequence[Reco
     if claim == "available":
         _add_last_holder(scene)
     start, end = _frame(scene, both)
-    faults = [
-        fault
-        for fault in plot_data.faults(view.timeline)
-        if fault.state != "skipped" and fault.start <= end and (fault.healed is None or fault.healed >= start)
-    ]
+    faults = _nearest(plot_data.faults(view.timeline), start, end, end if both is None else both[0])
     reigns = [reign for reign in leaders(view.timeline, last) if reign.time <= end and reign.end >= start]
     for position, fault in enumerate(faults[:FAULTS_MAX]):
         what = fault.cut_off or describe_fault(fault.kind, fault.targets, fault.shape).rstrip(".")
@@ -247,8 +279,55 @@ def explain(claim: str, finding: Finding, view: HistoryView, wire: Sequence[Reco
         _meaning(claim, data),
         sorted(cited),
         diagram(finding, view.events, wire),
-        has_cause=cause is not None,
+        has_cause=cause is not None or scene.late is not None,
     )
+
+
+def _nearest(faults: Sequence[plot_data.Fault], start: int, end: int, moment: int) -> list[plot_data.Fault]:
+    """Return the faults between `start` and `end`. The first `FAULTS_MAX` include those active at `moment`."""
+    faults = [one for one in faults if one.state != "skipped"]
+    within = [one for one in faults if one.start <= end and (one.healed is None or one.healed >= start)]
+    shown = sorted(within, key=lambda one: not one.covers(moment))[:FAULTS_MAX]
+    return sorted(within, key=lambda one: one not in shown)
+
+
+def _add_renewals(scene: _ExplanationBuilder, finding: Finding, calls: Sequence[Call]) -> None:
+    """Add the renewals that kept each cited grant in force until the last one was seen, or confirmed it after that."""
+    named = {one.index for one in finding.operations if one.f in ("acquire", "inspect")}
+    acquires = [call for call in scene.calls if call.invoke.index in named]
+    seen = max((call.completion.index for call in acquires if call.completion is not None), default=-1)
+    cited = {call.invoke.index for call in scene.calls}
+    for grant in scene.grants.values():
+        if grant.lease is not None and grant.renewals and not scene.self_recorded:
+            before, after = renewals.around(grant.renewals, seen)
+            # The last holder's later renewals add nothing: its grant is the violation.
+            needed = [before, after if grant.start < max(map(_ended, acquires), default=0) else None]
+            needed += [one for one in grant.renewals if one.index in cited and one.outcome == "ok"]
+            scene.renewed |= {one.index: grant for one in needed if one is not None}
+    scene.calls += [call for call in calls if call.invoke.index in scene.renewed and call.invoke.index not in cited]
+    for call in scene.calls:
+        if call.invoke.index == finding.data.get("late_renewal"):
+            scene.late = call, round(finding.data["lease_ended_s"] * 1e9)
+
+
+def _ended(call: Call) -> int:
+    """Return the time in ns of a call's reply, or of its invocation if it got none."""
+    return call.invoke.time if call.completion is None else call.completion.time
+
+
+def _renewal_step(scene: _ExplanationBuilder, call: Call, grant: Grant) -> None:
+    """Add the step of a successful renewal: the node that confirmed it, and what was wrong at that moment."""
+    time, lease_ms = _ended(call), call.asked("lease_ms")
+    reply = call.completion or call.invoke
+    node, late = reply.node or call.invoke.node, scene.late is not None and call is scene.late[0]
+    what = f"Client {call.client} renews {grant.key}{' after losing it' * late}"
+    more = "" if lease_ms is None else f", for {_seconds(lease_ms * 1_000_000)}"
+    more += f", and {node} confirms it" if node else ", and the renewal succeeds"
+    if node and isolation.was_cut_off(node, call.invoke.index, reply.index, scene.timeline):
+        more += " while it is cut off"
+    rivals = [one for one in scene.grants.values() if one.key == grant.key and grant.start < one.start < time]
+    taken = f" Client {rivals[-1].client} has been granted the lock by now." if rivals and not late else ""
+    scene.add_step(time, what, f"{more}.{taken}", call.invoke.index)
 
 
 def _meaning(claim: str, data: Mapping[str, Any]) -> Sequence[str]:
@@ -289,9 +368,10 @@ def _both(grants: Sequence[Grant]) -> tuple[int, int] | None:
 def _operations(scene: _ExplanationBuilder, finding: Finding, both: tuple[int, int] | None) -> None:
     roles = {operation.index: operation.role for operation in finding.operations}
     earlier: Grant | None = None
-    for call in sorted(
-        scene.calls, key=lambda call: call.invoke.time if call.completion is None else call.completion.time
-    ):
+    for call in sorted(scene.calls, key=_ended):
+        if call.invoke.index in scene.renewed:
+            _renewal_step(scene, call, scene.renewed[call.invoke.index])
+            continue
         grant = scene.grants.get(call.invoke.index)
         client = f"Client {call.client}"
         if grant is None:
@@ -304,10 +384,10 @@ def _operations(scene: _ExplanationBuilder, finding: Finding, both: tuple[int, i
         where = ""
         if grant.node:
             where = f" ({grant.node})" if scene.self_recorded else f" from {grant.node}"
-        again = both is not None and earlier is not None
+        again = both is not None and earlier is not None and not scene.late and grant.start <= both[0]
         number = f" It is token {grant.token}." if grant.fenced else ""
         still = ""
-        if both is not None and earlier is not None and grant.start == both[0]:
+        if again and both is not None and earlier is not None and grant.start == both[0]:
             still = f" Client {earlier.client} still holds it{lease_left(finding)}."
         scene.add_step(
             grant.start,
@@ -317,10 +397,15 @@ def _operations(scene: _ExplanationBuilder, finding: Finding, both: tuple[int, i
         )
         if earlier is None and grant in list(scene.grants.values())[:2]:
             earlier = grant
+    if scene.late is not None:
+        scene.add_step(scene.late[1], f"Client {scene.late[0].client}'s lease expires", ".", END_OF_FIRST)
+        return
     if both is None or earlier is None or earlier.in_force_until > both[1]:
         return
     if scene.self_recorded or earlier.lease is not None or (earlier.released and earlier.in_force_until < scene.end):
-        whole = None if earlier.lease is None else earlier.invoked + int(earlier.lease * (1 - scene.clock_error))
+        renewal = renewals.around(earlier.renewals, OPEN).before
+        since, lease = (earlier.invoked, earlier.lease) if renewal is None else (renewal.invoke.time, renewal.lease_ns)
+        whole = None if lease is None or earlier.lease is None else since + int(lease * (1 - scene.clock_error))
         released = scene.self_recorded or whole is None or earlier.in_force_until < whole
         client = f"Client {earlier.client}"
         over = f"{client} releases {earlier.key}" if released else f"{client}'s lease expires"
@@ -366,11 +451,11 @@ def _frame(scene: _ExplanationBuilder, both: tuple[int, int] | None) -> tuple[in
 
 
 def _chosen_steps(steps: list[tuple[Step, int]]) -> list[tuple[Step, int]]:
-    """Return at most `STEPS_MAX` steps in time order, dropping fault and leader steps first."""
+    """Return the steps in time order, without the last leader steps if there are more than `STEPS_MAX`."""
     ordered = sorted(steps, key=lambda pair: pair[0].time)
-    spare = [pair for pair in ordered if pair[1] <= -10]
-    dropped = spare[len(spare) - max(0, len(ordered) - STEPS_MAX) :] if len(ordered) > STEPS_MAX else []
-    return [pair for pair in ordered if pair not in dropped][:STEPS_MAX]
+    leading = [pair for pair in ordered if pair[1] <= -100]
+    dropped = leading[max(0, len(leading) - (len(ordered) - STEPS_MAX)) :]
+    return [pair for pair in ordered if pair not in dropped]
 
 
 def _fault_rows(faults: Sequence[plot_data.Fault], last: int, numbers: Mapping[int, int]) -> list[Row]:
@@ -418,12 +503,19 @@ def _client_rows(scene: _ExplanationBuilder, numbers: Mapping[int, int]) -> list
             token = f", token {grant.token}" if grant.fenced else ""
             too = any(other.key == grant.key and other.start <= grant.start < other.in_force_until for other in drawn)
             text = f"holds {grant.key}{' too' * too}{token}"
-            end = max(grant.in_force_until, grant.start)
+            lost = scene.late is not None and scene.renewed.get(scene.late[0].invoke.index) is grant
+            end = max(scene.late[1] if scene.late and lost else grant.in_force_until, grant.start)
             bar = Bar(Kind.HELD, grant.start, end, text, step, numbers.get(END_OF_FIRST) if grant is first else None)
-            drawn.append(grant)
+            drawn.append(replace(grant, in_force_until=end))
+        elif scene.late is not None and call is scene.late[0] and invoke.index in scene.renewed:
+            end = max(scene.renewed[invoke.index].in_force_until, _ended(call))
+            bar = Bar(Kind.HELD, _ended(call), end, f"renews {invoke.key}, and holds it again", step)
+        elif invoke.index in scene.renewed:
+            bar = Bar(Kind.CALL, invoke.time, _ended(call), "renews", step)
         else:
             end = scene.end if call.completion is None else call.completion.time
             bar = Bar(Kind.CALL, invoke.time, end, asked_and_answered(call), step)
         # A late releaser often reacquires at once. In one row, one bar's label would hide the other's.
-        rows.setdefault((call.client, call is scene.cause), []).append(bar)
+        apart = call is scene.cause or (bar.kind is Kind.CALL and invoke.index in scene.renewed)
+        rows.setdefault((call.client, apart), []).append(bar)
     return [Row(f"client {process}", tuple(bars), where[process]) for (process, _), bars in rows.items()]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from fencepost.report import timeline_drawing
+from fencepost.report import node_logs, timeline_drawing
 from fencepost.report.explanation import Explanation
 from fencepost.terminal_escaping import indented
 
@@ -15,9 +15,15 @@ def lines(story: Explanation, width: int) -> Iterator[str]:
     yield ""
     yield from (line.plain.rstrip()[:width] for line in timeline_drawing.lines(story, width))
     yield from steps(story)
+    yield from logs(story)
     yield from requests(story)
     yield ""
     yield from story.meaning
+
+
+def logs(story: Explanation) -> Iterator[str]:
+    if story.logs:
+        yield from ("", "What the nodes logged:", *node_logs.as_text(story.logs))
 
 
 def requests(story: Explanation) -> Iterator[str]:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from checker.history import Event
-from checker.operations import readable_operations
+from checker.operations import Operation, readable_operations
 from checker.options import Options
 from checker.timeline import Timeline
 from fencepost.report.call_pairing import Call, calls_of
@@ -23,6 +23,7 @@ class HistoryView:
     calls: Sequence[Call]
     grants: Sequence[Grant]
     end: int
+    operations: Sequence[Operation] = ()
 
     @staticmethod
     def of(events: Sequence[Event], options: Options) -> HistoryView:
@@ -30,4 +31,4 @@ class HistoryView:
         operations, timeline = readable_operations(events), Timeline.of(events)
         end = max((event.time for event in events), default=0)
         grants = grants_of(operations, timeline, options, end)
-        return HistoryView(events, options, timeline, calls_of(operations, timeline), grants, end)
+        return HistoryView(events, options, timeline, calls_of(operations, timeline), grants, end, operations)

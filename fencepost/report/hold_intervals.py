@@ -25,7 +25,7 @@ class Grant:
     The client got the grant at `start`, certainly held it until `in_force_until`, and may have relied on it until
     `believed`. `end` is `in_force_until` clipped for drawing. `released` is the outcome of the grant's last release.
     `token` is a fencing token if `fenced` is true, and otherwise just an identifier. `red` marks a grant that is part
-    of a violation.
+    of a violation. `renewals` are the calls that tried to renew it.
     """
 
     key: str
@@ -43,6 +43,7 @@ class Grant:
     red: bool = False
     row: int = 0
     fenced: bool = True
+    renewals: Sequence[Operation] = ()
 
 
 def grants_of(operations: Sequence[Operation], timeline: Timeline, options: Options, end: int) -> list[Grant]:
@@ -62,7 +63,7 @@ def grants_of(operations: Sequence[Operation], timeline: Timeline, options: Opti
 def _grants_of_key(
     operations: Sequence[Operation], terms: LeaseTerms, promises: Promises, timeline: Timeline, end: int
 ) -> Iterator[Grant]:
-    holds, releases = by_time(operations, terms), calls_by_grant(operations, ("release",))
+    holds, calls = by_time(operations, terms), calls_by_grant(operations, ("release", "renew"))
     clashes = _clashes(operations, holds, terms, promises)
     red = {hold.grant for clash in clashes for hold in (clash.first, clash.second, *clash.beside)}
     # A waiter's lease starts late, so a clash can prove a longer hold than its own calls do.
@@ -70,7 +71,7 @@ def _grants_of_key(
     repeated = set() if promises.several or promises.tokens == "none" else _repeated_tokens(operations, holds)
     for hold in holds:
         acquire = operations[hold.grant]
-        own = releases[acquire.index]
+        own = [one for one in calls[acquire.index] if one.f == "release"]
         until = proven.get(hold.grant, hold.over(hold.asked))[0]
         drawn = max(hold.shown[0], min(until, end))
         latest = hold.over(hold.shown)[0] if own or terms.endless or acquire.lease_ns is not None else end
@@ -89,6 +90,7 @@ def _grants_of_key(
             in_force_until=min(until, end) if terms.endless else until,
             red=hold.grant in red or acquire.token in repeated,
             fenced=acquire.token is not None,
+            renewals=tuple(one for one in calls[acquire.index] if one.f == "renew"),
         )
 
 

@@ -11,7 +11,7 @@ from checker.timeline import NANOSECONDS, Timeline
 class LeadershipPeriod:
     """A period of leadership, in ns: from when a node was seen as leader until a leader of another term was seen.
 
-    Simultaneous leaders are drawn in different rows.
+    Simultaneous leaders are drawn in different rows. `term` is None unless the service reported it.
     """
 
     time: int
@@ -26,7 +26,7 @@ def leaders(timeline: Timeline, last: int) -> list[LeadershipPeriod]:
 
     Two leaders in one term are a bug, so neither ends the other's period.
     """
-    seen = [(round(one.time_s * NANOSECONDS), one.node, one.term) for one in timeline.leaders]
+    seen = [(round(one.time_s * NANOSECONDS), one.node, one.reported_term) for one in timeline.leaders]
     ends: list[int] = []
     reigns = []
     for position, (time, node, term) in enumerate(seen):

@@ -15,6 +15,7 @@ from msgspec import structs
 from checker.history import NEMESIS, Event
 from checker.timeline import Timeline
 from checker.verdict import Finding
+from fencepost.report.call_pairing import pair
 
 #: A longer diagram would be unreadable.
 LINES_MAX = 60
@@ -41,8 +42,11 @@ def diagram_lines(events: Sequence[Event], finding: Finding) -> list[Line]:
     """
     cited = {operation.index: operation.token for operation in finding.operations}
     tokens = set(cited.values()) - {None}
+    renewals = [call for call in pair(events) if call.invoke.index in finding.data.get("renewals", ())]
+    cited = {call.invoke.index: None for call in renewals} | cited
     first = min(cited, default=0)
     last = max((operation.end or operation.index for operation in finding.operations), default=len(events) - 1)
+    last = max([last, *(call.completion.index for call in renewals if call.completion is not None)])
     diagram: list[Line] = []
     open_calls: dict[int | str, Event] = {}
     timeline = Timeline.of(events)
@@ -147,7 +151,7 @@ def _call(invoke: Event, end: Event, settled: int | None, *, marked: bool) -> li
 
 def _notes(timeline: Timeline) -> dict[int, tuple[str, str]]:
     """Return the column and the text of the note on each leader and fault, by history position."""
-    notes = {leader.index: (leader.node, f"leads, term {leader.term}") for leader in timeline.leaders}
+    notes = {leader.index: (leader.node, f"leads{leader.in_term}") for leader in timeline.leaders}
     for fault in timeline.logged:
         for index, action in ((fault.injected_at, "injected"), (fault.healed_at, "healed")):
             if index is not None:

@@ -78,6 +78,8 @@ def _overlap(finding: Finding, timeline: Timeline) -> str | None:
     holder, rival = clients.get(data.get("holder", -1)), clients.get(data.get("rival", -1))
     if holder is None or rival is None:
         return None
+    if "late_renewal" in data:
+        return f"Client {holder} renewed {finding.key} after losing it to client {rival}"
     if holder == rival:
         return f"Client {rival} acquired {finding.key} again while it still held it{lease_left(finding)}"
     return f"Client {rival} acquired {finding.key} while client {holder} held it{lease_left(finding)}"

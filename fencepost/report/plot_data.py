@@ -7,8 +7,9 @@ from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from checker import verdict
 from checker.timeline import Timeline
-from checker.verdict import describe_cuts
+from fencepost.report import isolation
 from fencepost.report.call_pairing import Call, Ending
 from fencepost.report.key_lanes import Lane
 
@@ -116,19 +117,33 @@ class Fault:
     #: Which node explicit cuts have cut off, in words; None if the shape or the targets say it.
     cut_off: str | None = None
 
+    def covers(self, time: int) -> bool:
+        """Return whether the fault was active at `time`, in ns."""
+        return self.start <= time and (self.healed is None or time <= self.healed)
+
 
 def faults(timeline: Timeline) -> list[Fault]:
     """Return the faults in order of their start."""
-    found, cuts = [], {one.id: one.cuts for one in timeline.faults if one.kind == "partition"}
+    found, partitions = [], {one.id: one for one in timeline.faults if one.kind == "partition"}
     for one in timeline.logged:
         detail = dict(timeline.details.get(one.id, {}))
         shape = str(detail.pop("shape", None) or "")
         evidence = "; then: ".join(filter(None, (one.evidence, one.healing_evidence)))
         state = "took effect" if one.injected else "skipped" if one.skipped else "not confirmed"
         targets = ", ".join(one.targets)
-        words = format_value(detail), evidence, state, describe_cuts(cuts.get(one.id, ()), one.targets)
+        cut_off = _cut_off(partitions[one.id], timeline) if one.id in partitions else None
+        words = format_value(detail), evidence, state, cut_off
         found.append(Fault(one.id, one.kind, one.start_ns, one.end_ns, targets, shape, *words))
     return found
+
+
+def _cut_off(partition: verdict.Fault, timeline: Timeline) -> str | None:
+    """Say which nodes a partition cut off, unless its targets say that."""
+    nodes = isolation.isolated(partition, timeline)
+    several = (
+        f"{' and '.join(nodes)} are cut off from the majority" if 1 < len(nodes) < len(partition.targets) else None
+    )
+    return verdict.describe_cuts(partition.cuts, partition.targets) or several
 
 
 def format_value(value: Any) -> str:

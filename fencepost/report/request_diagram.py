@@ -109,6 +109,8 @@ def diagram(finding: Finding | Mapping[str, Any], events: Sequence[Event], wire:
         granted[-CONTEXT_CALLS - 1] if len(granted) > CONTEXT_CALLS else min((c.invoke.time for c in calls), default=0)
     )
     end = (max(one.completed_s or one.invoked_s for one in cited) + 1e-6) * NANOSECONDS
+    renewals = [call for call in calls if call.invoke.index in finding.data.get("renewals", ())]
+    end = max([end, *(call.completion.time for call in renewals if call.completion is not None)])
     rows = [*_call_rows(seen, calls), *_message_rows(seen, wire, key), *_fault_rows(seen)]
     rows = _folded(sorted((row for row in rows if start <= row.time <= end), key=lambda row: row.time))
     if not any(row.arrow for row in rows):

@@ -20,12 +20,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine
-from contextlib import closing
+from contextlib import closing, nullcontext
 from typing import Any
 
 from checker.history import Event, EventType, HistoryWriter, Recorder
 from cluster.errors import PlaceError
 from fencepost.run_folder import RunFolder
+from fencepost.runs import log_stamps
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results import node_evidence
 from fencepost.runs.service_under_test import Service
@@ -105,8 +106,10 @@ class Run:
             recording = RecordedPhases(
                 self._scenario, self.service, self._interrupts, self._recorder(writer), clock, ledger
             )
+            stamping = log_stamps.following(self.service.place, self._folder, clock, own=self.service.owns_nodes)
             try:
-                await recording.run()
+                async with stamping if self._keeps else nullcontext():
+                    await recording.run()
             finally:
                 self.resolved = recording.faults()
 

@@ -155,7 +155,7 @@
           bar(context, x(fault.start, width), x(fault.end, width), row * LANE + 3, LANE - 6, kindColour(fault.kind, skipped ? 0.25 : theme.dark ? 0.45 : 0.32), [[fault.shape, fault.targets].filter(Boolean).join(": "), fault.targets, fault.shape], theme.ink);
         }
         data.leaders.forEach((leader) => {
-          bar(context, x(leader.time, width) + 0.5, x(leader.end, width) - 0.5, (faultKinds.length + leader.row) * LANE + 3, LANE - 6, nodeColour(leader.node), [`${leader.node} · term ${leader.term}`, leader.node], theme["bar-ink"]);
+          bar(context, x(leader.time, width) + 0.5, x(leader.end, width) - 0.5, (faultKinds.length + leader.row) * LANE + 3, LANE - 6, nodeColour(leader.node), [leader.term === null ? leader.node : `${leader.node} · term ${leader.term}`, leader.node], theme["bar-ink"]);
         });
         context.fillStyle = theme.soft; context.textAlign = "left";
         const shown = data.phases.filter((phase) => phase.name !== "end" && phase.time > 0.005 * END);
@@ -173,7 +173,7 @@
       }
       if (row < this.rows) {
         const leader = data.leaders.filter((one) => one.row === row - faultKinds.length && one.time <= time).pop();
-        return leader && `${leader.node} leads in term ${leader.term}\nsince ${precise(leader.time)}`;
+        return leader && `${leader.node} leads${leader.term === null ? "" : ` in term ${leader.term}`}\nsince ${precise(leader.time)}`;
       }
       return null;
     },

@@ -27,6 +27,7 @@ from fencepost.findings import accepted
 from fencepost.findings import storage as findings
 from fencepost.findings.accepted import Accepted
 from fencepost.findings.finding import Finding, State
+from fencepost.report import node_logs
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.store.index import Run
@@ -83,6 +84,8 @@ class Pages:
             "/runs": self.runs,
             "/runs/{scenario}/{time}/{file}": self.file,
             "/runs/{scenario}/{time}/cases/{case}/{file}": self.file,
+            "/runs/{scenario}/{time}/nodes/{node}/{file}": self.file,
+            "/runs/{scenario}/{time}/cases/{case}/nodes/{node}/{file}": self.file,
             "/live": self.live,
         }
         # Reports ask for an icon, as pages without one do.
@@ -183,8 +186,8 @@ class Pages:
 
     async def file(self, request: Request) -> Response:
         run = self._runs.named(f"{request.path_params['scenario']}/{request.path_params['time']}")
-        name = request.path_params["file"]
-        if run is None or name not in FILES:
+        name, node = request.path_params["file"], request.path_params.get("node")
+        if run is None or (node is None and name not in FILES):
             raise HTTPException(404)
         folder = RunFolder(self._store / run.folder)
         if (case := request.path_params.get("case")) is not None:
@@ -192,8 +195,8 @@ class Pages:
             if case not in cases:
                 raise HTTPException(404)
             folder = cases[case]
-        path = folder.path / name
-        if not path.is_file() or path.is_symlink():
+        path = folder.path / name if node is None else node_logs.files(folder).get(node)
+        if path is None or path.name != name or not path.is_file() or path.is_symlink():
             raise HTTPException(404)
         if name == "report.html":  # it has its own content security policy
             return FileResponse(path, media_type="text/html")

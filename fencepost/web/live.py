@@ -47,7 +47,7 @@ def progress(run: Run, folder: RunFolder) -> Progress:
     recent = sum(event.type == "ok" and event.time / NANOSECONDS > at_s - RATE_WINDOW_S for event in events)
     rate = recent / max(1.0, min(RATE_WINDOW_S, at_s))
     phase = timeline.phases[-1].name if timeline.phases else "start"
-    leader = f"{timeline.leaders[-1].node} leads, term {timeline.leaders[-1].term}" if timeline.leaders else ""
+    leader = f"{timeline.leaders[-1].node} leads{timeline.leaders[-1].in_term}" if timeline.leaders else ""
     return Progress(run, at_s, _limit_s(folder), phase, rate, leader, timeline.faults)
 
 

@@ -85,7 +85,7 @@ class ProcessFaults(ABC):
             raise Skipped(f"nothing to {self.kind}: {self._describe({node: states[node] for node in chosen})}")
         detail: dict[str, object] = {"target": target if isinstance(target, str) else list(target)}
         if leader is not None:
-            detail["leader"] = {"node": leader.node, "term": leader.term}
+            detail["leader"] = {"node": leader.node} | ({} if leader.counted else {"term": leader.term})
         if left_out := [node for node in chosen if node not in targets]:
             detail["left_out"] = self._describe({node: states[node] for node in left_out})
         explicit = replace(planned.spec, target=targets)

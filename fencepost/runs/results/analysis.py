@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import logging
+import os
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from checker.history import Event
@@ -81,6 +83,7 @@ def run_info(outcome: Outcome) -> report.RunInfo:
         expectation=_expectation(outcome),
         minimums=scenario.coverage,
         wire=stored.wire,
+        folder=outcome.folder,
         options=options,
         clock_error=scenario.clock_error,
     )
@@ -96,6 +99,8 @@ def _expectation(outcome: Outcome) -> str | None:
 
 def write_report(path: Path, events: Sequence[Event], results: dict[str, object], about: report.RunInfo) -> str | None:
     """Write the HTML report. A failure must not change the verdict, so log it and return its description."""
+    if about.folder is not None:
+        about = replace(about, folder_url=f"{os.path.relpath(about.folder.path, path.parent)}/")
     try:
         write_text(path, report.render(events, results, about))
     except Exception as problem:

@@ -8,7 +8,7 @@ from typing import Any
 
 from checker.history import Event
 from fencepost.atomic_files import write_text
-from fencepost.report import explanation
+from fencepost.report import explanation, node_logs
 from fencepost.report.explanation import Step
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
@@ -23,13 +23,18 @@ def write(folder: RunFolder, results: Mapping[str, Any], events: Sequence[Event]
     for violation in explanation.worst_first(results)[:1]:
         stored = StoredRun(folder)
         told = explanation.explain_finding(*violation, events, stored.drawing_options, stored.wire)
-        write_text(folder.issue, "\n".join(_lines(folder, told)) + "\n")
+        write_text(folder.issue, "\n".join(_lines(folder, explanation.with_logs(told, folder))) + "\n")
 
 
 def steps(explanation: Sequence[Step]) -> str:
     """Return the steps of an explanation as a numbered Markdown list."""
     lines = (f"{step.time / 1e9:.3f} s: **{escaped(step.what)}**{escaped(step.more)}" for step in explanation)
     return "\n".join(f"{number}. {line}" for number, line in enumerate(lines, 1))
+
+
+def logs(lines: Sequence[str]) -> str:
+    """Return a Markdown section with the lines of `node_logs.as_text`, if any. Nothing can end an indented block."""
+    return "".join(["## What the nodes logged\n\n", *(f"    {line}\n" for line in lines), "\n"]) if lines else ""
 
 
 def escaped(text: str) -> str:
@@ -42,7 +47,8 @@ def _lines(folder: RunFolder, explanation: explanation.Explanation) -> Iterator[
     subject, recorded = folder.subject(), folder.recorded()
     yield f"# {escaped(f'{subject.release}: {explanation.headline}' if subject else explanation.headline)}\n"
     happened = steps(explanation.steps)
-    yield f"Violated guarantee: `{explanation.claim}`.\n\n## What happened\n\n{happened}\n\n## Versions\n"
+    yield f"Violated guarantee: `{explanation.claim}`.\n\n## What happened\n\n{happened}\n"
+    yield logs(node_logs.as_text(explanation.logs)) + "## Versions\n"
     facts = {
         "Tested": subject and subject.label,
         "Commit": subject and subject.commit,

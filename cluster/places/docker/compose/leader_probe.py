@@ -1,7 +1,8 @@
 """Finds the leader among a user's containers with their `leader:` probe, which asks each node whether it leads.
 
-The probe reports no terms, so terms are counted here: one begins when a node starts to claim leadership. A deposed
-leader that has not noticed yet keeps its older term, and so loses to its successor.
+Unless its pattern has a group named `term`, the probe reports no terms, so they are counted here: one begins when a
+node starts to claim leadership. A deposed leader that has not noticed yet keeps its older term, and so loses to its
+successor.
 """
 
 from __future__ import annotations
@@ -51,11 +52,14 @@ class LeaderTracker:
         outcome = "succeeded" if succeeded else "failed"
         self._last_answer = f"on {node} it {outcome} with {redact_bytes(output)[:ANSWER_BYTES_SHOWN]!r}"
         pattern = self.probe.match.replace("{node}", re.escape(node))
-        if not succeeded or re.search(pattern, output.decode(errors="replace")) is None:
+        if not succeeded or (found := re.search(pattern, output.decode(errors="replace"))) is None:
             self._claims.pop(node, None)
+        elif re.fullmatch("[0-9]{1,18}", term := found.groupdict().get("term") or ""):
+            self._term = max(self._term, int(term), 1)
+            return NodeStatus(node, 0, int(term), True, None)
         elif node not in self._claims or self._has_outlasted_successor(node):
             self._claims[node] = self._term = self._term + 1
-        return NodeStatus(node, 0, self._claims.get(node, 0), node in self._claims, None)
+        return NodeStatus(node, 0, self._claims.get(node, 0), node in self._claims, None, term_is_counted=True)
 
     def problem(self) -> str | None:
         """Describe a probe that was used but never found a leader, which suggests a mistake in it; else None."""

@@ -1,0 +1,81 @@
+"""Finds the calls without which a finding's own calls would not be a violation.
+
+A finding cites the calls that contradict each other, given the rest of the history. Sometimes the rest matters: two
+grants whose replies crossed overlap only because a third one leaves no room for the other order. A reader who checks
+the cited calls alone would then find nothing wrong. So they are checked here in the same way, and if they pass, the
+fewest calls are added that make them fail again.
+
+A grant is added together with its renewals and its release. Without them it could overlap where it never did.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
+
+import msgspec
+
+import checker
+from checker import minimal_counterexample
+from checker.claims import leases, linearizable
+from checker.claims.catalog import EXCLUSION
+from checker.history import NEMESIS, HistoryError
+from checker.lock.grant_intervals import calls_by_grant
+from checker.operations import Operation
+from checker.verdict import Finding, Verdict
+from fencepost.report.history_view import HistoryView
+
+#: The grants nearest to the finding that are tried. Each costs one check of at most that many grants.
+GRANTS_MAX = 40
+#: The claims that a set of calls violates whatever else happened. A lock that is stuck or late is not such a case.
+_CLAIMS = frozenset((*EXCLUSION, linearizable.CLAIM, leases.CLAIM)).intersection(checker.CLAIMS)
+
+
+def of(claim: str, finding: Finding, cited: Collection[int], view: HistoryView) -> set[int]:
+    """Return the indexes of the calls that must be added to the `cited` ones for them to violate the claim."""
+    if claim not in _CLAIMS or not finding.operations or finding.data.get("kind") == "late":
+        return set()
+    own = [one for one in view.operations if one.index in cited]
+    faults = [event for event in view.events if event.process == NEMESIS]
+    options = replace(view.options, coverage={}, plan=None, evidence=None)
+    named = {one.index for one in finding.operations}
+
+    def violates(groups: Iterable[Sequence[Operation]]) -> bool:
+        calls = [*own, *(one for group in groups for one in group)]
+        kept = {event.index: event for one in calls for event in (one.invoke, one.completion) if event is not None}
+        events = sorted([*faults, *kept.values()], key=lambda event: event.index)
+        try:
+            part = [msgspec.structs.replace(event, index=index) for index, event in enumerate(events)]
+            found = checker.check(part, [claim], options).claims[claim].findings
+        except HistoryError:
+            return False
+        invalid = (one for one in found if one.verdict is Verdict.INVALID)
+        return any(events[call.index].index in named for one in invalid for call in one.operations)
+
+    if violates(()):
+        return set()
+    keys = {one.key for one in own}
+    related = [one for one in view.operations if one.key in keys]
+    if claim == linearizable.CLAIM:
+        if finding.key is None:
+            related = list(view.operations)
+        part = None
+        if len(related) <= minimal_counterexample.OPERATIONS_MAX_FOR_PARTS:
+            part = minimal_counterexample.smallest(related, list(cited), several_keys=finding.key is None)
+        return {one.index for one in part or ()} - set(cited)
+    groups = _nearest_grants(related, named)
+    if not violates(groups):
+        return set()
+    for group in reversed(groups):
+        if violates(fewer := [other for other in groups if other is not group]):
+            groups = fewer
+    return {one.index for group in groups for one in group} - set(cited)
+
+
+def _nearest_grants(operations: Sequence[Operation], named: Collection[int]) -> list[list[Operation]]:
+    """Return the calls of each grant near the positions in `named`, and each call of no known grant, nearest first."""
+    used = calls_by_grant(operations)
+    of_grants = {one.index for calls in used.values() for one in calls}
+    first = [one for one in operations if one.index not in of_grants and one.outcome != "fail"]
+    first.sort(key=lambda one: min(abs(end - index) for index in named for end in (one.index, one.end)))
+    return [[one, *used.get(one.index, ())] for one in first[:GRANTS_MAX]]

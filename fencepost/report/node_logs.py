@@ -1,0 +1,220 @@
+"""Selects what the nodes logged around a violation.
+
+The lines come from `timed.log`. A run of an earlier release has only `node.log`, without times, so its last lines are
+shown instead. A stack trace counts as one entry. A node that is cut off or whose peer was killed logs connection errors
+by the hundred, and they would crowd out the lines that matter, so those that occur during a fault are set aside.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import shutil
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+
+from cluster.plurals import counted
+from fencepost.run_folder import RunFolder
+from fencepost.terminal_escaping import escape_controls
+
+#: Limits on what is shown of one node: entries, lines of a stack trace, and characters of a line.
+ENTRIES_MAX, TRACE_LINES_MAX, CHARACTERS_MAX = 15, 60, 400
+#: Shown before and after the explained period. Errors that a fault causes are also logged this long after it.
+MARGIN_NS = 2_000_000_000
+#: A finding keeps a longer log only for the explained period.
+KEPT_BYTES_MAX = 5_000_000
+
+_STAMP = re.compile(r" *(-|\d+\.\d{3}) ")
+_COLOUR = re.compile(r"\x1b\[[0-9;]*m")
+#: How Python's socketserver frames a traceback, and how Python joins two.
+_FRAME = re.compile(r"-{20,}$|Exception (occurred during|in thread)|During handling of|The above exception was")
+_TRACEBACK = "Traceback (most recent call last):"
+#: The frames of Java, Node.js, .NET and Ruby, which follow their exception.
+_STACK_FRAME = re.compile(r"\s+(at |from \S+:\d|\.\.\. \d+ more)|Caused by: ")
+_CONNECTION_ERROR = re.compile(
+    r"connection ?(reset|refused|aborted|timed out)|broken ?pipe|no route to host|(network|host) is unreachable"
+    r"|i/o timeout|\bE(CONNRESET|CONNREFUSED|PIPE|TIMEDOUT|HOSTUNREACH)\b"
+    r"|\b(TimeoutError|socket\.timeout|RemoteDisconnected|IncompleteRead\w*|SocketTimeoutException|EOFException)\b",
+    re.IGNORECASE,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """A log line that occurred `count` times in a row, or an exception with its stack `trace`.
+
+    `time` is in ns on the history's clock; None if it is unknown.
+    """
+
+    time: int | None
+    text: str
+    trace: tuple[str, ...] = ()
+    count: int = 1
+
+
+@dataclass(frozen=True, slots=True)
+class Excerpt:
+    """The part of one node's log that is shown. `file` is the whole log, relative to the run directory.
+
+    `omitted` counts the period's other entries. `errors` counts its connection errors during faults, and `examples` has
+    one of each text. Unless the log is `timed`, the entries are its last ones.
+    """
+
+    node: str
+    file: str
+    timed: bool
+    entries: tuple[Entry, ...]
+    omitted: int = 0
+    errors: int = 0
+    examples: tuple[Entry, ...] = ()
+
+
+def files(folder: RunFolder) -> dict[str, Path]:
+    """Return the best log of each node that has one. Links are not followed: the run may be someone else's."""
+    found = {}
+    for home in sorted(folder.path.glob("nodes/*")):
+        for file in (folder.node_log(home.name), folder.timed_log(home.name)):
+            if file.is_file() and not any(path.is_symlink() for path in (file, home, home.parent)):
+                found[home.name] = file
+    return found
+
+
+def around(folder: RunFolder, moments: Sequence[int], faults: Sequence[tuple[int, int]]) -> tuple[Excerpt, ...]:
+    """Return each node's entries that are nearest to `moments`. `faults` are intervals. All times are in ns."""
+    found = []
+    for node, file in files(folder).items() if moments else ():
+        timed = file == folder.timed_log(node)
+        with contextlib.suppress(OSError):
+            lines = _between(_timed(file), moments) if timed else _last_lines(file)
+            excerpt = Excerpt(node, file.relative_to(folder.path).as_posix(), timed, ())
+            found.append(_selected(excerpt, _entries(lines), moments, faults))
+    return tuple(found)
+
+
+def copy(run: RunFolder, target: RunFolder, moments: Sequence[int]) -> None:
+    """Copy the nodes' logs, or of a long one the part around `moments`. Raises OSError."""
+    for node, file in files(run).items():
+        kept = target.path / file.relative_to(run.path)
+        kept.parent.mkdir(parents=True, exist_ok=True)
+        if file.stat().st_size <= KEPT_BYTES_MAX:
+            shutil.copyfile(file, kept)
+        elif file == run.timed_log(node) and moments:
+            lines = (f"{(time or 0) / 1e9:9.3f} {text}\n" for time, text in _between(_timed(file), moments))
+            kept.write_text("".join(lines), "utf-8")
+        else:
+            kept.write_text("".join(f"{text}\n" for _, text in _last_lines(file)), "utf-8")
+
+
+def as_text(excerpts: Sequence[Excerpt]) -> list[str]:
+    """Return the entries of all nodes as lines in time order, followed by what was left out. Controls are escaped."""
+    width = max((len(one.node) for one in excerpts), default=0)
+    lines = []
+    for node, entry in merged(excerpts):
+        time = "" if entry.time is None else f"{entry.time / 1e9:.3f} s"
+        lines.append(f"{time:>9}  {node:<{width}} | {entry.text}" + f" ({entry.count} times)" * (entry.count > 1))
+    for one in excerpts:
+        notes = [
+            *(["it has no times, so these are its last lines"] if not one.timed else []),
+            *([f"{one.omitted} more in this period"] if one.omitted and one.timed else []),
+            *([f"{counted(one.errors, 'connection error')} not shown"] if one.errors else []),
+            *(["nothing in this period"] if not one.entries and not one.errors else []),
+        ]
+        lines.append(f"whole log of {one.node}: {one.file}" + (f" ({'; '.join(notes)})" if notes else ""))
+    return [escape_controls(line).replace("\n", "\\n") for line in lines]
+
+
+def merged(excerpts: Sequence[Excerpt]) -> list[tuple[str, Entry]]:
+    """Return each entry with its node, in time order. Those without a time come last, by node."""
+    pairs = [(one.node, entry) for one in excerpts for entry in one.entries]
+    return sorted(pairs, key=lambda pair: (pair[1].time is None, pair[1].time or 0))
+
+
+_Line = tuple[int | None, str]
+
+
+def _read(file: Path, offset: int = 0) -> Iterator[str]:
+    """Yield a file's lines without colours, each cut to `CHARACTERS_MAX`. A long line is never held in memory."""
+    with file.open("rb") as log:
+        log.seek(offset)
+        whole = True
+        for piece in iter(partial(log.readline, 16 * CHARACTERS_MAX), b""):
+            if whole:
+                text = _COLOUR.sub("", piece.decode(errors="replace").rstrip("\r\n")).expandtabs(4)
+                yield text if len(text) <= CHARACTERS_MAX else text[:CHARACTERS_MAX] + " ..."
+            whole = piece.endswith(b"\n")
+
+
+def _timed(file: Path) -> Iterator[_Line]:
+    for line in _read(file):
+        if (stamp := _STAMP.match(line)) and stamp[1] != "-":
+            yield int(stamp[1].replace(".", "")) * 1_000_000, line[stamp.end() :]
+
+
+def _between(lines: Iterable[_Line], moments: Sequence[int]) -> Iterator[_Line]:
+    first, last = min(moments) - MARGIN_NS, max(moments) + MARGIN_NS
+    for time, text in lines:
+        if (time or 0) > last:
+            return
+        if (time or 0) >= first:
+            yield time, text
+
+
+def _last_lines(file: Path) -> list[_Line]:
+    offset = max(0, file.stat().st_size - KEPT_BYTES_MAX // 10)
+    return [(None, text) for text in _read(file, offset)][bool(offset) :]
+
+
+def _entries(lines: Iterable[_Line]) -> Iterator[Entry]:
+    """Group lines into entries, so that each stack trace is one, under the text of its exception."""
+    entry: Entry | None = None
+    unfinished = False  # a Python traceback ends with its exception
+    for time, text in lines:
+        if not text.strip() or _FRAME.match(text):
+            continue
+        if entry is not None and (unfinished or _STACK_FRAME.match(text)):
+            trace = (*(entry.trace or (entry.text,))[1 - TRACE_LINES_MAX :], text)
+            ends = unfinished and not text[0].isspace()
+            entry, unfinished = replace(entry, text=text if ends else entry.text, trace=trace), unfinished and not ends
+        elif entry is not None and entry.text == text and not entry.trace:
+            entry = replace(entry, count=entry.count + 1)
+        else:
+            if entry is not None:
+                yield entry
+            entry, unfinished = Entry(time, text), text.endswith(_TRACEBACK)
+    if entry is not None:
+        yield entry
+
+
+def _selected(
+    excerpt: Excerpt, entries: Iterable[Entry], moments: Sequence[int], faults: Sequence[tuple[int, int]]
+) -> Excerpt:
+    others: list[Entry] = []
+    errors, examples = 0, dict[str, Entry]()
+    for entry in entries:
+        during = (entry.time is None or start <= entry.time <= end + MARGIN_NS for start, end in faults)
+        if _CONNECTION_ERROR.search(entry.text) and any(during):
+            errors += entry.count
+            if len(examples) < ENTRIES_MAX:
+                examples.setdefault(re.sub(r"\d+", "0", entry.text), entry)
+        else:
+            others.append(entry)
+    shown = _nearest(others, moments) if excerpt.timed else others[-ENTRIES_MAX:]
+    omitted = len(others) - len(shown)
+    return replace(excerpt, entries=tuple(shown), omitted=omitted, errors=errors, examples=tuple(examples.values()))
+
+
+def _nearest(entries: Sequence[Entry], moments: Sequence[int]) -> list[Entry]:
+    """Return the `ENTRIES_MAX` entries nearest to a moment, in their order.
+
+    Lines that differ only in their numbers take turns with other kinds, so that a request log cannot hide an election.
+    """
+    distances = [min(abs((entry.time or 0) - moment) for moment in moments) for entry in entries]
+    turns: dict[str, int] = {}
+    ranks = []
+    for place in sorted(range(len(entries)), key=distances.__getitem__):
+        kind = re.sub(r"[0-9a-f]*\d[0-9a-f]*", "0", entries[place].text)
+        turns[kind] = turns.get(kind, 0) + 1
+        ranks.append((turns[kind], distances[place], place))
+    return [entries[place] for place in sorted(place for _, _, place in sorted(ranks)[:ENTRIES_MAX])]

@@ -1,0 +1,173 @@
+"""An explanation contains every call that makes it a violation."""
+
+import random
+
+import msgspec
+import pytest
+
+import checker
+from checker import Options, Promises
+from checker.history import NEMESIS, Event
+from cluster.wire.log import Record
+from fencepost import report
+from fencepost.report import explanation, explanation_text, operation_diagram
+from fencepost.report.call_pairing import pair
+from tests.checker import generate
+
+S = 1_000_000_000
+
+
+def explained(events, options=Options(), wire=(), claims=checker.DEFAULT_CLAIMS):  # noqa: B008
+    results = checker.check(events, claims, options)
+    found = explanation.worst_first(results)
+    return [(finding, explanation.explain_finding(claim, finding, events, options, wire)) for claim, finding in found]
+
+
+def steps_alone(events, told):
+    """Return the history of the faults and of the calls that have a numbered step."""
+    calls = [call for call in pair(events) if call.invoke.index in told.cited]
+    numbered = {bar.step for row in told.rows if row.name.startswith("client") for bar in row.bars}
+    assert None not in numbered
+    assert len(numbered) == len(calls)
+    kept = {event.index for call in calls for event in (call.invoke, call.completion) if event is not None}
+    part = [event for event in events if event.index in kept or event.process == NEMESIS]
+    return checker.History.of([msgspec.structs.replace(event, index=index) for index, event in enumerate(part)])
+
+
+class Script:
+    def __init__(self):
+        self._events = []
+
+    def call(self, at_s, client, f, node, asked, answer=None, outcome="ok"):
+        for offset, type, value in ((0, "invoke", asked), (S // 100, outcome, answer)):
+            self._events.append(Event(0, round(at_s * S) + offset, client, type, f, "k", value, node=node))
+
+    def acquire(self, at_s, client, node, token):
+        self.call(at_s, client, "acquire", node, {"lease_ms": 3000, "wait_ms": 0}, {"token": token})
+
+    def renew(self, at_s):
+        self.call(at_s, 0, "renew", "a", {"lease_ms": 3000, "token": 1})
+
+    def note(self, at_s, f, **value):
+        self._events.append(Event(0, round(at_s * S), NEMESIS, "info", f, value=value))
+
+    def cut_off(self, at_s, minority, majority):
+        cuts = [link for one in minority for other in majority for link in ([one, other], [other, one])]
+        for action in ("inject", "injected"):
+            detail = {"shape": "cuts", "cuts": cuts}
+            self.note(at_s, "partition", fault="f1", action=action, targets=[*minority, *majority], detail=detail)
+
+    @property
+    def events(self):
+        ordered = sorted(self._events, key=lambda event: event.time)
+        return [msgspec.structs.replace(event, index=index) for index, event in enumerate(ordered)]
+
+
+def two_holders(renewals_s, *, releases=True):
+    """Client 0 gets a 3 s lease from node a at 0 s, and client 1 gets one from b at 5 s."""
+    script = Script()
+    script.acquire(0, 0, "a", 1)
+    script.acquire(5, 1, "b", 2)
+    for at_s in renewals_s:
+        script.renew(at_s)
+    script.call(5.5, 1, "release", "b", {"token": 2})
+    if releases:
+        script.call(5.8, 0, "release", "a", {"token": 1}, outcome="info")
+    return script
+
+
+def renewal_steps(told):
+    return {step.time: step.more for step in told.steps if "renews" in step.what}
+
+
+@pytest.mark.parametrize("releases", [True, False])
+@pytest.mark.parametrize("later", [(), (5.2,)])
+def test_the_last_renewal_its_node_and_the_lease_that_was_left_are_shown(later, releases):
+    finding, told = explained(two_holders((1, 2, 3, 4, *later), releases=releases).events)[0]
+    assert [*renewal_steps(told)] == [round((at_s + 0.01) * S) for at_s in (4, *later)]
+    assert all("a confirms" in more for more in renewal_steps(told).values())
+    assert finding.data["lease_left_s"] == pytest.approx(1.99)
+    assert "2.0 s of its lease left" in told.headline
+
+
+@pytest.mark.parametrize(("minority", "majority"), [("a", "bc"), ("ad", "bce")])
+def test_the_node_that_was_cut_off_is_named(minority, majority):
+    script = two_holders((1, 2, 5.2))
+    script.renew(2.9)
+    script.cut_off(3, minority, majority)
+    _, told = explained(script.events)[0]
+    assert ["cut off" in more for more in renewal_steps(told).values()] == [False, True]
+    [fault] = [step.what for step in told.steps if step.time == 3 * S]
+    assert fault.startswith(f"{' and '.join(minority)} {'is' if len(minority) == 1 else 'are'} cut off")
+
+
+def test_a_node_of_the_majority_is_not_said_to_be_cut_off():
+    script = two_holders((2, 4))
+    script.cut_off(3, "c", "ab")
+    assert "cut off" not in "".join(renewal_steps(explained(script.events)[0][1]).values())
+
+
+def test_a_renewal_after_the_lock_was_lost_is_the_violation_and_is_in_the_diagrams():
+    events = two_holders((5.2,)).events
+    wire = [Record(0, 5_205_000_000, "request", "client-0", "a", 1, "EXPIRE")]
+    finding, told = explained(events, wire=wire)[0]
+    assert events[finding.data["late_renewal"]].f == "renew"
+    assert "renewed k after losing it" in finding.message.splitlines()[0]
+    assert told.headline == "Client 0 renewed k after losing it to client 1"
+    assert [step.time for step in told.steps] == [10_000_000, 3 * S, 5_010_000_000, 5_210_000_000]
+    assert "still holds" not in "".join(explanation_text.steps(told))
+    assert told.both == (5_210_000_000, 5_500_000_000)
+    assert "EXPIRE" in [row.text for row in told.requests.rows]
+    assert "renew k" in operation_diagram.mermaid(events, finding)
+
+
+@pytest.mark.parametrize("counted", [True, False])
+def test_only_a_term_that_the_service_reported_is_shown(counted):
+    script = two_holders((2, 4))
+    for at_s, node, term in ((0, "a", 71), (4.5, "b", 72)):
+        script.note(at_s, "leader", node=node, term=term, **({"counted": True} if counted else {}))
+    events = script.events
+    finding, told = explained(events)[0]
+    page = report.render(events, checker.check(checker.History.of(events)).to_dict(), report.RunInfo())
+    texts = [finding.message, "\n".join(explanation_text.lines(told, 100)), operation_diagram.mermaid(events, finding)]
+    assert ["term 72" in text for text in (*texts, page)] == [not counted] * 4
+    assert ('"term":72' in page) is not counted
+
+
+def renewing(rng):
+    """Return a history of clients that keep renewing, on a lock that sometimes grants or renews when it must not."""
+    script, tokens = Script(), rng.random() < 0.5
+    name, at_s = "token" if tokens else "grant", 0.0
+    for number in range(1, rng.randint(3, 5)):
+        lease = {"lease_ms": rng.choice((1000, 3000))}
+        script.call(at_s, number, "acquire", "a", {**lease, "wait_ms": 0}, {name: number})
+        now_s = at_s
+        for _ in range(rng.randint(0, 8)):
+            now_s += rng.uniform(0.1, 1.5)
+            script.call(now_s, number, "renew", "a", {**lease, name: number})
+        if last := rng.choice((None, "release", "release", "renew")):
+            outcome = rng.choice(("ok", "info"))
+            script.call(now_s + rng.uniform(0.1, 2), number, last, "a", {**lease, name: number}, outcome=outcome)
+        at_s += rng.uniform(0.5, 8)
+    return script.events
+
+
+@pytest.mark.parametrize(
+    ("make", "options", "claims"),
+    [
+        (renewing, Options(), {"mutual-exclusion"}),
+        (renewing, Options(0.1), {"mutual-exclusion"}),
+        (renewing, Options(promises=Promises(permits=2)), {"permits"}),
+        (generate.waiting, Options(), {"mutual-exclusion"}),
+        (generate.timed, Options(), {"mutual-exclusion", "linearizable", "fencing", "leases"}),
+        (generate.damaged, Options(), {"linearizable", "fencing"}),
+    ],
+)
+def test_the_steps_alone_still_violate_the_claim(make, options, claims):
+    seen = set()
+    for seed in (*range(140), 171, 246, 297, 799):
+        events = make(random.Random(seed))
+        for _, told in explained(events, options, claims=claims):
+            seen.add(told.claim)
+            assert checker.check(steps_alone(events, told), [told.claim], options).violated, seed
+    assert seen == claims
