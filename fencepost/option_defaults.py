@@ -36,6 +36,11 @@ def for_command(command: str, options: dict[str, str]) -> dict[str, Any]:
     return {parameter: value for parameter, value in found.items() if value is not None}
 
 
+def of(command: str, option: str) -> Any:
+    """Return the configured default of one option of a command, or None. Raises UserError."""
+    return _value(command, option, _file())
+
+
 def warn_of_typos(names: Collection[str], all_names: Callable[[], Collection[str]]) -> None:
     """Warn about unknown top-level settings in `fencepost.toml` that look like misspellings of one of `names`.
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,11 +17,33 @@ _DEFAULT_STAGE = "test"
 #: A pipeline whose jobs are all in these stages does not run.
 _EDGE_STAGES = (".pre", ".post")
 _KEYWORDS = ("default", "include", "variables", "workflow", "image", "cache", "spec")
+#: The values of `only` that no scheduled pipeline on a branch matches.
+_OTHER_SOURCES = frozenset(
+    (
+        "api",
+        "chat",
+        "external",
+        "external_pull_requests",
+        "merge_requests",
+        "pipelines",
+        "pushes",
+        "tags",
+        "triggers",
+        "web",
+    )
+)
+_SOURCE = re.compile(r"\$\{?CI_PIPELINE_SOURCE\}?\s*([=!][=~])\s*(.+)")
+_ASKS_FOR_SCHEDULES = re.compile(r"CI_PIPELINE_SOURCE\}?\s*=[=~][^&$]*schedule")
+#: A condition on a variable that a scheduled pipeline on a branch does not have.
+_OTHER_PIPELINE = re.compile(r"\$\{?CI_(COMMIT_TAG|MERGE_REQUEST_\w+)\}?(\s*=~.*|\s*==\s*[\"'][^\"'].*|\s*!=\s*null)?")
 
 
 @dataclass(frozen=True, slots=True)
 class Pipeline:
-    """The `stage` for the new job. `stage_is_known` is false if a file that could not be read may declare stages."""
+    """The `stage` for the new job. `stage_is_known` is false if a file that could not be read may declare stages.
+
+    `jobs_without_rules` are those that a schedule may start, although none of their rules asks for schedules.
+    """
 
     stage: str = _DEFAULT_STAGE
     stage_is_known: bool = True
@@ -53,7 +76,7 @@ def read(file: Path) -> Pipeline:
     return Pipeline(
         stages[0] if stages and _DEFAULT_STAGE not in stages else _DEFAULT_STAGE,
         bool(stages) or not unread,
-        tuple(name for name in jobs if not name.startswith(".") and not _has_rules(name, merged, set())),
+        tuple(name for name in jobs if not name.startswith(".") and _starts_unasked(_inherited(name, merged, set()))),
         "rules" in (merged.get("workflow") or ()),
     )
 
@@ -79,12 +102,51 @@ def _merged(file: Path, root: Path, seen: set[Path], unread: list[str]) -> dict[
     return merged | own
 
 
-def _has_rules(name: str, jobs: Mapping[str, Any], seen: set[str]) -> bool:
-    job = jobs.get(name)
+def _inherited(name: str, jobs: Mapping[str, Any], seen: set[str]) -> dict[str, Any]:
+    """Return a job's keywords, including those from `extends`."""
+    job, keywords = jobs.get(name), dict[str, Any]()
     if name in seen or not isinstance(job, dict):
-        return False
-    inherited = (_has_rules(str(parent), jobs, seen | {name}) for parent in _flat(job.get("extends")))
-    return bool({"rules", "only", "except"} & job.keys()) or job.get("when") == "manual" or any(inherited)
+        return keywords
+    for parent in _flat(job.get("extends")):
+        keywords |= _inherited(str(parent), jobs, seen | {name})
+    return keywords | job
+
+
+def _starts_unasked(job: Mapping[str, Any]) -> bool:
+    """Return whether a schedule may start the job, which does not ask for that. What cannot be read may start it."""
+    if "rules" not in job:
+        refs = (job.get(word) for word in ("only", "except"))
+        only, but = ({*map(str, _flat(one.get("refs") if isinstance(one, dict) else one))} for one in refs)
+        excluded = but & {"schedules", "branches"} or (only and only <= {"schedules", *_OTHER_SOURCES})
+        return not excluded and job.get("when") != "manual"
+    rules = job["rules"] if isinstance(job["rules"], list) else [None]
+    for rule in (one for entry in rules for one in (entry if isinstance(entry, list) else [entry])):
+        if not isinstance(rule, dict):
+            return True
+        condition = str(rule.get("if", ""))
+        matches = _on_schedule(condition) if "if" in rule else True
+        automatic = rule.get("when", job.get("when")) not in ("never", "manual")
+        if automatic and matches is not False:
+            asked = all(_ASKS_FOR_SCHEDULES.search(one) or _on_schedule(one) is False for one in condition.split("||"))
+            if not asked:
+                return True
+        if matches and not {"changes", "exists"} & rule.keys():
+            return False
+    return False
+
+
+def _on_schedule(condition: str) -> bool | None:
+    """Return the value of a rule's `if` in a scheduled pipeline on a branch; None if it depends on more than that."""
+    while group := re.search(r"\(([^()]*(?:&&|\|\||==|!=)[^()]*)\)", condition):
+        condition = f"{condition[: group.start()]}{_on_schedule(group[1])}{condition[group.end() :]}"
+    alternatives = [{_term(term.strip()) for term in one.split("&&")} for one in condition.split("||")]
+    return True if {True} in alternatives else False if all(False in terms for terms in alternatives) else None
+
+
+def _term(term: str) -> bool | None:
+    if found := _SOURCE.fullmatch(term):
+        return None if found[2].startswith("$") else ("schedule" in found[2]) == (found[1][0] == "=")
+    return False if _OTHER_PIPELINE.fullmatch(term) else {"True": True, "False": False}.get(term)
 
 
 def _flat(value: object) -> list[Any]:

@@ -22,10 +22,10 @@ from cluster.code_identity import git, repository_of, source_files
 from cluster.places.base import DISK_FAULTS
 from cluster.systems import version_selection
 from cluster.systems.server import Server
-from fencepost import command_hints
+from fencepost import command_hints, option_defaults
 from fencepost.ci import gitlab_pipeline, install_source, own_adapters
 from fencepost.exits import UserError
-from fencepost.scenario import Scenario, ScenarioError, adapters, fault_plan, load, suite_file
+from fencepost.scenario import Scenario, ScenarioError, adapters, fault_plan, load, prebuilt_images, suite_file
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from fencepost.scenario.syntax.yaml_document import open_yaml
@@ -108,8 +108,24 @@ def _files(provider: str, folder: Path) -> tuple[dict[Path, bytes], list[str]]:
         source = f"./{SUITE.parent / name}{extras}"
     elif extras:
         source = f"fencepost{extras} @ {source}"
-    files[target] = _render(provider, scenarios, source, pipeline.stage).encode()
+    builds, unbuilt = _builds(scenarios)
+    if unbuilt:
+        notes.append(f"the job cannot build {', '.join(unbuilt)}: add a step, or `build` to the Compose file")
+    files[target] = _render(provider, scenarios, source, pipeline.stage, builds).encode()
     return files, notes
+
+
+def _builds(scenarios: Sequence[Scenario]) -> tuple[list[str], list[str]]:
+    """Return the commands that build the project's own images, and the names of those that have no known command.
+
+    The command that `fencepost.toml` declares for `repro --build` is preferred to a guess.
+    """
+    if declared := option_defaults.of("repro", "build"):
+        return [str(declared)], []
+    root = Path.cwd()
+    own = {one.name: one for scenario in scenarios for one in prebuilt_images.of(scenario, root) if one.own}
+    commands = {name: one.build_command(root) for name, one in own.items()}
+    return [*filter(None, commands.values())], [name for name, command in commands.items() if command is None]
 
 
 def _from_suite(path: Path | str) -> str:
@@ -158,7 +174,7 @@ def _extras(scenario: Scenario) -> Iterator[str]:
             yield "conda"
 
 
-def _render(provider: str, scenarios: Sequence[Scenario], source: str, stage: str) -> str:
+def _render(provider: str, scenarios: Sequence[Scenario], source: str, stage: str, builds: Sequence[str]) -> str:
     packages, pythons = {"iproute2", "nftables"}, set()
     for scenario in scenarios:
         if scenario.place == "local":
@@ -182,6 +198,7 @@ def _render(provider: str, scenarios: Sequence[Scenario], source: str, stage: st
         packages=shlex.join(sorted(packages)),
         pythons=shlex.join(sorted(pythons)),
         source=shlex.quote(source),
+        builds=[json.dumps(command) for command in builds],
         suite=SUITE,
         stage=json.dumps(stage),
         minutes=max(_MINUTES_MIN, math.ceil(seconds / 60)),

@@ -24,13 +24,13 @@ from fencepost.commands.app import (
 )
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.run_folder import RunFolder
-from fencepost.runs import runner
+from fencepost.runs import bisecting, runner
 from fencepost.runs.provenance import tested_code
 from fencepost.runs.results import tables
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import RunState, StoredRun
 from fencepost.runs.results.violation_rate import Repetition
-from fencepost.scenario import adapters, release_artefacts
+from fencepost.scenario import adapters, container_replay, release_artefacts
 from fencepost.store import index
 from fencepost.terminal_escaping import indented
 from nemesis import kinds
@@ -95,6 +95,10 @@ def run(
     raise Finished(outcome.exit)
 
 
+def _warn(warning: str) -> None:
+    print(indented(f"warning: {warning}"), file=sys.stderr)
+
+
 def _print_failures(outcomes: list[Outcome]) -> None:
     """Print each distinct harness failure on stderr, because `--quiet` hides the summary that contains it."""
     for failure in dict.fromkeys(outcome.failure for outcome in outcomes if outcome.failure is not None):
@@ -108,7 +112,13 @@ def repro(
         str | None, typer.Option(metavar="NAME", help="Override where the nodes run, such as docker.")
     ] = None,
     network: NetworkOption = None,
-    times: Annotated[int, typer.Option(min=1, help="Run this many times and print the violation rate.")] = 1,
+    times: Annotated[
+        int | None,
+        typer.Option(
+            min=1,
+            help="Run this many times and print the violation rate. Default: 1, or for --bisect what a finding needs.",
+        ),
+    ] = None,
     subject: Annotated[
         str | None,
         typer.Option(
@@ -122,6 +132,10 @@ def repro(
             help="Use exit codes for `git bisect run`: 1 for a violation, 0 if valid, 125 if unknown.",
         ),
     ] = False,
+    build: Annotated[
+        str | None,
+        typer.Option(metavar="COMMAND", help="First run this shell command, to build the image or program under test."),
+    ] = None,
     folder: StoreOption = Path("store"),
     quiet: QuietOption = False,
     verbose: VerboseOption = False,
@@ -130,16 +144,30 @@ def repro(
     """Reproduce a run or a bug report from its YAML file.
 
     Exit codes are those of `run`. With several runs the worst counts, so one violation gives 1. `git bisect` treats 2
-    and 3 as bad and aborts on 254 and 255, so `--bisect` turns them into 125 (skip).
+    and 3 as bad and aborts on 254 and 255, so `--bisect` turns them into 125 (skip). It stops the bisection
+    rather than test an image of another commit.
     """
     console = make_console(as_json, quiet=quiet, verbose=verbose)
     file = RunFolder(scenario).repro if RunFolder(scenario).repro.is_file() else scenario
+    if build and not bisecting.build(build):
+        if not bisect:
+            raise UserError(f"--build: {build!r} failed")
+        print(f"{build!r} failed, so this commit is skipped", file=sys.stderr)
+        raise Finished(BISECT_SKIP)
     plan = runner.load(file, place=place, network=network)
     if subject is not None:
         plan = release_artefacts.substituted(plan, release_artefacts.identify(subject)[1])
     if bisect and adapters.uses_stored_code(plan):
         print(f"{file} would test the code stored with it, not this commit; add `--subject .`", file=sys.stderr)
         raise Finished(BISECT_SKIP)
+    if bisect and container_replay.uses_stored_project(plan):
+        print(f"{file} would test the Compose project stored with it: this commit has none", file=sys.stderr)
+        raise Finished(BISECT_SKIP)
+    if bisect:
+        bisecting.expect_current_images(plan, _warn, built=bool(build))
+    until_violated = bisect and times is None
+    if times is None:
+        times = bisecting.runs_needed(file, _warn) if bisect else 1
     outcomes: list[Outcome] = []
     stopped = None
     for number in range(times):
@@ -158,6 +186,9 @@ def repro(
             break
         if outcomes[-1].signal is not None:
             break
+        if until_violated and outcomes[-1].exit is Exit.VIOLATED:
+            times = len(outcomes)
+            break
     result = Repetition(times, tuple(outcomes), stopped)
     if times > 1:
         console.print(f"rate        {result.describe()}", markup=False, highlight=False, soft_wrap=True)
@@ -167,7 +198,7 @@ def repro(
         print(result.describe())
         _print_failures(outcomes)
         for warning in tested_code.differences(plan, outcomes[0].folder):
-            print(indented(f"warning: {warning}"), file=sys.stderr)
+            _warn(warning)
     if result.exit is Exit.COVERAGE and any(spec.fault in kinds.MESSAGE_FAULTS for spec in plan.nemesis):
         print(_OTHER_REQUESTS, file=sys.stderr)
     if bisect and result.exit not in (Exit.VALID, Exit.VIOLATED):

@@ -16,6 +16,7 @@ from fencepost.runs.results import analysis, bug_report, record
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.service_under_test import Service
 from fencepost.scenario import Scenario
+from fencepost.scenario.writer import dump_repro
 
 
 def record_subject(base: Scenario, test: RunFolder, server: Service) -> None:
@@ -32,7 +33,7 @@ def record_subject(base: Scenario, test: RunFolder, server: Service) -> None:
 def prepare_case(scenario: Scenario, rules: record.Rules, title: str, folder: RunFolder, test: RunFolder) -> None:
     record.write(folder, scenario, rules)
     write_text(folder.scenario, f"# {title}\n{scenarios.dump(scenario)}")
-    shutil.copy(folder.scenario, folder.repro)
+    write_text(folder.repro, f"# {title}\n{dump_repro(scenario)}")
     shutil.copytree(test.code, folder.code, copy_function=_link)
     for file in (test.versions, test.requirements):
         if file.exists():

@@ -39,6 +39,7 @@ from fencepost.runs.results import analysis, bug_report, judging, node_evidence,
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, adapters, container_fields, hosts_file, shipped
+from fencepost.scenario.writer import dump_repro
 from fencepost.store import layout
 from nemesis.spec import FaultSpec
 
@@ -155,7 +156,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
         analysing.enter_context(watchdog(ANALYSIS_BUDGET_S, folder.log))
         with _best_effort("repro.yaml could not be written"):
             repro = replace(scenarios.resolved(scenario, end.resolved), version=end.version or scenario.version)
-            write_text(folder.repro, scenarios.dump(repro))
+            write_text(folder.repro, dump_repro(repro))
         outcome = Outcome(scenario, folder, None, end.failure, end.interrupted, end.enough)
         if end.hurried or not folder.history.exists():
             return outcome
@@ -179,7 +180,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
         outcome = replace(outcome, results=results)
         if results.violated and results.below_floor:
             with _best_effort("repro.yaml could not be updated"):
-                write_text(folder.repro, scenarios.dump(repro.as_regression_test(results)))
+                write_text(folder.repro, dump_repro(repro.as_regression_test(results)))
         progress.enter("drawing")
         try:
             with _best_effort("issue.md could not be written"):

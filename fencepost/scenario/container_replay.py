@@ -12,6 +12,7 @@ from typing import Any
 import yaml
 
 from cluster import redaction, secret_forms
+from cluster.code_identity import repository_of
 from cluster.container_spec import Deployment
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import replay_code_lookup
@@ -59,15 +60,48 @@ def relocated(scenario: Scenario, run: RunFolder) -> Scenario:
     deployment = scenario.deployment
     if deployment is None or not deployment.files or not run.section(replay_code_lookup.SYSTEM):
         return scenario
-    old = Path(deployment.files[0]).parent
+    old, recorded = Path(deployment.files[0]).parent, run.section("locations").get(COMPOSE)
+    original = [Path(recorded["path"])] if isinstance(recorded, dict) and isinstance(recorded.get("path"), str) else []
     # A run that stored no location may still be repeated from its project's directory.
-    for root in (*replay_code_lookup.source_folders(run, COMPOSE), old, Path.cwd()):
+    for root in (*replay_code_lookup.source_folders(run, COMPOSE), *original, old, Path.cwd()):
         files = tuple(_moved(file, old, root) for file in deployment.files)
         if all(map(os.path.isfile, files)):
             return _with_keys(replace(scenario, deployment=replace(deployment, files=files)), old, root)
     if _is_complete(stored := stored_compose_file(run)):
         return replace(scenario, deployment=replace(deployment, files=(os.path.abspath(stored),)))
     return scenario
+
+
+def uses_stored_project(scenario: Scenario) -> bool:
+    """Return whether the scenario's Compose file is the copy that an earlier run stored."""
+    files = () if scenario.deployment is None else scenario.deployment.files
+    return any(replay_code_lookup.run_containing(Path(file).parent) for file in files)
+
+
+def portable(scenario: Scenario, adapter_folder: Path | None) -> Scenario:
+    """Return the scenario with the paths of its Compose project made relative, for a file that is copied there.
+
+    They are relative to `adapter_folder` if that is part of the project, and otherwise to the Compose file's directory.
+    In a run directory such paths lead nowhere, and `relocated` finds the project.
+    """
+    deployment = scenario.deployment
+    if deployment is None or not deployment.files:
+        return scenario
+    base = Path(deployment.files[0]).parent
+    project = repository_of(base) or base
+    if adapter_folder is not None and adapter_folder.is_relative_to(project):
+        base = adapter_folder
+
+    def relative(file: str | None) -> str | None:
+        return os.path.relpath(file, base) if file and Path(file).is_relative_to(project) else file
+
+    tls, auth = scenario.tls, scenario.auth
+    return replace(
+        scenario,
+        deployment=replace(deployment, files=tuple(os.path.relpath(file, base) for file in deployment.files)),
+        tls=tls and replace(tls, ca=relative(tls.ca), cert=relative(tls.cert), key=relative(tls.key)),
+        auth=replace(auth, password_file=relative(auth.password_file)),
+    )
 
 
 def _moved(file: str, old: Path, new: Path) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from typing import Any
 
 import yaml
@@ -16,14 +17,29 @@ from cluster.quantities import (
     format_speed,
     format_step,
 )
+from cluster.registry import UnknownNameError
 from cluster.trigger_spec import Trigger
-from fencepost.scenario import container_fields, lock_test
+from fencepost.scenario import adapters, container_fields, container_replay, lock_test
 from fencepost.scenario.model import OVERTAKING_NS, PROGRESS_NS, RECOVER_ALL, SETTLE_NOTHING, Expectation, Scenario
+from fencepost.scenario.replay_code_lookup import run_containing
+from fencepost.scenario.syntax.yaml_document import ScenarioError
 from nemesis.kinds import Form, parameters
 from nemesis.spec import FaultSpec
 from workloads import kinds
 from workloads.similar_keys import PLAIN
 from workloads.spec import Step, WorkloadSpec
+
+
+def dump_repro(scenario: Scenario) -> str:
+    """Return the YAML for a `repro.yaml`. It also works as a copy beside the adapter, in any checkout."""
+    if scenario.deployment is None:
+        return dump(scenario)
+    folder = None
+    with contextlib.suppress(UnknownNameError, ScenarioError):  # the adapter may have been moved during the run
+        adapter = adapters.for_scenario(scenario)
+        if adapter and adapter.root != adapters.SHIPPED.resolve() and not run_containing(adapter.root):
+            folder = adapter.root
+    return dump(container_replay.portable(scenario, folder))
 
 
 def dump(scenario: Scenario) -> str:

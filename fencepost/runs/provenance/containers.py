@@ -47,7 +47,7 @@ def store(scenario: Scenario, place: object, folder: RunFolder) -> dict[str, Any
     root = Path(scenario.deployment.files[0]).parent if scenario.deployment.files else None
     stored_compose_file(folder).parent.mkdir(parents=True, exist_ok=True)
     write_text(stored_compose_file(folder), yaml.safe_dump(_relative(project, root), allow_unicode=True))
-    return None if root is None else replay_code_lookup.location(root)
+    return None if root is None else {"path": str(root), **replay_code_lookup.location(root)}
 
 
 def _mounted_files(service: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

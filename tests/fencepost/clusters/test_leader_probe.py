@@ -39,6 +39,16 @@ async def test_an_http_probe_needs_success_and_a_match_in_the_body(reply, leads)
     assert (status.leads, tracker.problem() is None) == (leads, leads)
 
 
+@pytest.mark.parametrize(("match", "term", "counted"), [(r"leader (?P<term>\d+)", 6, False), ("leader", 1, True)])
+async def test_a_term_is_the_services_own_only_if_the_pattern_captures_it(match, term, counted):
+    async def execute(*_):
+        return 0, b"leader 6"
+
+    tracker = LeaderTracker(LeaderProbe(command=("status",), match=match), Tcp(), execute)
+    status = await tracker.status("a", None, PATIENCE_S)
+    assert (status.leads, status.term, status.term_is_counted, tracker.problem()) == (True, term, counted, None)
+
+
 async def test_the_latest_claim_has_the_highest_term(monkeypatch):
     monkeypatch.setattr(leader_probe, "COMMAND_FRESH_S", -1)
     codes = {}

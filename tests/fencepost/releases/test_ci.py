@@ -164,12 +164,12 @@ def test_the_job_installs_the_extras_that_its_scenarios_need(tmp_path, fields, e
     [
         ("deploy: {script: [x]}", "test", ["deploy"]),
         (
-            "stages: [.pre, build, deploy]\n.t: {rules: [x]}\na: {extends: .t}\nb: {script: !reference [.t]}",
+            "stages: [.pre, build, deploy]\n.t: {rules: []}\na: {extends: .t}\nb: {script: !reference [.t]}",
             "build",
             ["b"],
         ),
         ("spec: {inputs: {}}\n---\ninclude: {local: /stages.yml}\nvariables: {A: b}", "lint", []),
-        (".t: &t {only: [main]}\nstages: [[build], test]\na: {<<: *t, script: [x]}", "test", []),
+        (".t: &t {only: [tags]}\nstages: [[build], test]\na: {<<: *t, script: [x]}", "test", []),
     ],
 )
 def test_the_gitlab_job_uses_a_stage_that_the_pipeline_has(tmp_path, pipeline, stage, unscheduled):

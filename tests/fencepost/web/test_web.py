@@ -212,6 +212,15 @@ def test_the_cases_of_a_lock_test_are_served(address, store):
     assert found == [200, 404, 404, 404, 404]
 
 
+def test_the_node_logs_that_a_report_links_are_served(address, store):
+    (home := store / "partitions/2026-12-01T00-00-00Z/nodes/n1").mkdir(parents=True)
+    for name in ("timed.log", "applied.jsonl"):
+        (home / name).write_text("")
+    paths = ("n1/timed.log", "n1/applied.jsonl", "n2/timed.log", "%2e%2e/versions.json")
+    found = [status(address, f"/runs/partitions/2026-12-01T00-00-00Z/nodes/{path}") for path in paths]
+    assert found == [200, 404, 404, 404]
+
+
 def test_only_its_own_names_are_answered(address):
     assert status(address, "/") == 200
     assert status(address, "/", host="evil.example") == 400

@@ -1,0 +1,69 @@
+"""Makes one step of `git bisect run` test the commit that is checked out, often enough to tell good from bad.
+
+A wrong answer at a single step blames an innocent commit, and nothing shows it. There are two ways to give one: to test
+an image that was built from another commit, and to call a commit good after fewer runs than its bug needs.
+"""
+
+from __future__ import annotations
+
+import math
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+from cluster.code_identity import git, repository_of
+from fencepost.atomic_files import document
+from fencepost.exits import UserError
+from fencepost.findings.finding import CONFIDENCE, Finding
+from fencepost.scenario import Scenario, prebuilt_images
+
+#: A rarer finding needs a better scenario, not more runs.
+RUNS_MAX = 100
+#: What a shell exits with if it cannot start the command.
+_NOT_STARTED = (126, 127)
+
+
+def build(command: str) -> bool:
+    """Run the user's build command, and return whether it succeeded. Raises UserError if it cannot be started."""
+    code = subprocess.run(command, shell=True, stdout=sys.__stderr__, check=False).returncode
+    if code in _NOT_STARTED:
+        raise UserError(f"--build: the shell could not start {command!r}")
+    return code == 0
+
+
+def expect_current_images(scenario: Scenario, warn: Callable[[str], object], *, built: bool) -> None:
+    """Raise UserError if the project's own image is older than the checkout. `warn` of any other that is.
+
+    With `built`, the user's build command has just run. It may have had no reason to touch the image.
+    """
+    repository = repository_of(Path.cwd())
+    if repository is None or scenario.deployment is None:
+        return
+    head = repository / git(repository, "rev-parse", "--git-path", "HEAD")
+    old = [one for one in prebuilt_images.of(scenario, repository) if not one.is_newer_than(head.stat().st_mtime)]
+    if own := [one for one in old if one.own]:
+        stale = f"the image {own[0].name} was not built after this commit was checked out"
+        if not built:
+            raise UserError(
+                f"--bisect: {stale}, so every step would test the same code. Rebuild it at each step with"
+                f" --build {own[0].build_command(Path.cwd()) or 'COMMAND'!r}, or give its service a `build` in the"
+                " Compose file. If the image does not depend on this repository, pass --build true"
+            )
+        warn(f"{stale}, although --build ran; check that the command sets this tag")
+    elif old and not built:
+        warn(f"every step tests the same {', '.join(one.name for one in old)}; to rebuild at each step, use --build")
+
+
+def runs_needed(file: Path, warn: Callable[[str], object]) -> int:
+    """Return how many clean runs of a scenario show a commit to be good, at the rate of the finding beside it."""
+    try:
+        rate = Finding.parse(document(file.with_name("finding.json"))).rate
+    except (KeyError, TypeError, ValueError, StopIteration):
+        warn("one run decides each step; if the violation is intermittent, use --times or a finding's repro.yaml")
+        return 1
+    needed = math.ceil(math.log(1 - CONFIDENCE) / math.log(1 - rate))
+    if needed > RUNS_MAX:
+        missed = (1 - rate) ** RUNS_MAX
+        warn(f"{RUNS_MAX} runs miss this finding with a probability of {missed:.0%}; it needs --times {needed}")
+    return min(needed, RUNS_MAX)

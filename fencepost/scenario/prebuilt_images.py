@@ -1,0 +1,94 @@
+"""Finds the images that a scenario's containers name without a `build`, and that Fencepost therefore cannot rebuild.
+
+Nothing states whether such an image is made from the user's repository or is someone else's server. It is taken to be
+the project's own if the repository has a Dockerfile and the image did not come from a registry, or if the nodes run a
+server that Fencepost does not know, with no file of the repository.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import shlex
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+from cluster import registry, systems
+from cluster.code_identity import source_files
+from cluster.errors import PlaceError
+from fencepost.scenario import container_fields
+from fencepost.scenario.model import Scenario
+
+_DOCKERFILE = re.compile(r"(?i)(.*\.)?(docker|container)file(\..*)?")
+
+
+@dataclass(frozen=True, slots=True)
+class Prebuilt:
+    """An image. `tagged_s` is the Unix time at which its name was last set on this machine, or 0 if that is unknown.
+
+    `dockerfile` is given only if no other can be the one that builds it.
+    """
+
+    name: str
+    own: bool
+    tagged_s: float
+    dockerfile: Path | None
+
+    def is_newer_than(self, time_s: float) -> bool:
+        return self.tagged_s >= time_s
+
+    def build_command(self, cwd: Path) -> str | None:
+        """Return the usual command that builds the image, to be run in `cwd`; None if it cannot be guessed."""
+        if self.dockerfile is None:
+            return None
+        return shlex.join(["docker", "build", "-t", self.name, os.path.relpath(self.dockerfile.parent, cwd)])
+
+
+def of(scenario: Scenario, repository: Path) -> list[Prebuilt]:
+    """Return the scenario's images that Compose does not build. Raises PlaceError."""
+    deployment = container_fields.for_scenario(scenario)
+    if deployment is None:
+        return []
+    from cluster.places.docker.compose import images, project  # the Docker SDK is slow to import
+
+    services: Mapping[str, Mapping[str, Any]] = project.load(deployment)["services"]
+    nodes = {entry.partition(":")[0] for entry in deployment.services} or set(services)
+    unknown_server = scenario.system == systems.GENERIC or registry.is_own(scenario.system)
+    no_other_source = not any("build" in one or _mounts(one, repository) for one in services.values())
+    dockerfiles = [file for file in source_files(repository) if _DOCKERFILE.fullmatch(file.name)]
+    unbuilt = {name: str(one["image"]) for name, one in services.items() if "build" not in one}
+    found = []
+    for image in dict.fromkeys(one for one in unbuilt.values() if one != images.PYTHON):
+        details = inspect(image)
+        made_here = bool(dockerfiles) and bool(details) and not details.get("RepoDigests")
+        runs_nodes = any(unbuilt.get(node) == image for node in nodes)
+        found.append((image, made_here or (runs_nodes and unknown_server and no_other_source), _tagged_s(details)))
+    alone = sum(own for _, own, _ in found) == 1 and [file.name for file in dockerfiles] == ["Dockerfile"]
+    return [Prebuilt(image, own, time_s, dockerfiles[0] if own and alone else None) for image, own, time_s in found]
+
+
+def inspect(image: str) -> Mapping[str, Any]:
+    """Return what the Docker engine knows of an image; {} if there is no engine, or it lacks the image."""
+    from cluster.places.docker import engine
+
+    with contextlib.suppress(PlaceError), contextlib.closing(engine.connect()) as client, engine.explained(image):
+        details: Mapping[str, Any] = client.api.inspect_image(image)
+        return details
+    return {}
+
+
+def _mounts(service: Mapping[str, Any], repository: Path) -> bool:
+    sources = (mount["source"] for mount in service["volumes"] if mount["type"] == "bind")
+    return any(Path(source).resolve().is_relative_to(repository) for source in sources)
+
+
+def _tagged_s(details: Mapping[str, Any]) -> float:
+    """Return when the image was last tagged. Its creation time would not do: a build from the cache keeps that."""
+    try:
+        return max(0.0, datetime.fromisoformat(details["Metadata"]["LastTagTime"]).timestamp())
+    except (KeyError, TypeError, ValueError, OverflowError):
+        return 0.0
