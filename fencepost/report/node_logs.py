@@ -25,6 +25,8 @@ ENTRIES_MAX, TRACE_LINES_MAX, CHARACTERS_MAX = 15, 60, 400
 MARGIN_NS = 2_000_000_000
 #: A finding keeps a longer log only for the explained period.
 KEPT_BYTES_MAX = 5_000_000
+#: The time of a line from before the history began.
+START_UP = -1
 
 _STAMP = re.compile(r" *(-|\d+\.\d{3}) ")
 _COLOUR = re.compile(r"\x1b\[[0-9;]*m")
@@ -71,6 +73,12 @@ class Excerpt:
     examples: tuple[Entry, ...] = ()
 
 
+def stamped(line: bytes, time_ns: int | None) -> bytes:
+    """Return a line as `timed.log` has it. One from before the history, or without a time, starts with a dash."""
+    known = time_ns is not None and time_ns >= 0
+    return b"%9s %s\n" % (b"%.3f" % ((time_ns or 0) / 1e9) if known else b"-", line)
+
+
 def files(folder: RunFolder) -> dict[str, Path]:
     """Return the best log of each node that has one. Links are not followed: the run may be someone else's."""
     found = {}
@@ -101,8 +109,8 @@ def copy(run: RunFolder, target: RunFolder, moments: Sequence[int]) -> None:
         if file.stat().st_size <= KEPT_BYTES_MAX:
             shutil.copyfile(file, kept)
         elif file == run.timed_log(node) and moments:
-            lines = (f"{(time or 0) / 1e9:9.3f} {text}\n" for time, text in _between(_timed(file), moments))
-            kept.write_text("".join(lines), "utf-8")
+            lines = _between(_timed(file), moments)
+            kept.write_bytes(b"".join(stamped(text.encode(), time) for time, text in lines))
         else:
             kept.write_text("".join(f"{text}\n" for _, text in _last_lines(file)), "utf-8")
 
@@ -112,7 +120,7 @@ def as_text(excerpts: Sequence[Excerpt]) -> list[str]:
     width = max((len(one.node) for one in excerpts), default=0)
     lines = []
     for node, entry in merged(excerpts):
-        time = "" if entry.time is None else f"{entry.time / 1e9:.3f} s"
+        time = "" if entry.time is None else "start-up" if entry.time < 0 else f"{entry.time / 1e9:.3f} s"
         lines.append(f"{time:>9}  {node:<{width}} | {entry.text}" + f" ({entry.count} times)" * (entry.count > 1))
     for one in excerpts:
         notes = [
@@ -148,8 +156,8 @@ def _read(file: Path, offset: int = 0) -> Iterator[str]:
 
 def _timed(file: Path) -> Iterator[_Line]:
     for line in _read(file):
-        if (stamp := _STAMP.match(line)) and stamp[1] != "-":
-            yield int(stamp[1].replace(".", "")) * 1_000_000, line[stamp.end() :]
+        if stamp := _STAMP.match(line):
+            yield START_UP if stamp[1] == "-" else int(stamp[1].replace(".", "")) * 1_000_000, line[stamp.end() :]
 
 
 def _between(lines: Iterable[_Line], moments: Sequence[int]) -> Iterator[_Line]:

@@ -15,6 +15,7 @@ from pathlib import Path
 from cluster.errors import PlaceError
 from cluster.places.base import Place, ReadsLogs, SupportsNodeInspection
 from cluster.redaction import StreamRedactor
+from fencepost.report.node_logs import stamped
 from fencepost.run_folder import RunFolder
 
 INTERVAL_S = 0.05
@@ -48,11 +49,7 @@ class _TimedLog:
 
     def _write(self, lines: list[bytes], time_ns: int | None) -> None:
         if lines:
-            _append(self._path, b"".join(_stamped(line, time_ns) for line in lines))
-
-
-def _stamped(line: bytes, time_ns: int | None) -> bytes:
-    return (b"%9s %s\n" % (b"-", line)) if time_ns is None else b"%9.3f %s\n" % (time_ns / 1e9, line)
+            _append(self._path, b"".join(stamped(line, time_ns) for line in lines))
 
 
 def _append(path: Path, data: bytes) -> None:
@@ -113,5 +110,5 @@ def _restamped(output: bytes, origin_ns: int) -> bytes:
     for line in output.splitlines():
         if found := _SIMULATED.match(line):
             time_ns, line = round(float(found[1]) * 1e9) - origin_ns, line[found.end() :]
-        lines.append(_stamped(line, None if time_ns < 0 else time_ns))
+        lines.append(stamped(line, time_ns))
     return b"".join(lines)

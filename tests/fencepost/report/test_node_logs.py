@@ -18,7 +18,7 @@ from fencepost.report import explanation, node_logs
 from fencepost.run_folder import RunFolder
 from fencepost.runs import log_stamps
 from fencepost.runs.results import analysis, bug_report
-from tests.fencepost.report.test_explained_calls import S, explained, two_holders
+from tests.fencepost.report.renewing import S, explained, two_holders
 
 NIGHTS = (SuiteRunCounts("2026-01-01T00:00:00Z", 1, 1),)
 HOSTILE = "<script>alert(1)</script> ``` [x](http://x) \x1b]0;title\x07"
@@ -132,6 +132,12 @@ def test_a_log_without_times_shows_its_end(run):
     excerpt = shown(run)
     assert (excerpt.timed, excerpt.entries[-1]) == (False, node_logs.Entry(None, "99.000 \ufffd"))
     assert "99.000 \ufffd" in report.render(*events_and_results(run), report.RunInfo(folder=run))
+
+
+def test_lines_from_before_the_history_are_shown_only_for_an_early_violation(run):
+    run.timed_log("a").parent.mkdir(parents=True)
+    run.timed_log("a").write_bytes(node_logs.stamped(b"leads", None))
+    assert [len(node_logs.around(run, [time], ())[0].entries) for time in (S, 10 * S)] == [1, 0]
 
 
 def test_a_link_to_another_file_is_not_read(run, tmp_path):
