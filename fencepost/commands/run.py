@@ -23,8 +23,9 @@ from fencepost.commands.app import (
     print_json,
 )
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.findings import bisecting
 from fencepost.run_folder import RunFolder
-from fencepost.runs import bisecting, runner
+from fencepost.runs import runner
 from fencepost.runs.provenance import tested_code
 from fencepost.runs.results import tables
 from fencepost.runs.results.outcome import Outcome

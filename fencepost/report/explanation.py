@@ -404,8 +404,8 @@ def _operations(scene: _ExplanationBuilder, finding: Finding, both: tuple[int, i
         return
     if scene.self_recorded or earlier.lease is not None or (earlier.released and earlier.in_force_until < scene.end):
         renewal = renewals.around(earlier.renewals, OPEN).before
-        since, lease = (earlier.invoked, earlier.lease) if renewal is None else (renewal.invoke.time, renewal.lease_ns)
-        whole = None if lease is None or earlier.lease is None else since + int(lease * (1 - scene.clock_error))
+        since, last = (earlier.invoked, earlier.lease) if renewal is None else (renewal.invoke.time, renewal.lease_ns)
+        whole = None if last is None or earlier.lease is None else since + int(last * (1 - scene.clock_error))
         released = scene.self_recorded or whole is None or earlier.in_force_until < whole
         client = f"Client {earlier.client}"
         over = f"{client} releases {earlier.key}" if released else f"{client}'s lease expires"

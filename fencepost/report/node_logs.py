@@ -169,7 +169,7 @@ def _between(lines: Iterable[_Line], moments: Sequence[int]) -> Iterator[_Line]:
             yield time, text
 
 
-def _last_lines(file: Path) -> list[_Line]:
+def _last_lines(file: Path) -> Sequence[_Line]:
     offset = max(0, file.stat().st_size - KEPT_BYTES_MAX // 10)
     return [(None, text) for text in _read(file, offset)][bool(offset) :]
 

@@ -76,7 +76,7 @@ def inspect(image: str) -> Mapping[str, Any]:
     from cluster.places.docker import engine
 
     with contextlib.suppress(PlaceError), contextlib.closing(engine.connect()) as client, engine.explained(image):
-        details: Mapping[str, Any] = client.api.inspect_image(image)
+        details: Mapping[str, Any] = client.images.get(image).attrs
         return details
     return {}
 
