@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import combinations
 from typing import Any
 
 from checker.claims.catalog import of_family
@@ -52,8 +53,18 @@ class Violation:
 
     @property
     def once_part_of(self) -> list[str]:
-        """The IDs of earlier releases that included this violation, whether or not they still cover it."""
-        return _ids((*self.former, *filter(None, [self.run])))
+        """The IDs of earlier releases that included this violation, whether or not they still cover it.
+
+        There, a signature included the same violation under any further faults, even if it had none itself.
+        """
+        return _ids(
+            [
+                replace(one, faults=fewer)
+                for one in (*self.former, *filter(None, [self.run]))
+                for count in range(len(one.faults) + 1)
+                for fewer in combinations(one.faults, count)
+            ]
+        )
 
 
 def _ids(signatures: Sequence[Signature]) -> list[str]:

@@ -143,10 +143,12 @@ def test_an_old_id_of_several_causes_names_narrower_ones_that_replace_it(stored,
 
 
 @pytest.mark.parametrize("stored", [False, True])
-def test_a_finding_that_was_part_of_an_accepted_id_says_so(stored, tmp_path):
+@pytest.mark.parametrize("same_run", [False, True])
+def test_a_finding_that_was_part_of_an_accepted_id_says_so(stored, same_run, tmp_path):
     if stored:
         store_old(tmp_path, old())
-    run = Story().overlap(1).fault("delay", 4, 9).stale_token(5).run(tmp_path)
+    story = Story().overlap(1).fault("delay", 4, 9).stale_token(5) if same_run else BUGS["under a partition"]()
+    run = story.run(tmp_path)
     summary, found = night(tmp_path, run, accepting=[old().id])
     [new] = {*ids(found)} - found.accepted
     assert (summary.exit, sum(new in note and old().id in note for note in found.notes)) == (1, 1)
