@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from types import MappingProxyType
 
-from cluster.fuse_disk.requests import Keeps
+from cluster.faulty.power import Keeps
 from cluster.places.base import Capability, Clock
 
 

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from types import MappingProxyType
 
-from cluster.fuse_disk.requests import CALLS
+from cluster.faulty.power import CALLS
 from cluster.places.base import Capability, Clock
 from cluster.plurals import counted
 from cluster.systems.base import Feature

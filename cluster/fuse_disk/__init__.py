@@ -5,7 +5,6 @@ disk_faults        stalls, errors and power cuts, and the calls that trigger a c
 journal            what a power failure loses, and what it must keep
 unsynced_writes    the undo log of one file
 owners             owners and modes of files, for containers with any user ID
-requests           what the testbed asks of the file system
 __main__           the program that mounts it, and unmounts it when its parent exits
 
 `cluster.places.fuse_mount` starts that program and cleans up after it.

@@ -23,11 +23,11 @@ import mfusepy  # type: ignore[import-untyped, unused-ignore]
 
 from cluster.errors import PlaceError
 from cluster.faulty.control import ControlFile
+from cluster.faulty.power import Keeps, Trap
 from cluster.fuse_disk.disk_faults import DiskFaults
 from cluster.fuse_disk.fuse_file_system import FaultyFolder
 from cluster.fuse_disk.journal import Journal
 from cluster.fuse_disk.owners import Owners, VirtualOwners
-from cluster.fuse_disk.requests import Keeps, Trap
 from cluster.places.fuse_mount import FUSE_TYPE, REMOVED_DIRECTORY, VOLUMES, restore, unmount
 
 USAGE = "usage: python -m cluster.fuse_disk CONTROL FOLDER MOUNTPOINT NAME [volumes]"

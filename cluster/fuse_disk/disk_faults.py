@@ -20,8 +20,8 @@ from collections import Counter
 from collections.abc import Callable
 
 from cluster.faulty.control import FORGETFUL, ControlFile, DiskMode, Order, Report
+from cluster.faulty.power import WRITE, Activity, Keeps, Loss, Trap
 from cluster.fuse_disk.journal import Journal
-from cluster.fuse_disk.requests import WRITE, Activity, Keeps, Loss, Trap
 
 #: How often a blocked call checks whether it may continue.
 WAIT_POLL_S = 0.01

@@ -19,11 +19,11 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-from cluster.fuse_disk import requests
+from cluster.faulty import power
+from cluster.faulty.power import CREATE, RENAME, SYNC, TRUNCATE, UNLINK, WRITE
 from cluster.fuse_disk.disk_faults import DiskFaults, error
 from cluster.fuse_disk.journal import Journal
 from cluster.fuse_disk.owners import Owners
-from cluster.fuse_disk.requests import CREATE, RENAME, SYNC, TRUNCATE, UNLINK, WRITE
 
 #: UTIME_NOW and UTIME_OMIT from utimensat(2).
 _NOW, _OMIT = (1 << 30) - 1, (1 << 30) - 2
@@ -239,4 +239,4 @@ def _label(call: str, path: str | None) -> str:
     if path is None or _HIDDEN.search(path):
         return f"{call} (deleted)"
     top, slash, rest = path[1:].partition("/")
-    return requests.label(call, urllib.parse.unquote(top) + slash + rest or "./")
+    return power.label(call, urllib.parse.unquote(top) + slash + rest or "./")

@@ -26,7 +26,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster.fuse_disk.requests import Loss
+from cluster.faulty.power import Loss
 from cluster.fuse_disk.unsynced_writes import UndoLog
 
 #: A full journal commits its oldest changes. This bounds the space of removed files.

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, Protocol, runtime_checkable
 from cluster.errors import PlaceError as PlaceError
 from cluster.faulty.control import FORGETFUL as FORGETFUL
 from cluster.faulty.control import DiskMode as DiskMode
-from cluster.fuse_disk.requests import Activity, Keeps, Loss, Trap
+from cluster.faulty.power import Activity, Keeps, Loss, Trap
 from cluster.systems.base import Address, Feature, NodeStatus, System, features
 
 LOOPBACK = "127.0.0.1"

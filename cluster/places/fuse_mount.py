@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster.errors import PlaceError
-from cluster.fuse_disk.requests import Activity, Keeps, Loss, Trap
+from cluster.faulty.power import Activity, Keeps, Loss, Trap
 from cluster.optional_dependencies import install_command
 from cluster.places import host_maintenance_script
 from cluster.places.networks import privileges as namespaces
@@ -109,6 +109,7 @@ class Mount:
         self._control = control
         self._start = start
         self._volumes = volumes
+        self._begun = False
         self._options = options
         self._process: PipedProcess | None = None
         self._log = data.parent / "mount.log"
@@ -148,6 +149,9 @@ class Mount:
         await self._ask("settle")
 
     async def begin_run(self) -> None:
+        if not self._volumes and not self._begun:
+            await self.settle()  # a system module installs its server without syncs, to save time
+        self._begun = True
         await self._ask("begin_run")
 
     async def watch(self, trap: Trap | None) -> None:

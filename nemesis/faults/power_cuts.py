@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from cluster.concurrency import all_of
-from cluster.fuse_disk.requests import Keeps, Loss, Trap
+from cluster.faulty.power import Keeps, Loss, Trap
 from cluster.places.base import MountedDisk, Place, ProcessState, SupportsPowerCuts
 from cluster.plurals import counted
 from nemesis import step_signals

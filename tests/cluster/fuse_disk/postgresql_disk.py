@@ -49,6 +49,7 @@ async def main(folder: Path) -> None:
     await place.start()
     try:
         await serves(place)
+        await place.disks()[NODE].begin_run()
         database = await place.network.do(NODE, os.stat, folder / "nodes" / NODE / "data" / "db")
         print("owned by", "us" if database.st_uid == os.getuid() else database.st_uid, stat.filemode(database.st_mode))
         await place.break_disk(NODE, DiskMode.FULL)

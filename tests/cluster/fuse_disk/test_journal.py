@@ -12,8 +12,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from cluster.faulty.power import Trap, label
 from cluster.fuse_disk.journal import Journal
-from cluster.fuse_disk.requests import Trap, label
 from cluster.fuse_disk.unsynced_writes import PAGE_BYTES
 
 

@@ -19,7 +19,7 @@ import pytest
 
 from cluster.errors import PlaceError
 from cluster.faulty.control import ControlFile, DiskMode, Order
-from cluster.fuse_disk.requests import Keeps, Trap
+from cluster.faulty.power import Keeps, Trap
 from cluster.places import fuse_mount, host_maintenance_script, leftovers
 from cluster.places.fuse_mount import Mount
 from cluster.places.ownership_markers import Harness

@@ -1,4 +1,4 @@
-"""The values that the testbed and a mounted disk exchange. This module does not need FUSE."""
+"""The values that the testbed and a mounted disk (`cluster.fuse_disk`) exchange about power cuts."""
 
 from __future__ import annotations
 
