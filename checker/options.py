@@ -67,8 +67,8 @@ class Options:
     prefilter: bool = False
     #: By client number: when (ns) each request passed a recording proxy, and when its reply did.
     round_trips: Mapping[int, Sequence[tuple[int, int]]] = field(default_factory=dict)
-    #: The system replaces a lost primary. A history that records a leader shows that by itself.
-    fails_over: bool = False
+    #: Whether the system replaces a lost primary; None if that is not known. A recorded leader shows that it does.
+    fails_over: bool | None = None
 
     def __post_init__(self) -> None:
         if self.promises is not None and self.promises.tokens == "all-keys":

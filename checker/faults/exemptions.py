@@ -48,7 +48,7 @@ CLOSED, CLIENT_CLOCK, SERVER_CLOCK = "closed connection", "clock fault", "server
 
 #: The kinds of doubt, as `data["kind"]` of a finding.
 STARVATION, LATE_LOSS, SHORT_SESSION, OTHER_SERVER = "cpu-starvation", "late-loss", "session-timeout", "other-server"
-SLOW_REQUESTS = "slow-requests"
+SLOW_REQUESTS, UNSEEN_FAILOVER = "slow-requests", "unseen-failover"
 UNCERTAIN_CAUSES = {
     STARVATION: "only CPU starvation could explain this result; repeat the run on a less busy machine",
     LATE_LOSS: "an earlier fault may have ended the grant, but the history does not show that it did",
@@ -56,6 +56,8 @@ UNCERTAIN_CAUSES = {
     " promise session_timeout_s",
     OTHER_SERVER: "a fault explains the lost lock only if the holder was not connected to its assigned server; if it"
     " always is, declare the promise connects_to: assigned",
+    UNSEEN_FAILOVER: "only a failover would explain the lost lock, and none was seen; add a `leader` probe or, if the"
+    " servers are independent, add failover to the promise `survives`",
     SLOW_REQUESTS: "the call's requests were slow, which may explain this; repeat the test on a less busy machine",
 }
 
@@ -121,7 +123,7 @@ class Exemptions:
 
     `terms` and `strict` both say how long a grant must last. `terms` allows for such faults, including unproven causes
     such as CPU starvation; `strict` does not. `abandons` is set if the workload has holders that never release.
-    `fails_over` is set if the system replaces a lost primary, although the history may not record which one that is.
+    `fails_over` says whether the system replaces a lost primary, for a history that records no leader; None: unknown.
     """
 
     def __init__(
@@ -132,7 +134,7 @@ class Exemptions:
         operations: Sequence[Operation],
         *,
         abandons: bool = False,
-        fails_over: bool = False,
+        fails_over: bool | None = None,
     ) -> None:
         self.promises = promises
         self.timeline = timeline
@@ -261,12 +263,14 @@ class Exemptions:
             elif cluster and "minority" not in survives:
                 # Without a known leader, a failover that the history does not show may end after the fault.
                 yield Threat(one.start, one.end + (0 if self.timeline.leaders else SETTLE_NS), SERVER_LOSS)
+            elif cluster and "failover" not in survives and not self.timeline.leaders and self._fails_over is None:
+                yield Threat(one.start, one.end + SETTLE_NS, FAILOVER, doubt=UNSEEN_FAILOVER)
         if "failover" not in survives:
             yield from (Threat(start, end, FAILOVER, sure=True) for start, end in self.elections)
 
     def _may_fail_over(self, outage: Impact) -> bool:
         if not self.timeline.leaders:
-            return self._fails_over
+            return self._fails_over is True
         return any(start <= outage.end and outage.start <= end for start, end in self.elections)
 
     @property

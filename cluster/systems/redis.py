@@ -76,6 +76,8 @@ class RedisIndependent(Redis):
     #: Redlock tolerates the loss of a minority, but assumes that clocks do not jump.
     limits = MappingProxyType({"survives": ("restart", "minority"), "clock": "wall"})
     node_counts = NodeCounts(5, 3)
+    #: No server ever takes over from another.
+    fails_over = False
 
 
 class RedisSentinel(Redis):

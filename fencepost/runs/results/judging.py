@@ -11,10 +11,13 @@ from checker.check import granted
 from checker.history import Event
 from checker.minimal_counterexample import OPERATIONS_MAX_FOR_PARTS, with_parts
 from checker.promises import ConnectsTo
+from cluster import systems
 from cluster.registry import UnknownNameError
+from cluster.systems.base import roles
+from cluster.systems.server import reports_leader
 from cluster.wire import log
 from fencepost.runs.results.record import Rules
-from fencepost.scenario import Scenario, fault_plan
+from fencepost.scenario import Scenario
 from nemesis.faults.clients import client_name
 
 #: The claim that needs evidence from inside the nodes.
@@ -35,7 +38,7 @@ def rules_of(scenario: Scenario, tokens_span_keys: bool, promises: checker.Promi
         promises=promises,
         nodes=scenario.nodes,
         outlive=scenario.workload.overrun > 0,
-        fails_over=_fails_over(scenario),
+        fails_over=fails_over(scenario.system),
         plan=checker.Plan(
             clients=scenario.workload.clients,
             scripted=scenario.workload.steps is not None,
@@ -45,11 +48,13 @@ def rules_of(scenario: Scenario, tokens_span_keys: bool, promises: checker.Promi
     return Rules(tuple(scenario.checks), options)
 
 
-def _fails_over(scenario: Scenario) -> bool:
+def fails_over(system: str) -> bool | None:
+    """Return whether the system replaces a lost primary; None if that is not known, as of a user's containers."""
     try:
-        return scenario.nodes > 1 and (bool(fault_plan.roles(scenario)) or fault_plan.has_leader(scenario))
+        found = systems.create(system)
     except UnknownNameError:  # a stored run of a plugin that is not installed
-        return False
+        return None
+    return True if roles(found) or reports_leader(found) else getattr(found, "fails_over", None)
 
 
 def with_evidence(rules: Rules, evidence: checker.Evidence | None) -> Rules:

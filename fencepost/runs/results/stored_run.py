@@ -132,8 +132,11 @@ class StoredRun:
     @cached_property
     def planned_rules(self) -> Rules:
         """The claims and options without the nodes' evidence, which can be slow to read. Raises UserError."""
-        if self._recorded_rules is not None:
-            return self._recorded_rules
+        if self.record is not None and (recorded := self.record.rules) is not None:
+            options, promises = recorded.options, recorded.options.promises
+            if options.fails_over is None and promises and "failover" not in promises.survives and options.nodes != 1:
+                options = replace(options, fails_over=judging.fails_over(self.record.system))  # not always recorded
+            return Rules(recorded.claims, options)
         try:
             promised = (self.folder.section("library") or self.folder.section("system")).get("promises")
             promises = checker.Promises.of(promised) if isinstance(promised, dict) else adapters.promises(self.scenario)

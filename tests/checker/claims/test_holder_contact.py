@@ -4,6 +4,7 @@ import gzip
 import json
 from pathlib import Path
 
+import msgspec
 import pytest
 
 import checker
@@ -12,10 +13,13 @@ from checker.faults.client_contact import CUT_OFF, NO_QUORUM, SERVER_OUT
 from checker.faults.exemptions import CLOSED, FAILOVER, SERVER_CLOCK, SERVER_LOSS, is_usual
 from cluster.wire import log
 from fencepost.console.verdicts import summary_line
+from fencepost.run_folder import RunFolder
 from fencepost.runs.results import judging
 from fencepost.runs.results.record import Rules
+from fencepost.runs.results.stored_run import StoredRun
 from tests.checker import script
 from tests.checker.claims.test_exemptions import LEADER, RENEWED, acquire, check, fault, outcome, release
+from tests.fencepost.typed import written
 
 SESSION = {**RENEWED, "lease": "session", "session_timeout_s": 8}
 PINNED = {**SESSION, "connects_to": "assigned"}
@@ -121,8 +125,6 @@ CASES = {
     "it served in between": (SESSION, ALL_KILLED + calls([6], "ok"), 45, "late-loss"),
     "a boot outlasts the lease": (RENEWED, ALL_KILLED + answers_again(14, 3), 15, SERVER_OUT),
     "one stale connection": (RENEWED, ALL_KILLED + calls([8], RAISES), 9, "invalid"),
-    "independent servers": (REDLOCK, fault("pause", "n3", 1, 9), 5, "invalid"),
-    "independent servers restart": (REDLOCK, ALL_KILLED, 5, "invalid"),
     "no known failover": ({}, fault("pause", "n3", 1, 9), 5, SERVER_LOSS),
     "a failover": (REDLOCK, LEADER_OUT + elected(4), 5, FAILOVER),
 }
@@ -138,10 +140,17 @@ def events(lines):
     return script.events("".join(f"@ {at}\n{line}\n" for at, line in lines))
 
 
-def test_a_system_may_fail_over_without_reporting_a_leader():
-    options = Options(promises=Promises(**REDLOCK), nodes=3, fails_over=True)
-    history = events(acquire(2, 1) + fault("pause", "n3", 1, 9) + acquire(5, 2))
-    assert outcome(checker.check(history, ["mutual-exclusion"], options)) == FAILOVER
+@pytest.mark.parametrize("lines", [fault("pause", "n3", 1, 9), ALL_KILLED])
+@pytest.mark.parametrize(
+    ("system", "expected"), [("redis-independent", "invalid"), ("redis-sentinel", FAILOVER), ("tcp", "unseen-failover")]
+)
+def test_only_a_system_that_has_a_failover_fails_over(system, expected, lines, tmp_path):
+    options = msgspec.to_builtins(Options(promises=Promises(**REDLOCK), nodes=3))
+    rules = {"claims": ["mutual-exclusion"], "options": options}
+    record = {"format": 1, "name": "redlock", "system": system, "seed": 0, "harness": "", "rules": rules}
+    (folder := RunFolder(tmp_path)).record.write_text(json.dumps(record))
+    written(folder.history, events(acquire(2, 1) + lines + acquire(5, 2)))
+    assert outcome(StoredRun(folder).judge()) == expected
 
 
 @pytest.mark.parametrize(
