@@ -7,12 +7,11 @@ from collections import Counter
 
 from checker import COVERAGE, Finding, Verdict
 from checker.claims.catalog import EXCLUSION
-from checker.faults.exemptions import STATE_LOSSES
+from checker.faults.exemptions import SERVER_CLOCK, is_usual
 from checker.severity import worst_first
 from checker.verdict import ASSUMPTION_BROKEN, ClaimResult
 from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases.case_scenario import KEY
-from fencepost.locktest.cases.server_cases import WALL_CLOCK
 from fencepost.locktest.results.result import State
 
 #: Kinds of `unknown` that follow from the lock's own terms: it never expires, or relies on the server's clock.
@@ -84,14 +83,14 @@ def overlaps(attempt: Attempt) -> dict[str, int]:
                 if one.verdict is not Verdict.VALID and name in waiver.claims:
                     reasons[waiver.reason] += 1
                 elif one.data.get("kind") == ASSUMPTION_BROKEN:
-                    reasons[WALL_CLOCK.reason] += 1
+                    reasons[SERVER_CLOCK] += 1
     return dict(+reasons)
 
 
 def notable_overlaps(attempt: Attempt) -> list[str]:
     """Return the reasons of a run's `overlaps` that not nearly every lock shares."""
     waiver = attempt.case.waiver
-    return [one for one in overlaps(attempt) if one in STATE_LOSSES or (one == waiver.reason and not waiver.usual)]
+    return [one for one in overlaps(attempt) if not (is_usual(one) or (one == waiver.reason and waiver.usual))]
 
 
 def headline(finding: Finding) -> str:

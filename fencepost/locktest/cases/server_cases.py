@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from checker.faults.exemptions import SERVER_CLOCK
 from cluster import systems
 from cluster.places.base import Capability
 from cluster.systems.base import node_counts
@@ -24,7 +25,7 @@ ROWS = RESTART, FAILOVER, CLOCK_JUMP = "server restart", "failover", "server clo
 LEASE_S = 12.0
 RECONNECT_S = 20.0
 CLUSTER_NODES = 3
-WALL_CLOCK = Waiver(EVERY_CLAIM, "a server's clock jump", usual=True)
+WALL_CLOCK = Waiver(EVERY_CLAIM, SERVER_CLOCK, usual=True)
 
 
 def cases(subject: LockUnderTest) -> Iterator[Case]:

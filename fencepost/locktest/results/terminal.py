@@ -96,7 +96,8 @@ def _details(result: LockTestResult) -> Iterator[str]:
             beside = (gap for gap in decide(result).gaps if gap.case is not None and gap.reason != gap.case.reason)
             cases += [replace(gap.case, reason=gap.reason) for gap in beside if gap.case is not None]
         if state is State.NOT_EXERCISED:
-            cases = [case for case in cases if not case.optional and not result.contradicted]
+            telling = (case for case in cases if not case.optional or case.fault in result.unexercised)
+            cases = [] if result.contradicted else list(telling)
         yield from _listed(heading, cases)
     if doubted := [one for one in result.unconfirmed if one.safety]:
         yield "Seen, but not repeated:"

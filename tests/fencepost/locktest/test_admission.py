@@ -64,3 +64,19 @@ def test_a_starved_case_is_repeated_once_few_others_run(monkeypatch):
         runner.run(all_cases())
     assert len(company) == 10
     assert max(company) <= 2
+
+
+async def test_an_exclusive_user_has_the_shared_server_to_itself():
+    gate, running, together = admission.Admission(), set(), []
+
+    async def case(number):
+        async with gate.server(exclusive=number % 3 == 2):
+            running.add(number)
+            for _ in range(3):
+                await asyncio.sleep(0)
+                together.append(sorted(running))
+            running.remove(number)
+
+    await asyncio.gather(*map(case, range(7)))
+    assert {tuple(one) for one in together if 2 in one or 5 in one} == {(2,), (5,)}
+    assert [0, 1] in together
