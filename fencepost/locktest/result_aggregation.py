@@ -19,7 +19,7 @@ from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases import baseline_cases, request_cases, server_cases, standard_cases
 from fencepost.locktest.cases.case_scenario import EVERY_CLAIM
 from fencepost.locktest.lock_under_test import LockUnderTest
-from fencepost.locktest.results.result import BASICS, CaseResult, LockTestResult, State
+from fencepost.locktest.results.result import BASICS, UNCONFIRMED, CaseResult, LockTestResult, State
 from fencepost.locktest.results.verdict import decide
 from fencepost.locktest.run_log import BasicCheck, Findings, Run
 from fencepost.locktest.scheduler import starved
@@ -29,7 +29,6 @@ from fencepost.runs.results.caveats import caveats
 _REQUEST_ROWS = tuple(fault.row for fault in request_cases.FAULTS)
 _ROWS = (baseline_cases.NO_FAULT, *_REQUEST_ROWS, *standard_cases.ROWS, *server_cases.ROWS)
 _MISJUDGED = "it was judged by a promise that the lock does not keep"
-_UNCONFIRMED = "seen once, but not again alone with separately started clients (if forking is the cause, use --no-fork)"
 _DISTURBED = (
     "clients of one lock end the grants of other locks that have a longer lease, or whose clients have another clock;"
     " the cases that this broke were run again, each on a server of its own"
@@ -104,7 +103,7 @@ def _case(run: Run, subject: LockUnderTest, findings: Findings, folder: Path) ->
         doubted = []
     elif doubted and len(doubted) == len(run.causes):
         doubted = [claim for claim, one in guarantees.items() if one is State.BROKEN]  # with their consequences
-        state, reason = State.UNKNOWN, f"{reason}; {_UNCONFIRMED}"
+        state, reason = State.UNKNOWN, f"{reason}; {UNCONFIRMED}"
     guarantees |= dict.fromkeys(doubted, State.UNKNOWN)
     result = CaseResult(
         case.name,
@@ -134,7 +133,7 @@ def _check(check: BasicCheck, findings: Findings) -> CaseResult:
     if check.confirmed:
         return replace(result, state=State.BROKEN)
     if failure_entries.counts(check, findings):
-        reason = f"{answer.found}; {_UNCONFIRMED}"
+        reason = f"{answer.found}; {UNCONFIRMED}"
         return replace(result, state=State.UNKNOWN, reason=reason, unconfirmed=(answer.claim,))
     if check.wrong:
         return replace(result, reason="")

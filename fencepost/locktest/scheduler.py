@@ -222,13 +222,16 @@ class Scheduler:
     async def _try_neighbours(self) -> None:
         """Run the experiment of `neighbour_cases`, once for the whole test."""
 
-        async def experiment() -> None:
-            self._findings.planned += 2
-            holder = self._group.create_task(self._once(case := neighbour_cases.holder(self._subject)))
+        async def disturb(holder: asyncio.Task[Run]) -> None:
             for _ in range(NEIGHBOUR_RUNS_MAX):
                 await self._once(neighbour_cases.neighbour(self._subject))
                 if holder.done():
-                    break
+                    return
+
+        async def experiment() -> None:
+            self._findings.planned += 2
+            holder = self._group.create_task(self._once(case := neighbour_cases.holder(self._subject)))
+            self._spawn(disturb(holder))
             for cause in (await holder).causes:
                 await self._confirm(cause, case)
 

@@ -23,6 +23,7 @@ from fencepost.run_folder import RunFolder
 FILE = "test.json"
 #: Stands for both the fault and the claim in the checks of `fencepost try`.
 BASICS = "basic use"
+UNCONFIRMED = "seen once, but not again alone with separately started clients (if forking is the cause, use --no-fork)"
 
 
 class State(StrEnum):

@@ -14,10 +14,11 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
+from checker.severity import is_safety
 from cluster.plurals import counted
 from fencepost import command_hints
 from fencepost.findings import accepted
-from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
+from fencepost.locktest.results.result import UNCONFIRMED, CaseResult, Failure, LockTestResult, State
 from fencepost.locktest.results.verdict import decide
 from fencepost.terminal_escaping import escape_controls, indented
 
@@ -94,13 +95,14 @@ def _details(result: LockTestResult) -> Iterator[str]:
         cases = [case for case in result.cases if case.state is state]
         if state is State.UNKNOWN:  # a run with a violation can lack a verdict on another claim
             beside = (gap for gap in decide(result).gaps if gap.case is not None and gap.reason != gap.case.reason)
+            cases = [case for case in cases if not any(map(is_safety, case.unconfirmed))]  # these are listed below
             cases += [replace(gap.case, reason=gap.reason) for gap in beside if gap.case is not None]
         if state is State.NOT_EXERCISED:
             telling = (case for case in cases if not case.optional or case.fault in result.unexercised)
             cases = [] if result.contradicted else list(telling)
         yield from _listed(heading, cases)
     if doubted := [one for one in result.unconfirmed if one.safety]:
-        yield "Seen, but not repeated:"
+        yield f"Possibly unsafe, {UNCONFIRMED}:"
         for failure in doubted:
             yield from (f"   {name:<8}{text}" for name, text in (*facts(failure), *_commands(failure, result)))
     if result.notes:
