@@ -1,10 +1,17 @@
 """Today's rules, on the recorded runs of whole tests. `replay` says how to record one."""
 
+from types import SimpleNamespace
+
 import pytest
+from msgspec.structs import replace
 
 from checker.faults.client_contact import SERVER_OUT
+from fencepost.audit import verification
 from fencepost.findings.accepted import Accepted
+from fencepost.locktest.results.result import State
 from fencepost.locktest.tolerance import Tolerance
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.outcome import Status
 from tests.fencepost.locktest.replay import replayed
 
 CLUSTER_ROWS = ("failover", "clients split")
@@ -37,3 +44,42 @@ def test_zookeeper_is_safe_and_kazoo_keeps_its_ids(tmp_path):
 def test_a_race_is_one_entry(tmp_path):
     (failure,) = replayed("GetThenDelete", tmp_path).failures
     assert (failure.claim, failure.request, failure.also) == ("mutual-exclusion", "DEL in release", ())
+
+
+@pytest.mark.parametrize(
+    ("name", "claim", "at"),
+    [
+        ("once", "basic use", None),
+        ("deferred-with-lease", "mutual-exclusion", "EVAL e9f6 in release"),
+        ("deferred-without-lease", "mutual-exclusion", "EVAL e9f6 in release"),
+    ],
+)
+def test_two_holders_fail_whatever_is_waived_or_tolerated(name, claim, at, tmp_path):
+    result = replayed(name, tmp_path, Tolerance(safety_only=True))
+    assert (result.exit_code, [(one.claim, one.request) for one in result.failures]) == (1, [(claim, at)])
+
+
+@pytest.mark.parametrize(("name", "row"), [("never-retries", "two faults"), ("never-times-out", "reply stalled")])
+def test_a_case_whose_event_did_not_happen_is_not_held(name, row, tmp_path):
+    result = replayed(name, tmp_path)
+    assert {(one.state, bool(one.reason)) for one in result.cases if one.fault == row} == {("not exercised", True)}
+    assert (result.exit_code, result.unexercised) == (0, [row])
+
+
+def test_cases_that_disturb_one_another_are_judged_alone(tmp_path):
+    result = replayed("dbmutex", tmp_path)
+    assert [(one.claim, len(one.parts)) for one in result.failures] == [("mutual-exclusion", 1), ("available", 1)]
+    assert result.failures[0].cases == ("client-clock-forward-small",)
+    assert ({one.name for one in result.reruns if one.disturbed} > {"beside-others"}, result.unconfirmed) == (True, [])
+
+
+def test_an_audit_checks_the_reruns_of_a_test_too(tmp_path):
+    result = replayed("deferred-with-lease", tmp_path)
+    (confirmation,) = (one for one in result.reruns if one.state is State.BROKEN)
+    passed = [one for one in result.cases if one.state is State.HELD]
+    hidden = replace(confirmation, state=State.HELD, guarantees=passed[0].guarantees)
+    forged = replace(result, cases=passed, failures=[], reruns=[hidden])
+    for stated, status, problems in ((result, Status.VIOLATION, False), (forged, Status.PASSED, True)):
+        found = SimpleNamespace(problems=[], facts=[])
+        assert verification._recheck_test(RunFolder(tmp_path), stated, "test", found) is status
+        assert bool(found.problems) is problems
