@@ -57,7 +57,7 @@ def main(fd: str, *adapter: str) -> None:
         call_routing.send(channel, {"id": 0, "python": sys.version.split()[0], **call_dispatch.raised(error)})
         raise
     if trace := os.environ.pop(line_trace.VARIABLE, None):
-        line_trace.LineTrace(trace).start()
+        line_trace.LineTrace(trace, os.environ.pop(line_trace.LIBRARY_VARIABLE, "")).start()
     call_routing.send(channel, {"id": 0, "ok": {}})
     call_routing.Scheduler(channel, factory).run()
 

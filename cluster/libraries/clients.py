@@ -213,6 +213,9 @@ class LibraryClients:
         environment = self._environment(process.name)
         if self._launcher is not None and self._launcher.traces:
             environment[line_trace.VARIABLE] = str(self._folder / "clients" / f"{process.name}{line_trace.SUFFIX}")
+            library = next(iter(adapter.packages), "")
+            local = pip_requirements.is_folder(library)
+            environment[line_trace.LIBRARY_VARIABLE] = library if local else pip_requirements.normalized_name(library)
         try:
             answer = await process.start([str(word) for word in argv], environment, self._watch)
             if "raised" in answer:

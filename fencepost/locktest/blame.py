@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from functools import cached_property
 
 from checker import Finding
-from checker.claims import release_answers
-from checker.claims.catalog import OF_SEVERAL
+from checker.claims import availability, release_answers
+from checker.claims.catalog import EXCLUSION, OF_SEVERAL
 from checker.history import OPEN, History, Operation
 from checker.timeline import Timeline
 from cluster.wire.log import Record
@@ -15,6 +16,8 @@ from nemesis.faults.clients import client_name
 
 #: These follow a release without changing the lock.
 _AFTERMATH = ("PUBLISH", "NOTIFY", "COMMIT", "UNWATCH", "quit")
+#: The labels of replies that report a failure of the request, rather than the state of a lock.
+_ERROR = re.compile(r"error\b.*|5\d\d|40[013]|429")
 
 
 def start_of(call: Operation) -> int:
@@ -66,6 +69,62 @@ class Blame:
         arrival = None if reply is None or self.arrival(request) is None else self.arrival(reply)
         return arrival is not None and arrival <= end_of(call)
 
+    def reply(self, request: Record) -> str | None:
+        """Return the label of the reply to a request, or None if there was none."""
+        return reply.label if (reply := self._replies.get(request.index)) else None
+
+    def failed(self, request: Record, call: Operation) -> bool:
+        """Return whether a request got an error reply, or a fault kept its reply from the call."""
+        lost = request is self.targeted and not self.answered(request, call)
+        return lost or _ERROR.fullmatch(self.reply(request) or "") is not None
+
+    def last_request(self, call: Operation) -> Record | None:
+        """Return the call's last request that may have changed the lock."""
+        requests = self.requests(call)
+        return next((one for one in reversed(requests) if one.label not in _AFTERMATH), next(iter(requests), None))
+
+    @cached_property
+    def late_renewal(self) -> Operation | None:
+        """A renewal that succeeded although its lease had run out, and another client had acquired the lock since."""
+        renewals = (one for one in self.cited if (one.f, one.outcome) == ("renew", "ok"))
+        if self.finding.claim not in EXCLUSION or (cited := next(renewals, None)) is None or not self.grants:
+            return None
+        taken = end_of(self.grants[-1])
+        own = [
+            one
+            for one in self.history.by_key[cited.key]
+            if self.client(one) == self.client(cited) and one.outcome == "ok" and one.f in ("acquire", "renew")
+            if one.index <= cited.index and one is not self.grants[-1]
+        ]
+        in_force = any(end_of(one) < taken < start_of(one) + (one.lease_ns or OPEN) for one in own)
+        return None if in_force else next((one for one in own if one.f == "renew" and end_of(one) > taken), None)
+
+    @cached_property
+    def last_holder(self) -> Operation | None:
+        """The acquire that last took, or may have taken, a lock that then could not be acquired."""
+        if self.finding.claim != availability.CLAIM or not self.cited:
+            return None
+        asked = self.cited[-1]
+        earlier = [one for one in self.history.by_key[asked.key] if one.f == "acquire" and end_of(one) < end_of(asked)]
+        granted = (one for one in reversed(earlier) if one.outcome == "ok")
+        return next((one for one in self.cited[:-1] if one.f == "acquire"), None) or next(granted, None)
+
+    @cached_property
+    def last_release(self) -> Operation | None:
+        """The first release of `last_holder`'s client after that acquire."""
+        if (holder := self.last_holder) is None:
+            return None
+        later = (one for one in self.history.by_key[holder.key] if holder.end < one.index < self.cited[-1].end)
+        return next((one for one in later if one.f == "release" and self.client(one) == self.client(holder)), None)
+
+    @cached_property
+    def failed_release(self) -> Record | None:
+        """The last request of a release that reported success and left the lock held, if that request failed."""
+        release = self.last_release
+        if release is None or release.outcome != "ok" or (request := self.last_request(release)) is None:
+            return None
+        return request if self.failed(request, release) else None
+
     @cached_property
     def targeted(self) -> Record | None:
         """The first request that a fault hit, itself or at its reply."""
@@ -115,12 +174,13 @@ class Blame:
     @property
     def request(self) -> Record | None:
         """The request at fault, if the evidence singles one out."""
-        return self.foreign_release or self.targeted
+        renewal = self.late_renewal and self.last_request(self.late_renewal)
+        return self.foreign_release or renewal or self.failed_release or self.targeted
 
     @cached_property
     def call(self) -> Operation | None:
         """The call that sent the request at fault. Without such a request, the call that completed the violation."""
         if (request := self.request) is None:
-            return self.cited[-1] if self.cited else None
+            return self.late_renewal or (self.cited[-1] if self.cited else None)
         own = (one for one in reversed(self.history.operations) if client_name(self.client(one)) == request.client)
         return next((one for one in own if start_of(one) <= request.time <= end_of(one)), None)

@@ -41,8 +41,9 @@ def _failing_open(blame: Blame) -> str | None:
         requests = blame.requests(call)
         if call.outcome != "ok":
             continue
-        if requests and requests[-1] is blame.targeted and not blame.answered(requests[-1], call):
-            return f"{call.f} reported success, although its last request, {requests[-1].label}, failed"
+        last = blame.failed_release if call is blame.last_release else None
+        if (last := last or next(reversed(requests), None)) is not None and blame.failed(last, call):
+            return f"{call.f} reported success, although its last request, {last.label}, failed"
         faults = (one for one in blame.timeline.active(call.index, call.index) if one.kind == CLIENT_DISCONNECT)
         cut_off = any(client_name(blame.client(call)) in one.targets for one in faults)
         if cut_off and not any(blame.answered(one, call) for one in requests):
@@ -85,6 +86,12 @@ def _unchecked_release(blame: Blame) -> str | None:
     return f"{request.label} from client {sender} reached the server while client {holder} held the lock"
 
 
+def _unchecked_renewal(blame: Blame) -> str | None:
+    if (renewal := blame.late_renewal) is None:
+        return None
+    return f"client {blame.client(renewal)} renewed the lock after losing it to client {blame.client(blame.grants[-1])}"
+
+
 #: By the heading of the manual's section. The first match wins, so the more specific rules come first.
 RULES: dict[str, Callable[[Blame], str | None]] = {
     "client clocks": _client_clocks,
@@ -94,6 +101,7 @@ RULES: dict[str, Callable[[Blame], str | None]] = {
     "a token drawn outside the lock": _token_outside_lock,
     "check then act": _interleaved,
     "release without an owner check": _unchecked_release,
+    "renewal without an owner check": _unchecked_renewal,
 }
 
 

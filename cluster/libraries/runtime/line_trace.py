@@ -1,10 +1,12 @@
 """Records which lines of the lock's own code run, and when, so that a request can be traced to the line that sent it.
 
-The lock's own code is the user's files, and the parts of installed packages that are named after locking. A client
-waits on such a line while its request is under way, whether the request is sent by Python, by a C extension, by an
-event loop or by the library's I/O thread. Some requests are not awaited, so writes to sockets are marked as well, and
-so are file operations, which are the requests of a file lock. The proxy cannot read TLS, so a write to such a
-connection is marked with its command.
+The lock's own code is the user's files, the library under test, and the parts of other packages that are named after
+locking. A server's client is never taken whole: its lines would hide the lock's, and slow every request down.
+
+A client waits on such a line while its request is under way, whether the request is sent by Python, by a C extension,
+by an event loop or by the library's I/O thread. Some requests are not awaited, so writes to sockets are marked as well,
+and so are file operations, which are the requests of a file lock. The proxy cannot read TLS, so a write to such a
+connection is marked with its command. An exception is marked at the first of these lines that it reaches.
 
 Tracing slows a client down, so only the run that confirms a violation uses it.
 """
@@ -14,6 +16,7 @@ from __future__ import annotations
 import contextlib
 import dis
 import functools
+import importlib.metadata
 import inspect
 import json
 import os
@@ -23,17 +26,26 @@ import sys
 import sysconfig
 import threading
 import time
+import traceback
 from types import CodeType, FrameType
 from typing import Any, Callable
 
 #: Names the file to which each entry is appended, as `[monotonic ns, kind, [[file, line, function], ...], command]`.
 VARIABLE = "FENCEPOST_LINE_TRACE"
+#: Names the library under test: a distribution, or the path from which it was installed.
+LIBRARY_VARIABLE = "FENCEPOST_LINE_TRACE_LIBRARY"
 SUFFIX = ".lines"
-LINE, SEND, FILE = "line", "send", "file"
-ENTRIES_MAX, FRAMES_MAX = 50_000, 4
+LINE, SEND, FILE, RAISE = "line", "send", "file", "raise"
+ENTRIES_MAX, FRAMES_MAX = 50_000, 12
 INSTALLED = re.compile(r".*/(?:site|dist)-packages/")
+LOCKING = re.compile(r"(?<![bc])lock|mutex|semaphore|(?<!re)lease|(?<!s)elect", re.IGNORECASE)
 
-_LOCKING = re.compile(r"(?<![bc])lock|mutex|semaphore|(?<!re)lease|(?<!s)elect", re.IGNORECASE)
+#: The import names of general clients of servers and protocols.
+_CLIENTS = re.compile(
+    r"(aio|async|co|py|python)?_?(redis|valkey|etcd3?(gw)?|kazoo|zk|consul|nats|mongo|mysql(db)?|psycopg\w*|pg(8000)?"
+    r"|kubernetes\w*|boto\w+|grpc|requests|urllib3|http\w*|sqlalchemy|django|motor|minio)[/.]",
+    re.IGNORECASE,
+)
 _FOREIGN = ("<", sysconfig.get_path("stdlib") + os.sep, os.path.dirname(os.path.dirname(__file__)) + os.sep)
 _SUSPENDS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 _FILE_OPERATIONS = re.compile(r"open|fcntl\.|os\.(remove|rename|mkdir|rmdir|link|symlink|utime|lockf)")
@@ -41,15 +53,24 @@ _FILE_OPERATIONS = re.compile(r"open|fcntl\.|os\.(remove|rename|mkdir|rmdir|link
 _COMMAND = re.compile(rb"([A-Z]{3,7}) /|\*\d+\r\n\$\d+\r\n([A-Za-z]{3,16})\r\n")
 
 
+def _files_of(library: str) -> frozenset[str]:
+    """Return the library's files, relative to their `site-packages`; none if they are not known."""
+    with contextlib.suppress(Exception):  # damaged metadata must not keep a client from starting
+        if os.path.isabs(library):
+            local = importlib.metadata.distributions()
+            found = [one for one in local if '"file:' in (one.read_text("direct_url.json") or "")]
+        else:
+            found = [importlib.metadata.distribution(library)] if library else []
+        return frozenset(str(file) for one in found for file in one.files or () if not _CLIENTS.match(str(file)))
+    return frozenset()
+
+
 @functools.lru_cache(maxsize=None)
-def _is_own(file: str, name: str) -> bool:
+def _is_own(file: str, name: str, library: frozenset[str]) -> bool:
     if installed := INSTALLED.match(file):
-        return _LOCKING.search(f"{file[installed.end() :]} {name}") is not None
+        path = file[installed.end() :]
+        return path in library or LOCKING.search(f"{path} {name}") is not None
     return not file.startswith(_FOREIGN)
-
-
-def _own(code: CodeType) -> bool:
-    return _is_own(code.co_filename, getattr(code, "co_qualname", code.co_name))
 
 
 def _has_ended(frame: FrameType) -> bool:
@@ -59,7 +80,8 @@ def _has_ended(frame: FrameType) -> bool:
 
 
 class LineTrace:
-    def __init__(self, path: str) -> None:
+    def __init__(self, path: str, library: str = "") -> None:
+        self._library = _files_of(library)
         self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
         self._entries = 0
 
@@ -97,12 +119,21 @@ class LineTrace:
         if _FILE_OPERATIONS.match(event):
             self._note(inspect.currentframe(), FILE)
 
-    def _call(self, frame: FrameType, *_: object) -> Any:
-        return self._step if self._entries < ENTRIES_MAX and _own(frame.f_code) else None
+    def _own(self, code: CodeType) -> bool:
+        return _is_own(code.co_filename, getattr(code, "co_qualname", code.co_name), self._library)
 
-    def _step(self, frame: FrameType, event: str, _: object) -> Any:
+    def _call(self, frame: FrameType, *_: object) -> Any:
+        code = frame.f_code
+        imported = not code.co_flags & inspect.CO_OPTIMIZED and INSTALLED.match(code.co_filename)
+        return self._step if self._entries < ENTRIES_MAX and not imported and self._own(code) else None
+
+    def _step(self, frame: FrameType, event: str, argument: Any) -> Any:
         if event == "line":
             self._note(frame)
+        elif event == "exception" and not issubclass(argument[0], (StopIteration, StopAsyncIteration, GeneratorExit)):
+            below = (one for one, _ in traceback.walk_tb(argument[2]) if one is not frame)
+            if not any(self._own(one.f_code) for one in below):
+                self._note(frame, RAISE)
         elif event == "return" and _has_ended(frame):
             self._note(frame.f_back)
         return self._step
@@ -110,7 +141,7 @@ class LineTrace:
     def _note(self, frame: FrameType | None, kind: str = LINE, command: str = "") -> None:
         frames: list[tuple[str, int, str]] = []
         while frame is not None and len(frames) < FRAMES_MAX:
-            if _own(frame.f_code):
+            if self._own(frame.f_code):
                 frames.append((frame.f_code.co_filename, frame.f_lineno, frame.f_code.co_name))
             frame = frame.f_back
         if frames and self._entries < ENTRIES_MAX:

@@ -91,10 +91,14 @@ class Frame(msgspec.Struct, frozen=True):
 
 
 class Source(msgspec.Struct, frozen=True):
-    """The line at fault and its callers, innermost first. `did` is what the line was seen to do, such as "sent DEL"."""
+    """The line at fault and its callers, innermost first. `did` is what the line was seen to do, such as "sent DEL".
+
+    `through` has the library's lines below it, which other requests pass as well.
+    """
 
     did: str
     frames: tuple[Frame, ...]
+    through: tuple[Frame, ...] = ()
 
 
 class Mistake(msgspec.Struct, frozen=True):

@@ -124,6 +124,7 @@ def facts(failure: Failure) -> Iterator[tuple[str, str]]:
         line, *callers = failure.source.frames
         yield "where", f"{line.place} {failure.source.did}"
         yield from [("", f"  {line.code}")] if line.code else []
+        yield from (("", f"through {callee.place}") for callee in reversed(failure.source.through))
         yield from (("", f"called from {caller.place}") for caller in callers)
     if failure.mistake is not None:
         yield "seen", failure.mistake.seen

@@ -8,7 +8,7 @@ import checker
 from checker import Options, Promises
 from checker.history import History
 from cluster.wire.log import Record
-from fencepost.locktest import mistakes
+from fencepost.locktest import culprit, mistakes
 from fencepost.locktest.blame import Blame
 from fencepost.locktest.results.result import Mistake
 from tests.checker import script
@@ -16,8 +16,8 @@ from tests.docs.markdown import DOCS
 
 
 def blame(claim, text, **promises):
-    """Return the evidence of a violation. Beside history events, `text` has lines `> CLIENT REQUEST` for an exchange,
-    `held CLIENT REQUEST`, `delivered CLIENT REQUEST`, `lost CLIENT REQUEST` and `unanswered CLIENT REQUEST`."""
+    """Return the evidence of a violation. Beside history events, `text` has lines `> CLIENT REQUEST [REPLY]` for an
+    exchange, and the same with `held`, `delivered`, `lost` or `unanswered`."""
     events, wire = [], []
 
     def add(kind, of=None):
@@ -25,14 +25,15 @@ def blame(claim, text, **promises):
         return len(wire)
 
     for number, line in enumerate(text.split(";"), 1):
-        if not (found := re.fullmatch(r"\s*(>|held|delivered|lost|unanswered) (\d) (\w+)", line)):
+        if not (found := re.fullmatch(r"\s*(>|held|delivered|lost|unanswered) (\d) (\w+) ?(.*)", line)):
             events.append(f"@ {number / 10}\n{line}")
             continue
-        verb, client, label = found.groups()
+        verb, client, label, answer = found.groups()
         request = next(one.of for one in wire if one.kind == "held") if verb == "delivered" else add("request")
         if fate := {"held": "held", "delivered": "delivered", "lost": "dropped"}.get(verb):
             add(fate, request)
         if verb not in ("held", "lost"):
+            label = answer or label
             reply = add("reply", request)
             if verb == "unanswered":
                 add("dropped", reply)
@@ -82,6 +83,11 @@ OVERLAPS = {
         (None, "acquire", "client clocks"),
     ),
     "a failover": (f"{grant(0)}; {fault('kill', 'n1')}; {grant(1)}", (None, "acquire", "an unreplicated grant")),
+    "a late renewal": (
+        f"{EXPIRED}; {grant(1)}; 0 renew k lease_ms=9000; > 0 EXPIRE; 0 ok",
+        ("EXPIRE", "renew", "renewal without an owner check"),
+    ),
+    "a renewal in time": (f"{grant(0)}; {grant(1)}; 0 renew k lease_ms=9000; > 0 EXPIRE; 0 ok", (None, "renew", None)),
     "no evidence": (f"{grant(0)}; {grant(1)}", (None, "acquire", None)),
     "a slow poll": (f"0 acquire k; > 0 SET; held 0 SET; {grant(1)}; delivered 0 SET; 0 ok", ("SET", "acquire", None)),
 }
@@ -127,3 +133,38 @@ def test_a_holder_that_is_told_not_held_blames_the_late_release_that_freed_its_l
     text = f"{EXPIRED}; {grant(1)}; 0 release k; > 0 DEL; 0 fail not-held; 1 release k; > 1 DEL; 1 fail not-held"
     found = blame("answers", text)
     assert (found.request.client, found.call.f) == ("client-0", "release")
+
+
+def refused(client):
+    return f"{client} acquire k lease_ms=9000 wait_ms=0; > {client} PING; {client} fail held"
+
+
+STUCK = "; ".join([refused(1)] * 30)
+
+
+def test_a_release_that_reports_success_after_an_error_reply():
+    found = blame("available", f"{grant(0)}; 0 release k; > 0 EVALSHA error NOSCRIPT; 0 ok; {STUCK}")
+    assert seen(found) == ("EVALSHA", "release", "failing open")
+
+
+GAVE_UP = "2 acquire k lease_ms=1 wait_ms=1; > 2 RPUSH; 2 info gave up"
+
+
+@pytest.mark.parametrize(
+    ("claim", "text", "expected"),
+    [
+        ("mutual-exclusion", f"{grant(0)}; {grant(1)}", (1, "acquire")),
+        ("mutual-exclusion", f"{grant(0)}; {refused(1)}; {grant(1)}", (0, "acquire")),
+        ("mutual-exclusion", f"{grant(0)}; > 0 PEXPIRE; {refused(1)}; {grant(1)}", "PEXPIRE"),
+        ("mutual-exclusion", f"{grant(0)}; 0 release other; > 0 DEL; 0 ok; {grant(1)}", (0, "release")),
+        ("mutual-exclusion", f"{grant(0)}; {fault('kill', 'n1')}; {grant(1)}", None),
+        ("mutual-exclusion", OVERLAPS["a renewal in time"][0], (1, "acquire")),
+        ("available", f"{grant(0, 100)}; {STUCK}", (0, "acquire")),
+        ("available", f"{grant(0)}; 0 release k; > 0 EVAL 0; 0 ok; {STUCK}", (0, "release")),
+        ("available", f"{grant(0)}; {GAVE_UP}; 0 release k; > 0 DEL 1; 0 ok; {STUCK}", (2, "acquire")),
+        ("available", f"{grant(0)}; 0 release k; > 0 DEL 1; 0 ok; {STUCK}", None),
+    ],
+)
+def test_no_innocent_call_is_blamed(claim, text, expected):
+    found = culprit.find(blame(claim, text, survives=("restart", "failover", "minority")))
+    assert (found and ((found.call.process % 4, found.call.f) if found.call else found.request.label)) == expected

@@ -29,6 +29,8 @@ async def awaited():
     await asyncio.sleep(0.01)
 """
 LIBRARY = "import driver\nclass Lock:\n    def take(self):\n        driver.native()  # here\n"
+#: The library under test, in which every request passes `send`.
+JOBS = "import driver\ndef send():\n    driver.native()\ndef beat():\n    send()\n    send()  # here\n"
 LOCKS = {
     "a C extension": "x = 1\ndriver.native()  # here\nx = 2",
     "an I/O thread": "driver.threaded()  # here\nx = 2",
@@ -43,6 +45,17 @@ async def take():
     return 1
 driver.asyncio.run(take())""",
     "a library's lock": "import mylib\nmylib.Lock().take()",
+    "an exception": """
+def fail():
+    int("x")  # here
+try:
+    try:
+        fail()
+    finally:
+        driver.native()
+except ValueError:
+    pass""",
+    "a library without a telling name": "import jobs\njobs.beat()",
     "a file": "open(__file__).close()  # here\nx = 2",
 }
 
@@ -53,24 +66,29 @@ def test_the_sending_line_is_named(name, tmp_path):
         (tmp_path / folder).mkdir()
     (tmp_path / "site-packages/driver.py").write_text(DRIVER)
     (tmp_path / "site-packages/mylib.py").write_text(LIBRARY)
+    (tmp_path / "site-packages/jobs.py").write_text(JOBS)
+    (tmp_path / "site-packages/my_jobs-1.dist-info").mkdir()
+    (tmp_path / "site-packages/my_jobs-1.dist-info/RECORD").write_text("jobs.py,,\n")
     (tmp_path / "mine.py").write_text(f"import driver\n{LOCKS[name]}\n")
     (tmp_path / "nodes/origin.json").write_text('{"clock": "", "at_ns": 0}')
     program = f"""
 import runpy, sys
 sys.path.append({str(tmp_path / "site-packages")!r})
 import driver
-runpy.run_path({line_trace.__file__!r})["LineTrace"]("clients/client-0.lines").start()
+runpy.run_path({line_trace.__file__!r})["LineTrace"]("clients/client-0.lines", "my-jobs").start()
 runpy.run_path({str(tmp_path / "mine.py")!r})
 print(driver.arrived)
 """
     output = subprocess.run([sys.executable, "-Sc", program], cwd=tmp_path, stdout=subprocess.PIPE, check=True).stdout
-    wire = [Record(1, at, "request", "client-0", "n1", 1, "SET") for at in json.loads(output)]
-    history = History.of([Event(0, 0, 0, "invoke", "acquire", "k", {"lease_ms": 1})])
+    wire = [Record(n, at, "request", "client-0", "n1", 1, f"SET{n}") for n, at in enumerate(json.loads(output))]
+    raised = Event(1, time.monotonic_ns(), 0, "info", "acquire", "k", {"reason": "raised"})
+    history = History.of([Event(0, 0, 0, "invoke", "acquire", "k", {"lease_ms": 1}), *[raised] * ("except" in name)])
     cited = CitedOperation(0, None, 0, None, "acquire", "k", "info", None, None, 0, None, "")
-    blame = Blame(Finding("available", Verdict.INVALID, "", "k", (cited,)), history, wire, 1)
-    frames = source_lines.locate(blame, RunFolder(tmp_path), tmp_path).frames
-    assert frames[0].code.endswith("# here")
-    assert frames[-1].file == "mine.py"
+    blame = Blame(Finding("timely", Verdict.INVALID, "", "k", (cited,)), history, wire, 1)
+    source = source_lines.locate(blame, RunFolder(tmp_path), tmp_path)
+    assert source.frames[0].code.endswith("# here")
+    assert source.frames[-1].file == "mine.py"
+    assert [one.function for one in source.through] == ["send"] * ("jobs" in LOCKS[name])
 
 
 @pytest.mark.parametrize(

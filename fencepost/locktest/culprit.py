@@ -1,0 +1,90 @@
+"""Chooses the call or request that a failure's `where` points to, or none.
+
+The call that completes a violation is often innocent: a refusal is right if a release left the key behind, and so is a
+grant if the holder's lease was cut short. So the rules look for the call that gave a wrong answer, and for what the
+last holder did to the lock. Where the evidence fits several calls equally, no line is named.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from checker import operations
+from checker.claims import availability
+from checker.claims.catalog import EXCLUSION
+from checker.error_reasons import HELD, Reason
+from checker.history import Operation
+from cluster.wire.log import Record
+from fencepost.locktest.blame import Blame, end_of, start_of
+from fencepost.locktest.cases.baseline_requests import INCIDENTAL
+from nemesis.faults.clients import client_name
+
+#: Replies that say that a request changed nothing.
+_NO_EFFECT = ("0", "nil", "false")
+
+
+class Culprit(NamedTuple):
+    """A call, a request, or both. `why` completes a sentence about the call."""
+
+    call: Operation | None
+    request: Record | None = None
+    why: str = ""
+
+
+def find(blame: Blame) -> Culprit | None:
+    if blame.request is not None:
+        return Culprit(blame.call, blame.request)
+    if (renewal := blame.late_renewal) is not None:
+        return Culprit(renewal, why="which succeeded after the lock had changed hands")
+    if blame.finding.claim in EXCLUSION and len(blame.grants) > 1 and not blame.stale_token:
+        return _of_overlap(blame)
+    if blame.finding.claim == availability.CLAIM and blame.cited:
+        return _of_stuck_lock(blame)
+    return Culprit(blame.cited[-1]) if blame.cited else None
+
+
+def _of_overlap(blame: Blame) -> Culprit | None:
+    first, second = blame.grants[-2:]
+    if blame.shape == "race":
+        return Culprit(second)
+    faults = [one for one in blame.timeline.faults if one.took_effect and one.start < second.end]
+    if any(client_name(blame.client(second)) in one.targets for one in faults):
+        return Culprit(second)
+    between = [one for one in blame.history.operations if end_of(first) < start_of(one) < end_of(second)]
+    refusals = [one for one in between if one.key == first.key and operations.refused(one)]
+    # The lock still excluded others at the last refusal, so only what the holder did afterwards can have ended it.
+    since = max(map(start_of, refusals), default=0)
+    own = [one for one in between if blame.client(one) == blame.client(first) and one.f in ("release", "renew")]
+    if own and start_of(own[-1]) > since and (refusals or own[-1].f == "release"):
+        return Culprit(own[-1], why="the holder's last call before the second grant")
+    if not refusals and not faults:
+        return Culprit(second)
+    name = client_name(blame.client(first))
+    if any(name not in one.targets for one in faults):
+        return None  # a server lost the lock
+    sent = [one for one in blame.wire if (one.kind, one.client) == ("request", name) and one.label not in INCIDENTAL]
+    in_calls = {request.index for call in between for request in blame.requests(call) if request.client == name}
+    if renewals := [one for one in sent if end_of(first) < one.time < end_of(second) and one.index not in in_calls]:
+        return Culprit(None, renewals[-1], "the holder's last request before it lost the lock")
+    renewed = [one for one in own if one.f == "renew"]
+    return None if faults else Culprit((first, *renewed)[-1], why="whose lease ended early")
+
+
+def _of_stuck_lock(blame: Blame) -> Culprit | None:
+    asked = blame.cited[-1]
+    if asked.reason is Reason.RAISED:
+        return Culprit(asked)
+    if (holder := blame.last_holder) is None:
+        return Culprit(asked) if asked.outcome == "ok" else None
+    if (release := blame.last_release) is None:
+        return Culprit(holder, why="whose grant did not end") if holder.outcome != "fail" else None
+    replies = [blame.reply(one) for one in blame.requests(release)]
+    if release.outcome != "ok":
+        return Culprit(release, why="which left the lock held")
+    if blame.wire and all(one in _NO_EFFECT for one in replies):
+        return Culprit(release, why="which reported success and changed nothing")
+    if asked.error != HELD and start_of(asked) < end_of(release):
+        return Culprit(asked, why="which went on waiting after the release")
+    calls = (one for one in blame.history.by_key[asked.key] if start_of(holder) < start_of(one) < start_of(release))
+    unfinished = [one for one in calls if (one.f, one.outcome) == ("acquire", "info")]
+    return Culprit(unfinished[0], why="which ended without a grant") if len(unfinished) == 1 else None
