@@ -39,6 +39,8 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     library: str
     happened: str
     title: str = ""
+    #: Whether the cause is in the server, although the scenarios use a library. The page then names server versions.
+    in_server: bool = False
     #: What the project's own documentation says, with the source in parentheses.
     promise: str = ""
     #: The affected versions, if more is known than the version that the first scenario ran.

@@ -6,6 +6,8 @@ import textwrap
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 
+from msgspec.structs import replace
+
 from fencepost.findings_page import guarantees
 from fencepost.findings_page.facts import Entry, Facts, Kind, violated
 from fencepost.findings_page.run_summaries import LockTestSummary, RunCounts
@@ -73,6 +75,8 @@ def page(facts: Facts, seen: Mapping[str, RunCounts], tested: Mapping[str, LockT
     passed.
     """
     published = {name: entry for name, entry in facts.findings.items() if _confirmed(entry, seen)}
+    of_servers = {name for one in published.values() if one.in_server for name in (*one.scenarios, *one.controls)}
+    seen = {name: replace(run, packages={}) if name in of_servers else run for name, run in seen.items()}
     kinds = ["bug", *_TABLES]
     names = sorted(published, key=lambda name: (kinds.index(published[name].kind), _severity(published[name])))
     numbers = {name: number for number, name in enumerate(names, 1)}

@@ -1,4 +1,4 @@
-# Clients create a free key at the same moment on three servers, and more than one succeeds. No fault is needed.
+# Clients create a free key at the same moment on three servers of Debian 12's release, and more than one succeeds.
 name: nats-concurrent-create
 library: nats-kv
 version: "2.17.0"

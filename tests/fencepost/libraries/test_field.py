@@ -144,6 +144,17 @@ def test_a_fixing_release_is_named_only_if_its_predecessor_ran_too(affected, fix
     assert table(page.page(FACTS, seen, {}), "Fixed")[0]["Fixed by"] == fixed_by
 
 
+def test_a_server_bug_is_not_held_against_its_client():
+    seen = {
+        f"nats-concurrent-create{end}": RunCounts({"nats-py": "2.17.0"}, f"nats {version}", runs=1, as_expected=1)
+        for end, version in (("", "2.9.10"), (facts.CONTROL, "2.15.1"))
+    }
+    text = page.page(FACTS, seen, {})
+    (row,) = table(text, "Fixed")
+    assert (row["Affected"], row["Fixed by"]) == ("nats-server 2.9.10", "2.15.1 or earlier")
+    assert "2.17.0" not in text
+
+
 @pytest.mark.parametrize(
     ("name", "fields", "complaint"),
     [
