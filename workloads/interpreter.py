@@ -34,6 +34,7 @@ import msgspec
 
 from checker.error_reasons import ABANDONED, NOT_CONNECTED, UNENDING
 from checker.history import Event
+from checker.lock.grant_intervals import HANDOVER
 from checker.operations import SHARED, UNLIMITED
 from cluster.concurrency import within
 from cluster.libraries import call_options
@@ -366,7 +367,7 @@ class Interpreter:
         """Stop tracking the grant that is being released."""
         if not self._grants:
             return
-        incidental = (*call_options.FIELDS, STEP)
+        incidental = (*call_options.FIELDS, STEP, HANDOVER)
         named = {name: part for name, part in (release.value or {}).items() if name not in incidental}
         for thread in self._lanes([release.thread]):
             grants = self._grants.get(thread, [])

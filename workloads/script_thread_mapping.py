@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from checker.lock.grant_intervals import HANDOVER
 from workloads.spec import Step, WorkloadSpec
 
 #: The field of an invocation's value that holds the id of its step.
@@ -30,6 +31,7 @@ def assign(spec: WorkloadSpec) -> tuple[Step, ...]:
             acquired_by[step.client, step.grant] = thread, child
         elif step.thread is None and not child:
             thread, child = acquired_by.get((step.client, step.grant), (0, 0))
+        holder, _ = acquired_by.get((step.client, step.grant), (thread, child))
         usage = {
             "thread": f"child-{child}" if child else thread,
             "child": child,
@@ -37,6 +39,7 @@ def assign(spec: WorkloadSpec) -> tuple[Step, ...]:
             "reuse": step.reuse,
             "raises": step.do == "raise" or step.callback_raises,
             "slow_files_ms": step.slow_files_ms,
+            HANDOVER: spec.handover and not child and thread != holder,
             STEP: step.id,
         }
         value = (*step.value, *(field for field in usage.items() if field[1]))

@@ -88,6 +88,8 @@ class WorkloadSpec:
     write_delay_ms: tuple[int, int] = (0, 20)
     #: The calls that holders may make besides release: "renew" and "lost", if the library supports them.
     asks: tuple[str, ...] = field(default=(), compare=False)
+    #: Whether the library lets another thread of the holder's client release a grant.
+    handover: bool = field(default=False, compare=False)
     #: The style of key names: PLAIN or ALIKE.
     names: str = PLAIN
     #: The number of extra keys that are acquired for longer than the run and never released.

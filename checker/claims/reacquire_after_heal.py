@@ -21,12 +21,13 @@ from itertools import groupby
 from checker.bounds import FAILURES_MIN, FREE_NS, GRACE_NS, LONG_LEASE_NS, SETTLE_NS
 from checker.claims.holder_lookup import Holders
 from checker.claims.possible_holds import Span, possible_spans
-from checker.error_reasons import Reason
+from checker.error_reasons import EXPECTED, Reason
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import latest_expiry_ns
 from checker.faults.fault_scope import FOREVER, nanoseconds
 from checker.history import History, Operation
+from checker.lock.grant_intervals import calls_by_grant, is_stray
 from checker.operations import refused, wait_end
 from checker.options import Options
 from checker.promises import Promises
@@ -67,7 +68,8 @@ def add(
             key = _Key(claim, history.by_key[name], narrator, time, options)
             found = [*key.failing(worked), *key.unrecovered(exempted), *key.hung()]
             findings += sorted(found, key=_violations_first)[:1]
-    if "release" not in worked and any(one.reason is Reason.RAISED for one in history.operations if one.f == "release"):
+    plain = (one for one in history.operations if one.f == "release" and not one.value.get("raises"))
+    if "release" not in worked and any(one.reason is Reason.RAISED for one in plain):
         findings = [replace(one, verdict=Verdict.UNKNOWN) for one in findings]
     verdict = Verdict.worst([result.verdict, *(one.verdict for one in findings)]) if findings else result.verdict
     findings = sorted([*result.findings, *findings], key=_violations_first)[:FINDINGS_MAX]
@@ -211,6 +213,9 @@ class _Key:
                 yield self._finding(Verdict.UNKNOWN, "unrecovered", f"{headline}: {last.error}", roles)
             elif self._outlasts_run(holder, last):
                 exempted["key still held at the end"] += 1
+            elif holder.end == FOREVER and refused(last) and (release := self._raised_unprovoked(holder.by)):
+                headline += ": its release raised although no fault had occurred, and nothing else ends it"
+                yield self._finding(Verdict.INVALID, "stuck", headline, [roles[0], (release, "raised"), roles[1]])
             elif holder.end == FOREVER:
                 headline += ": the lock never expires, and its holder died or could not release it"
                 yield self._finding(Verdict.UNKNOWN, "held-forever", headline, roles)
@@ -218,6 +223,18 @@ class _Key:
                 yield self._finding(
                     Verdict.UNKNOWN, "unrecovered", f"{headline}; a grant may not have expired yet", roles
                 )
+
+    def _raised_unprovoked(self, grant: Operation) -> Operation | None:
+        """Return the holder's first release, if it raised an undeclared exception in a run without any fault."""
+        timeline = self._exemptions.timeline
+        if timeline.faults or timeline.attempts or self._exemptions.elections or grant.outcome != "ok":
+            return None
+        own = calls_by_grant(self._operations, ("release",))[grant.index]
+        release = next((one for one in own if not is_stray(one, grant, own)), None)
+        if release is None or release.completion is None or release.reason is not Reason.RAISED:
+            return None
+        starved = self._time.stalled_ns(release, grant.invoke.time, release.last_time)
+        return None if starved or (release.completion.value or {}).get(EXPECTED) else release
 
     def _outlasts_run(self, holder: Span, last: Operation) -> bool:
         """Return whether the workload meant the grant to be in force still when the attempt `last` ended."""

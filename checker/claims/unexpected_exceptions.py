@@ -9,7 +9,7 @@ An exception is also a fair answer to a misuse, so these calls are not judged:
 
 - an acquire while the same client holds or is acquiring the key, unless another thread waits with its own lock object;
 - a call on a grant that may have ended: its lease may have run out, it was released before, or its loss was reported;
-- a call on a grant by another thread or process than the one that acquired it.
+- a call on a grant by another thread or process than the one that acquired it, unless the library allows that.
 
 If an adapter declares no exceptions at all, an acquire that raises while another client holds the key is probably its
 library's way to refuse. That is a warning, unless the exception is a programming error.
@@ -37,7 +37,7 @@ from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import STARVATION, Exemptions, doubted
 from checker.faults.fault_scope import DELAYING_FAULTS, FOREVER, nanoseconds
 from checker.history import History, Operation
-from checker.lock.grant_intervals import calls_by_grant
+from checker.lock.grant_intervals import calls_by_grant, is_handed_over
 from checker.lock.token_order_exclusion import NEVER
 from checker.operations import LOST, thread_of
 from checker.verdict import ClaimResult, Finding, Verdict
@@ -178,7 +178,7 @@ def _proper_calls(operations: Sequence[Operation], exemptions: Exemptions) -> It
         grant = holders.grant(hold)
         lease_end, _ = hold._replace(given_up=NEVER).over(hold.asked)
         for call in holders.uses(hold):
-            own = call.process == grant.process and thread_of(call) == thread_of(grant)
+            own = is_handed_over(call) or (call.process == grant.process and thread_of(call) == thread_of(grant))
             alive = call.last_time + EARLY_NS < lease_end and exemptions.reason(grant, call.last_time) is None
             if own and call.completion is not None and alive:
                 yield call.index, grant.invoke.time if exemptions.strict.endless else call.invoke.time

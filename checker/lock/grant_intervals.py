@@ -22,6 +22,8 @@ from checker.operations import LOST, OPEN, Operation, is_shared, thread_of
 
 #: Operations that show the token of a grant when they are `ok`.
 PROOFS = ("acquire", "release", "renew", "inspect")
+#: In a call's value: its library allows it from another thread than the one that acquired the grant.
+HANDOVER = "handover"
 
 
 def _never(_: Operation) -> Moment:
@@ -232,9 +234,14 @@ def _hold(grant: Operation, place: int, own: Sequence[Operation], terms: LeaseTe
     return Hold(asked, shown, given_up, leases, place, place, shared)
 
 
+def is_handed_over(call: Operation) -> bool:
+    """Return whether another thread than the holder made the call, as its library allows."""
+    return call.value.get(HANDOVER) is True
+
+
 def is_stray(call: Operation, grant: Operation, own: Sequence[Operation]) -> bool:
     """Return whether the call is a failed release by a thread other than the holder. `own` are the grant's calls."""
-    if call.f != "release" or call.outcome == "ok":
+    if call.f != "release" or call.outcome == "ok" or is_handed_over(call):
         return False
     if thread_of(call) != thread_of(grant):
         return call.outcome == "fail" or call.reason is Reason.RAISED

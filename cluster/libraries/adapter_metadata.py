@@ -32,7 +32,7 @@ CLUSTER_FIELDS = ("compose", "image", "nodes", "leader", "ready_timeout", "auth"
 #: The methods that define each form of adapter class, in order of precedence.
 _FORMS = {"calls": NEEDED_CALLS, "context": ("lock",), "election": ("campaign",)}
 #: Ways of using a lock that it may promise to withstand.
-SAFE_FOR = ("threads", "fork", "nesting", "cancellation")
+SAFE_FOR = ("threads", "fork", "nesting", "cancellation", "handover")
 #: Claims that some libraries have no call for: their release says nothing, their acquire takes no limit.
 _WITHOUT_CALL = ("answers", "timely", SECOND_RELEASE)
 OPTIONAL_CLAIMS = (*_WITHOUT_CALL, "errors")
@@ -84,7 +84,7 @@ class Adapter:
             return frozenset(["callback_raises"] if self.form == "election" else [])
         known = self.asynchronous if asynchronous is None else asynchronous
         by_mode = {True: ["cancel"], False: ["fork"], None: ["cancel", "fork"]}[known]
-        by_form = ["reuse", "raise"] if self.form == "context" else []
+        by_form = ["reuse", "raise"] if self.form == "context" else ["raise"] * ("failing_body" in self.can)
         return frozenset(["thread", "instance", "slow_files", *by_mode, *by_form])
 
 

@@ -8,7 +8,7 @@ from functools import cached_property
 
 from checker import Finding
 from checker.claims import availability, release_answers
-from checker.claims.catalog import EXCLUSION, OF_SEVERAL
+from checker.claims.catalog import OF_SEVERAL
 from checker.history import OPEN, History, Operation
 from checker.timeline import Timeline
 from cluster.wire.log import Record
@@ -86,18 +86,8 @@ class Blame:
     @cached_property
     def late_renewal(self) -> Operation | None:
         """A renewal that succeeded although its lease had run out, and another client had acquired the lock since."""
-        renewals = (one for one in self.cited if (one.f, one.outcome) == ("renew", "ok"))
-        if self.finding.claim not in EXCLUSION or (cited := next(renewals, None)) is None or not self.grants:
-            return None
-        taken = end_of(self.grants[-1])
-        own = [
-            one
-            for one in self.history.by_key[cited.key]
-            if self.client(one) == self.client(cited) and one.outcome == "ok" and one.f in ("acquire", "renew")
-            if one.index <= cited.index and one is not self.grants[-1]
-        ]
-        in_force = any(end_of(one) < taken < start_of(one) + (one.lease_ns or OPEN) for one in own)
-        return None if in_force else next((one for one in own if one.f == "renew" and end_of(one) > taken), None)
+        position = self.finding.data.get("late_renewal")
+        return next((one for one in self.cited if one.index == position), None)
 
     @cached_property
     def last_holder(self) -> Operation | None:

@@ -32,7 +32,7 @@ def draw(scenario: Scenario, seed: int) -> Scenario:
     place = seed % CYCLE
     if place == CYCLE - 1 and (base.place == "local" or base.deployment is not None):
         spec = replace(spec, only=(combined_cases.PREFIX,))
-        workload = replace(LIBRARY_PLACEHOLDER, asks=scenario.workload.asks)
+        workload = replace(LIBRARY_PLACEHOLDER, asks=scenario.workload.asks, handover=scenario.workload.handover)
         return replace(base, workload=workload, nemesis=(), coverage={}, time_limit_ns=spec.usual_ns, test=spec)
     if place >= CYCLE - 2 or not has_cluster(base):
         return random_workloads.variant(scenario, seed)

@@ -276,6 +276,10 @@ class Defaults(NamedTuple):
     asks: tuple[str, ...] = ()
     adapter: Adapter | None = None
 
+    @property
+    def handover(self) -> bool:
+        return self.adapter is not None and "handover" in self.adapter.safe_for
+
 
 def defaults(name: str | None, scenario: Path) -> Defaults:
     """Return the defaults for an adapter. An invalid adapter gets the general ones; validation reports it."""

@@ -176,7 +176,7 @@ def _for_adapter(library: str, path: Path | None, system: str | None, compose: S
     cluster = container_fields.of_adapter(defaults.adapter).with_files(compose)
     scenario = Scenario(
         f"test-{Path(library).name}"[:NAME_CHARACTERS_MAX],
-        replace(LIBRARY_PLACEHOLDER, asks=defaults.asks),
+        replace(LIBRARY_PLACEHOLDER, asks=defaults.asks, handover=defaults.handover),
         LockTestSpec().usual_ns,
         system or _default_system(library, defaults),
         library,
@@ -355,7 +355,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         progress_ns=assumptions.progress_ns,
         overtaking_ns=assumptions.overtaking_ns,
         settle=assumptions.settle == SETTLE_FROM_LOG,
-        workload=replace(workload, asks=defaults.asks),
+        workload=replace(workload, asks=defaults.asks, handover=defaults.handover),
         nemesis=fields.get("nemesis", read_nemesis, ()),
         recovery=fields.get("recovery", one_of((RECOVER_ALL, RECOVER_QUORUM)), RECOVER_ALL),
         checks=fields.get("checks", _claims, _default_claims(workload, defaults.checks)),

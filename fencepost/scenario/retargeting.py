@@ -24,7 +24,7 @@ def retargeted(scenario: Scenario, lock: Scenario) -> Scenario:
     changed = replace(
         scenario,
         **{name: getattr(lock, name) for name in _OF_THE_LOCK},
-        workload=replace(scenario.workload, asks=lock.workload.asks, shared=1),
+        workload=replace(scenario.workload, asks=lock.workload.asks, handover=lock.workload.handover, shared=1),
         checks=tuple(claim for claim in lock.checks if claim != "resource" or uses_resource),
         simulation=DEFAULT_OPTIONS,
         # Minimums and expectations were measured on the original system. The default coverage floor still applies.

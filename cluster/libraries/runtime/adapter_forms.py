@@ -91,10 +91,20 @@ class AcquireReleaseForm:
     async def release(self, grant: Grant, raises: bool) -> bool | None:
         """Release the lock, and return whether it was still held; None if the library does not say.
 
-        `raises` (the critical section raised an exception) makes no difference here, because a program would call
-        `release` in a `finally` block either way.
+        With `raises`, the critical section first ends with an exception, and the release is its `finally` block.
         """
+        if raises:
+            await self._fail(grant)
         return _was_held(await maybe_await(self.adapter.release(grant.lock)))
+
+    async def _fail(self, grant: Grant) -> Exception:
+        """Run a critical section that fails, the adapter's `failing_body` if it has one. Return its exception."""
+        try:
+            if hasattr(self.adapter, "failing_body"):
+                await maybe_await(self.adapter.failing_body(grant.lock))
+            raise CriticalSectionError("raised by a step inside the critical section")
+        except Exception as error:
+            return error
 
     async def held(self, grant: Grant) -> bool:
         return bool(await maybe_await(self.method("held")(grant.lock)))
@@ -139,17 +149,21 @@ class LockObjectForm(AcquireReleaseForm):
         return Grant(self, manager if value is None or value is True else value, leave)
 
     async def release(self, grant: Grant, raises: bool) -> bool | None:
+        error = await self._fail(grant) if raises and grant.leave is not _already_left else None
         if grant.leave is None:
             return _was_held(await maybe_await(grant.lock.release()))
         leave, grant.leave = grant.leave, _already_left
-        if not raises:
+        if error is None:
             await maybe_await(leave(None, None, None))
             return None
         try:
-            raise CriticalSectionError("raised by a step inside the critical section")
-        except CriticalSectionError as error:
-            with contextlib.suppress(CriticalSectionError):
+            raise error
+        except Exception:
+            try:
                 await maybe_await(leave(type(error), error, error.__traceback__))
+            except Exception as raised:
+                if raised is not error:
+                    raise
         return None
 
 
@@ -165,7 +179,8 @@ def _already_left(*_: object) -> None:
 def from_function(function: Callable[..., Any], server: Any) -> LockObjectForm:
     """Wrap `function(server, key, lease_s)`, which may take a fourth parameter named `wait_s`."""
     module = inspect.unwrap(function).__globals__
-    adapter = SimpleNamespace(**{name: module[name] for name in ("certain", "refused", "expected") if name in module})
+    names = "certain", "refused", "expected", "failing_body"
+    adapter = SimpleNamespace(**{name: module[name] for name in names if name in module})
     takes_wait = list(inspect.signature(function).parameters)[3:4] == ["wait_s"]
     adapter.lock = partial(function, server) if takes_wait else lambda key, lease_s, _: function(server, key, lease_s)
     return LockObjectForm(adapter, prefers_with=takes_wait)

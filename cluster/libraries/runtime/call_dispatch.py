@@ -28,7 +28,7 @@ Message = Dict[str, Any]
 
 METHODS = (
     *("acquire", "acquire_shared", "release", "lock", "lock_shared", "campaign", "resign"),
-    *("renew", "held", "token", "open", "close"),
+    *("renew", "held", "token", "failing_body", "open", "close"),
 )
 #: So many released locks are remembered, so that they can be released a second time.
 RELEASED_MAX = 100

@@ -217,6 +217,16 @@ LIVENESS = {
         acquire(1, 1) + release(2, 1, "info killed") + final(3) + attempts((4, 9), "fail held"),
         "held-forever",
     ),
+    "a release raises without a fault, no expiry": (
+        {"lease": "never"},
+        acquire(0.1, 1)
+        + release(0.5, 1)
+        + acquire(1, 1)
+        + release(2, 1, RAISED)
+        + final(3)
+        + attempts((4, 9), "fail held"),
+        "invalid",
+    ),
     "releases keep raising": (
         {},
         [line for n in range(3) for line in acquire(1 + 20 * n, 1 + 4 * n) + release(2 + 20 * n, 1 + 4 * n, RAISED)],

@@ -53,6 +53,17 @@ class Sync(Base):
         return section(None, key, lease_s, wait_s)
 
 
+class FailsInside(Sync):
+    def failing_body(self, lock):
+        raise ZeroDivisionError
+
+
+class FailsBeforeRelease(Identifies):
+    def failing_body(self, lock):
+        print("left by ZeroDivisionError")
+        raise ZeroDivisionError
+
+
 class Async(Base):
     @contextlib.asynccontextmanager
     async def lock(self, key, lease_s, wait_s):

@@ -64,6 +64,16 @@ async def test_context_managers(start, log, name):
     assert clients.asynchronous == ("Async" in name)
 
 
+@pytest.mark.parametrize("name", ["FailsInside", "FailsBeforeRelease"])
+async def test_a_raise_step_runs_the_failing_body(start, log, name):
+    clients, client = await start(name)
+    assert "raise" in clients.adapter.usages()
+    for raises in (False, True):
+        grant = (await client.acquire("k", 1000, 0)).value["grant"]
+        assert (await client.using(raises=raises).release("k", grant)).type == "ok"
+        assert log().count("left by ZeroDivisionError") == raises
+
+
 async def test_reuse_enters_the_previous_lock_object(start):
     _, client = await start("Objects")
     assert await token(client, "k") != await token(client, "k") == await token(client, "k", reuse=True)
