@@ -67,7 +67,7 @@ def cases(usages: Collection[str], safe_for: Collection[str], key: str, lease_ms
         yield case("threads", "a second thread or task acquires", "threads", again(thread=1, reuse=reuse))
     if "raise" in usages:
         steps = [acquire("first"), release("first", do="raise"), rival, rival_leaves]
-        yield case("exception", "an exception inside `with`", None, steps)
+        yield case("exception", "the critical section raises an exception", None, steps)
     if "fork" in usages:
         steps = while_holding(release("outer", do="fork"))
         yield case("fork-exit", "a forked child leaves the critical section", "fork", steps)

@@ -17,7 +17,7 @@ from checker.timeline import BUSY
 from cluster.errors import PlaceError
 from cluster.systems.base import redirects_clients
 from fencepost.atomic_files import write_json
-from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, AdapterChecks, CheckResult
+from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, AdapterChecks, CheckResult, first_lease_s
 from fencepost.locktest import case_directories
 from fencepost.locktest.admission import Admission
 from fencepost.locktest.cases.case_scenario import Case
@@ -145,15 +145,28 @@ class Executor:
 
         A second round confirms the first, so no case uses its server.
         """
-        base, folder = self._subject.base, self._new_folder("try")
-        alone = self._names["try"] > 1
+        async with self._checks("try") as checks:
+            return [answer async for answer in checks.run()]
+
+    async def blocks(self) -> bool:
+        """Return whether the lock's acquire can only block. Raises PhaseError, PlaceError."""
+        async with self._checks("try-blocking") as checks:
+            return await checks.blocks()
+
+    @contextlib.asynccontextmanager
+    async def _checks(self, name: str) -> AsyncIterator[AdapterChecks]:
+        subject, folder = self._subject, self._new_folder(name)
+        alone = self._names[name] > 1
         shared = not (alone and self._starts_servers)
-        workload = replace(base.workload, clients=len(CLIENTS), lease_ms=round(SHORT_LEASE_S * 1000))
-        scenario = replace(base, workload=workload)
+        short_s = max(SHORT_LEASE_S, subject.lease_s)
+        lease_ms = round(first_lease_s(subject.adapter, short_s) * 1000)
+        scenario = replace(
+            subject.base, workload=replace(subject.base.workload, clients=len(CLIENTS), lease_ms=lease_ms)
+        )
         placed, owner = (self._shared(scenario, folder), self._owner) if shared else (scenario, None)
         async with self._turn(shared=shared, alone=alone), started(placed, folder, owner) as service:
             assert service.clients.processes is not None
-            return [answer async for answer in AdapterChecks(service.clients.processes, self._subject.promises).run()]
+            yield AdapterChecks(service.clients.processes, subject.promises, short_s)
 
     def _new_folder(self, name: str) -> RunFolder:
         name = folder_name(name)

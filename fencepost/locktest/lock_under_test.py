@@ -30,6 +30,18 @@ class LockUnderTest:
     promises: Promises
     base: Scenario
     spec: LockTestSpec
+    #: Whether an acquire was seen to wait for a held lock, although it was asked not to.
+    cannot_try: bool = False
+
+    @property
+    def blocks(self) -> bool:
+        """Whether its acquire can only block. Still waiting when the holder releases then counts as being refused."""
+        return self.adapter.makes_locks or self.cannot_try
+
+    @property
+    def may_block(self) -> bool:
+        """Whether only trying it can show that it `blocks`."""
+        return "timely" in self.adapter.unpromised and self.adapter.form != "election" and not self.blocks
 
     @property
     def lease_s(self) -> float:

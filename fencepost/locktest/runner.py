@@ -147,6 +147,8 @@ class _Test:
             self._server = server
             case_directories.record_subject(subject.base, self._folder, server)
             executor = Executor(subject, self._folder, server)
+            if subject.may_block and await executor.blocks():
+                subject = self._subject = replace(subject, cannot_try=True)
             scheduler = Scheduler(subject, executor, self._findings, jobs)
             await scheduler.run()
         if self._findings.unusable is None:

@@ -81,7 +81,7 @@ class Scheduler:
             if (reason := await self._unusable()) is not None:
                 self._findings.unusable = f"the lock does not work without faults: {reason}"
                 return
-            if self._selected("try") and not subject.adapter.makes_locks:
+            if self._selected("try"):
                 self._findings.selected += 1
                 self._spawn(self._basics())
             self._start_all(untraced)

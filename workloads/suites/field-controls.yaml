@@ -6,6 +6,7 @@ scenarios:
   - {scenario: celery-once-lost-reply-control, seeds: 0..19}
   - {scenario: celery-once-third-copy-control, seeds: 0..19}
   - {scenario: celery-singleton-killed-worker-control, seeds: 0..19}
+  - {scenario: dramatiq-lost-reply-control, seeds: 0..19}
   - {scenario: dramatiq-mutex-control, seeds: 0..19}
   - {scenario: etcd-lock, seeds: 0..19}
   - {scenario: etcd-lock-dead-lease-control, seeds: 0..19}

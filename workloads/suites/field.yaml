@@ -10,6 +10,8 @@ scenarios:
   - celery-once-third-copy-control
   - celery-singleton-killed-worker
   - celery-singleton-killed-worker-control
+  - dramatiq-lost-reply
+  - dramatiq-lost-reply-control
   - dramatiq-mutex
   - dramatiq-mutex-control
   - etcd-lock

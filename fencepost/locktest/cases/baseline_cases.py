@@ -54,12 +54,13 @@ class Situation:
         lease_s: float = 0,
         *,
         retries: bool = True,
+        wait_s: float = 0,
         successor: Mapping[str, int] | None = None,
     ) -> Script:
         """Return a script that sets up this lock state and starts the call under test, without awaiting it.
 
         `retries` is whether a release that raises is made again. `successor` has the usage options of another thread,
-        if that is to hold the lock during a late call.
+        if that is to hold the lock during a late call. `wait_s` replaces the acquire's own limit.
         """
         script = Script(subject, lease_s, warm=self.warm)
         script.situation = self.name
@@ -73,7 +74,7 @@ class Situation:
             script.await_expiry()
             script.join("dead" + HEALED)
             script.refill()
-        script.acquire(self.grant, VICTIM, wait_s=self.wait_s, shared=self.shared)
+        script.acquire(self.grant, VICTIM, wait_s=wait_s or self.wait_s, shared=self.shared)
         if self.do != "acquire":
             script.require(requirements.granted(OWN, "the tested client"))
         if self.late:
@@ -129,7 +130,7 @@ def situations_of(subject: LockUnderTest) -> Iterator[Situation]:
     yield ACQUIRE
     yield Situation("release", "releasing", "release")
     yield WAIT
-    if not subject.adapter.makes_locks:
+    if not subject.blocks:
         yield REFUSED
         yield Situation("give-up", "giving up a wait", "acquire", contended=True, wait_s=1)
     if subject.kept_alive:

@@ -287,7 +287,7 @@ class Script:
         """Add steps in which `client` tries to acquire, retrying for `retry_s` seconds, and releases at once."""
         self.acquire(id, client, retry_s=retry_s, **options)
         self.release(id)
-        if self.subject.adapter.makes_locks:  # its acquire blocks until the holder releases
+        if self.subject.blocks:  # its acquire blocks until the holder releases
             self.last = (id + STARTED,)
             self.sleep(1 + (0 if "until" in options else retry_s))
 
@@ -296,7 +296,7 @@ class Script:
         self.acquire(id, RIVAL, retry_s=self.expiry_s + EXPIRY_SLACK_S, shared=shared)
         if self.subject.promises.lease == "ends":
             self.require(requirements.granted(id, "the competing client"))
-        elif not self.subject.adapter.makes_locks:
+        elif not self.subject.blocks:
             self.require(requirements.answered(id, "the competing client"))
         self.holder = id
         self.refill()
@@ -362,7 +362,7 @@ class Script:
         options: dict[str, Any] = {"retry_s": RECONNECT_S, "until": (ANSWER,), "lease_s": lease_s}
         past_lease_s = min(lease_s, self.expiry_s) + PAST_LEASE_S
         self.probe(id, WITNESS, **options)
-        if subject.adapter.makes_locks:
+        if subject.blocks:
             self.sleep(past_lease_s if subject.kept_alive else 1)
             return requirements.blocked(id, "a client that asked for the held lock")
         if subject.promises.shared:

@@ -13,13 +13,13 @@ from dataclasses import replace
 from itertools import product
 from typing import NamedTuple
 
-from checker.bounds import STUCK_S
+from checker.bounds import LATE_S, STUCK_S
 from fencepost.locktest.cases import contention_cases, request_cases, requirements
-from fencepost.locktest.cases.baseline_cases import CALL, KILLED, NO_FAULT, PAUSED, QUEUE_S, Situation
+from fencepost.locktest.cases.baseline_cases import CALL, KILLED, NO_FAULT, PAUSED, QUEUE_S, WAIT, Situation
 from fencepost.locktest.cases.baseline_requests import Request
-from fencepost.locktest.cases.case_scenario import EXPIRY_SLACK_S, OTHER_KEY, RIVAL, VICTIM, Case, Script
+from fencepost.locktest.cases.case_scenario import EXPIRY_SLACK_S, KEY, OTHER_KEY, RIVAL, VICTIM, Case, Script, Waiver
 from fencepost.locktest.cases.request_cases import FAULT, RequestFault
-from fencepost.locktest.cases.standard_cases import USAGE
+from fencepost.locktest.cases.standard_cases import USAGE, USAGE_WAIVERS
 from fencepost.locktest.lock_under_test import LockUnderTest
 from nemesis.kinds import (
     CLIENT_KILL,
@@ -30,7 +30,9 @@ from nemesis.kinds import (
     FAILURES,
     HOLD_REPLY,
     HOLD_REQUEST,
+    HOLDS,
 )
+from nemesis.step_signals import HEALED
 
 #: What happens while the fault lasts, or between a failed call and the program's reaction.
 MEANWHILE = {
@@ -43,8 +45,16 @@ MEANWHILE = {
     "contention": "several clients contend",
     "same-object": "another thread acquires with the same lock object",
     "new-object": "another thread acquires",
+    "deadline": "the caller's wait ends just before it arrives",
+    "thread-same-key": "another thread or task asks for the same lock",
+    "thread-other-key": "another thread or task asks for another lock, which is held",
 }
 THREADS = ("same-object", "new-object")
+#: Here the message is held for a fixed time, because the other call may be queued behind it on one connection.
+BETWEEN = ("thread-same-key", "thread-other-key")
+DEADLINE = "deadline"
+#: The wait that a late message overruns, by how much it does, and how long a reply is held between two threads.
+WAIT_S, OVERRUN_S, BETWEEN_S = 2.0, 0.3, 1.0
 RETRY, ABANDON = "retry", "abandon"
 #: The start of every combined case's name.
 PREFIX = "combined"
@@ -86,10 +96,13 @@ def cases(subject: LockUnderTest, protocol: Mapping[Situation, Sequence[Request]
 
 def space(subject: LockUnderTest, protocol: Mapping[Situation, Sequence[Request]]) -> Iterator[Combination]:
     """Yield every combination that can happen to this lock, and that it promises to survive."""
+    waiting = {one.label for one in protocol.get(WAIT, ())}
     for situation, requests in protocol.items():
         faults: list[tuple[Request | None, str | None]] = [(None, name) for name in (None, *_OF_PROCESS)]
         faults += [(one, name) for one in requests for name, fault in _FAULTS.items() if fault.applies(one)]
         for (request, fault), meanwhile in product(faults, MEANWHILE):
+            if meanwhile == DEADLINE and (request is None or request.label not in waiting):
+                continue  # an acquire that may wait sends other requests
             fails = fault in FAILURES and situation.do is not None
             for reaction in (RETRY, ABANDON) if fails else (None,):
                 one = Combination(situation, request, fault, meanwhile, reaction)
@@ -104,7 +117,13 @@ def _possible(subject: LockUnderTest, one: Combination) -> bool:
         return False
     if one.reaction == ABANDON and one.situation.do == "release" and not expires:
         return False  # nothing else would end the grant
-    if adapter.makes_locks and one.meanwhile not in ("nothing", "expiry"):
+    if one.meanwhile == DEADLINE:
+        return _can_be_late(subject, one)
+    if one.meanwhile in BETWEEN:
+        concurrent = "threads" in adapter.safe_for or adapter.asynchronous is not False
+        call = one.situation.do in ("acquire", "release") and not one.situation.contended and not one.situation.late
+        return one.fault == HOLD_REPLY and call and concurrent and "thread" in adapter.usages() and not subject.blocks
+    if subject.blocks and one.meanwhile not in ("nothing", "expiry"):
         return False  # the others' acquires would block
     if one.meanwhile == "reacquires":  # only a release can harm a later grant of its own client
         return (one.situation.do, one.situation.late, one.fault) == ("release", False, HOLD_REQUEST)
@@ -115,9 +134,23 @@ def _possible(subject: LockUnderTest, one: Combination) -> bool:
     return possible.get(one.meanwhile, True)
 
 
+def _can_be_late(subject: LockUnderTest, one: Combination) -> bool:
+    """Return whether the combination delays a message by which an acquire with a limit could get the lock."""
+    situation, request = one.situation, one.request
+    if request is None or subject.adapter.makes_locks or subject.adapter.form == "election":
+        return False
+    if situation.blocks:
+        return one.fault in HOLDS and (request.woken or (request.answered_late and one.fault == HOLD_REPLY))
+    return one.fault in HOLDS and situation.do == "acquire" and not situation.contended
+
+
 def _features(one: Combination) -> Iterator[Hashable]:
     """Yield what the covering set must contain at least once, of the things that this combination has."""
     situation, meanwhile = one.situation, one.meanwhile
+    if meanwhile in (DEADLINE, *BETWEEN):  # which request comes late decides what is left behind
+        if not situation.before and not situation.shared and situation.warm:
+            yield situation, one.request, one.fault, meanwhile
+        return
     refused = situation.contended and not situation.blocks  # such a call sends what a waiter sends
     if meanwhile != "nothing" and not refused and (one.fault is not None or meanwhile in THREADS):
         yield ALIKE.get(one.fault, one.fault), meanwhile
@@ -160,20 +193,7 @@ def build(subject: LockUnderTest, one: Combination) -> Case:
     situation, request = one.situation, one.request
     fault = None if one.fault is None else _FAULTS[one.fault]
     threads = one.meanwhile in THREADS
-    thread = {"thread": 1, "reuse": one.meanwhile == "same-object"} if threads else {}
-    # An expired grant has a successor before its holder's call.
-    script = situation.start(subject, retries=False, successor=thread)
-    ends = () if situation.do is None or situation.blocks else (CALL,)
-    lasting = _disturb(script, one, fault)
-    script.join(*(() if lasting else ends))
-    if not (threads and situation.late):
-        _meanwhile(script, one.meanwhile, thread)
-    script.heal(*lasting)
-    script.join(*ends)
-    if one.fault != "kill":
-        _react(script, one)
-    if situation.blocks:
-        script.sleep(QUEUE_S)
+    script = {DEADLINE: _past_deadline, **dict.fromkeys(BETWEEN, _between)}.get(one.meanwhile, _script)(subject, one)
 
     row = USAGE if threads else NO_FAULT
     parts = []
@@ -190,7 +210,83 @@ def build(subject: LockUnderTest, one: Combination) -> Case:
     event = None if fault else "threads" if threads else row
     if one.meanwhile == contention_cases.CONTENTION:
         row, event = row if fault else one.meanwhile, one.meanwhile
-    return script.case(one.name, row, title, request=suspect, event=event, optional=one.meanwhile == "reacquires")
+    return script.case(
+        one.name,
+        row,
+        title,
+        request=suspect,
+        event=event,
+        waiver=_waiver(subject, one),
+        optional=one.meanwhile == "reacquires",
+    )
+
+
+def _script(subject: LockUnderTest, one: Combination) -> Script:
+    situation, threads = one.situation, one.meanwhile in THREADS
+    fault = None if one.fault is None else _FAULTS[one.fault]
+    thread = {"thread": 1, "reuse": one.meanwhile == "same-object"} if threads else {}
+    # An expired grant has a successor before its holder's call.
+    script = situation.start(subject, retries=False, successor=thread)
+    ends = () if situation.do is None or situation.blocks else (CALL,)
+    lasting = _disturb(script, one, fault)
+    script.join(*(() if lasting else ends))
+    if not (threads and situation.late):
+        _meanwhile(script, one.meanwhile, thread)
+    script.heal(*lasting)
+    script.join(*ends)
+    if one.fault != "kill":
+        _react(script, one)
+    if situation.blocks:
+        script.sleep(QUEUE_S)
+    return script
+
+
+def _hold(script: Script, one: Combination, seconds: float) -> None:
+    """Add the fault that holds the combination's message for a fixed time."""
+    assert one.request is not None
+    assert one.fault is not None
+    request_cases.intercept(script, one.situation, one.request, _FAULTS[one.fault])
+    script.faults[-1] = replace(script.faults[-1], for_ns=round(seconds * 1e9))
+    script.timeout_s += seconds
+
+
+def _past_deadline(subject: LockUnderTest, one: Combination) -> Script:
+    """Return a script in which the lock is granted just after the caller's wait has ended.
+
+    The call may return the lock or give it up, but it must not leave it behind. A grant that is left has to outlast the
+    delay, which only a held reply uses up. Some locks have one number for their wait and their lease.
+    """
+    lease_s = request_cases.ORPHAN_LEASE_S + WAIT_S * (one.fault == HOLD_REPLY)
+    wait_s = WAIT_S if one.fault == HOLD_REPLY or one.situation.blocks else lease_s
+    script = one.situation.start(subject, lease_s, wait_s=wait_s)
+    _hold(script, one, wait_s + OVERRUN_S - QUEUE_S * one.situation.blocks)
+    script.join(FAULT + HEALED, CALL)
+    script.release_all(script.unreleased())
+    script.acquire("rival", RIVAL, wait_s=lease_s, retry_s=STUCK_S)
+    script.release("rival")
+    return script
+
+
+def _between(subject: LockUnderTest, one: Combination) -> Script:
+    """Return a script in which another thread of the client makes a call while the first one's reply is under way."""
+    script, same = one.situation.start(subject, LATE_S), one.meanwhile == "thread-same-key"
+    _hold(script, one, BETWEEN_S)
+    if not same:
+        script.acquire("other", RIVAL, key=OTHER_KEY)
+        script.require(requirements.granted("other", "the holder of the other lock"))
+    reuse = same and "threads" in subject.adapter.safe_for and "reuse" in subject.adapter.usages()
+    script.acquire("thread", VICTIM, key=KEY if same else OTHER_KEY, thread=1, reuse=reuse)
+    script.require(requirements.overlapped([(CALL, "thread")]))
+    script.join(FAULT + HEALED, CALL)
+    return script
+
+
+def _waiver(subject: LockUnderTest, one: Combination) -> Waiver:
+    """Return the waiver for threads that the adapter does not declare. Tasks that use different locks need none."""
+    tasks = subject.adapter.asynchronous and one.meanwhile == "thread-other-key"
+    return USAGE_WAIVERS["threads"].unless(
+        one.meanwhile not in BETWEEN or tasks or "threads" in subject.adapter.safe_for
+    )
 
 
 def _disturb(script: Script, one: Combination, fault: RequestFault | None) -> tuple[str, ...]:

@@ -18,8 +18,14 @@ CONTENTION = "contention"
 #: Long enough that no grant expires while the others answer, even on a busy machine.
 LEASE_S = 9.0
 HOLD_S = 0.02
-#: How often the clients ask at the same moment, for a free lock and for an expired one.
-FREE_ROUNDS, EXPIRED_ROUNDS, ELECTION_ROUNDS = 8, 6, 4
+#: Long enough for a second winner to enter while the first is still inside.
+BLOCKING_HOLD_S = 0.15
+#: How often the clients ask at the same moment. A race that one round in six hits is missed once in 1,400 tests.
+ROUNDS, CONTENDERS = 40, 6
+#: Rounds take far longer with slowed files, with acquires that block, or with candidates.
+SLOW_ROUNDS, ELECTION_ROUNDS = 8, 4
+#: Each session lock may take a connection of its holder's pool.
+SESSION_KEYS = 6
 #: The contenders' delays before each change to a file, round by round. A stale check does harm if its client acts after
 #: the winner, and which speeds bring that about depends on the number of changes that the lock makes.
 FILE_DELAYS_MS = ((20, 20, 20), (20, 34, 80), (0, 30, 50), (20, 26, 46))
@@ -35,10 +41,9 @@ def cases(subject: LockUnderTest) -> Iterator[Case]:
         yield _candidates(subject)
         return
     yield _queue(subject)
-    if not subject.adapter.makes_locks:
-        yield _free(subject)
-        if subject.promises.lease != "never":
-            yield _expired(subject)
+    yield _free(subject)
+    if subject.promises.lease != "never":
+        yield _expired(subject)
     if "threads" in subject.adapter.safe_for and "thread" in subject.adapter.usages():
         yield from _threads(subject)
 
@@ -46,6 +51,15 @@ def cases(subject: LockUnderTest) -> Iterator[Case]:
 def others(script: Script) -> tuple[int, ...]:
     """Return three clients other than the fault's target."""
     return RIVAL, WITNESS, script.spare
+
+
+def _contenders(script: Script) -> tuple[int, ...]:
+    return RIVAL, WITNESS, *range(script.spare, script.spare + CONTENDERS - 2)
+
+
+def _rounds(subject: LockUnderTest) -> int:
+    """Return the number of rounds. The other permits of a semaphore with a fixed lease would not last for many."""
+    return SLOW_ROUNDS if subject.blocks or subject.promises.permits > 1 else ROUNDS
 
 
 def take_turns(script: Script, clients: Sequence[int], turns: int, wait_s: float = 0) -> list[str]:
@@ -65,25 +79,33 @@ def connect(script: Script, clients: Sequence[int]) -> None:
 
 
 def _round(script: Script, number: int, clients: Sequence[int], key: str = KEY) -> list[str]:
-    """Add steps in which the clients ask at the same moment. The winner holds until all have their answer."""
+    """Add steps in which the clients ask at the same moment. The winner holds until all have their answer.
+
+    If acquires can only block, each client releases shortly after its own grant.
+    """
     subject = script.subject
     script.latency_ms = subject.networked * (ELECTION_LATENCY_MS if subject.adapter.form == "election" else LATENCY_MS)
-    slow = not subject.networked and "slow_files" in subject.adapter.usages()
+    slow = not subject.networked and "slow_files" in subject.adapter.usages() and number < SLOW_ROUNDS
+    clients = clients[: len(FILE_DELAYS_MS[0])] if slow else clients
     grants = [f"round-{number}-{client}" for client in clients]
     for place in script.in_parallel(len(clients)):
         delay_ms = FILE_DELAYS_MS[number % len(FILE_DELAYS_MS)][place] if slow else 0
         shared = subject.promises.shared and (number + place) % 3 == 0
-        script.acquire(grants[place], clients[place], key=key, shared=shared, slow_files_ms=delay_ms)
-    script.release_all(grants)
+        options = {"key": key, "shared": shared, "slow_files_ms": delay_ms}
+        if subject.blocks:
+            script.take_turns(grants[place], clients[place], 1, BLOCKING_HOLD_S, **options)
+        else:
+            script.acquire(grants[place], clients[place], **options)
+    script.release_all([] if subject.blocks else grants)
     return grants
 
 
 def _free(subject: LockUnderTest) -> Case:
     script = Script(subject, LEASE_S)
-    clients = VICTIM, RIVAL, WITNESS
+    clients = VICTIM, *_contenders(script)[:-1]
     connect(script, clients)
-    steps = [grant for number in range(FREE_ROUNDS) for grant in _round(script, number, clients)]
-    steps += take_turns(script, clients, turns=10)
+    steps = [grant for number in range(_rounds(subject)) for grant in _round(script, number, clients)]
+    steps += take_turns(script, clients[:3], turns=10)
     script.require(requirements.contended(steps))
     return script.case("contend-free", CONTENTION, "several clients try a free lock at once", event=CONTENTION)
 
@@ -97,10 +119,11 @@ def _queue(subject: LockUnderTest) -> Case:
 
 def _expired(subject: LockUnderTest) -> Case:
     script = Script(subject)
-    clients = others(script)
+    clients = _contenders(script)
     connect(script, clients)
+    rounds = SESSION_KEYS if subject.promises.lease == "session" else _rounds(subject)
     # One lock for each round, so that they all expire together. Only the first has its other permits taken.
-    keys = [KEY, *(f"k{number}" for number in range(2, 1 + EXPIRED_ROUNDS) if subject.promises.permits == 1)]
+    keys = [KEY, *(f"k{number}" for number in range(2, 1 + rounds) if subject.promises.permits == 1)]
     for key in keys:
         script.acquire(f"left-{key}", VICTIM, key=key)
     script.fault("kill", CLIENT_KILL, for_s=0.5)

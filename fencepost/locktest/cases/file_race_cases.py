@@ -18,7 +18,7 @@ DELAY_MS, CHANGES = 100, 5
 
 
 def cases(subject: LockUnderTest) -> Iterator[Case]:
-    if subject.networked or subject.adapter.makes_locks or "slow_files" not in subject.adapter.usages():
+    if subject.networked or subject.blocks or "slow_files" not in subject.adapter.usages():
         return
     yield _handover(subject)
     if subject.promises.lease == "ends" and subject.promises.permits == 1:

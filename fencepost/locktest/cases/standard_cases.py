@@ -62,9 +62,11 @@ USAGE_WAIVERS = {
 def cases(subject: LockUnderTest) -> Iterator[Case]:
     yield from contention_cases.cases(subject)
     yield from file_race_cases.cases(subject)
-    if not subject.adapter.makes_locks:
+    yield from _names(subject)
+    if subject.blocks:
+        yield from _blocked_waits(subject)
+    else:
         yield from _waits(subject)
-        yield from _names(subject)
         yield _callback(subject) if subject.adapter.form == "election" else _unlimited_waits(subject)
     yield from _several_locks(subject)
     yield from _leases(subject)
@@ -92,6 +94,20 @@ def _blocked(subject: LockUnderTest, lease_s: float = 0) -> Script:
     script.acquire(BLOCKER, RIVAL)
     script.require(requirements.granted(BLOCKER, "the first holder"))
     return script
+
+
+def _blocked_waits(subject: LockUnderTest) -> Iterator[Case]:
+    """Yield cases in which an acquire without a limit outlasts a hidden one, and must not enter without the lock."""
+    for wait_s in (LONG_S, *(THOROUGH_LONG_S if subject.thorough else ())):
+        script = _blocked(subject, 0 if subject.kept_alive else wait_s + LATE_S)
+        script.timeout_s += wait_s
+        script.acquire(CALL, VICTIM)
+        script.detach()
+        script.sleep(wait_s)
+        script.release(BLOCKER)
+        script.join(CALL)
+        script.require(requirements.blocked(CALL, "the waiter"))
+        yield script.case(f"wait-{wait_s}s", NO_FAULT, f"a client waits {wait_s} s for a lock that stays held")
 
 
 def _waits(subject: LockUnderTest) -> Iterator[Case]:
@@ -212,7 +228,7 @@ def _several_locks(subject: LockUnderTest) -> Iterator[Case]:
     script.holder = OWN
     title = "clients that were started separately compete"  # forks have the same `hash()` of a name, for example
     yield script.case("separate-processes", NO_FAULT, title, forks=False)
-    if subject.adapter.form == "election" or subject.adapter.makes_locks:
+    if subject.adapter.form == "election" or subject.blocks:
         return
     for name, grants in (("inner", (OWN, "other")), ("outer", ("other", OWN))):
         script = Script(subject, 0 if subject.kept_alive else LATE_S)
@@ -287,7 +303,7 @@ def _sharing(subject: LockUnderTest) -> Iterator[Case]:
         script.sleep(0.6 * script.lease_s)
         script.refill()
         yield script.case("older-permits-expire", NO_FAULT, "the other permits expire before the newest")
-    if (promises.permits > 1 or promises.shared) and promises.lease == "ends" and not subject.adapter.makes_locks:
+    if (promises.permits > 1 or promises.shared) and promises.lease == "ends" and not subject.blocks:
         yield _never_free(subject)
     if not promises.shared:
         return
@@ -351,7 +367,7 @@ def _holder_faults(subject: LockUnderTest) -> Iterator[Case]:
     script.require(requirements.waiting_at_fault(CALL, "the other client"))
     yield script.case("holder-killed", KILLED, "the holder is killed while another client waits")
 
-    if not subject.adapter.makes_locks:
+    if not subject.blocks:
         script = _blocked(subject, 0 if subject.kept_alive else LONG_S)
         contention_cases.connect(script, [script.spare])
         for waiter, client in (("ahead", script.spare), (CALL, VICTIM)):
@@ -376,7 +392,7 @@ def _holder_faults(subject: LockUnderTest) -> Iterator[Case]:
         script = holding(subject)
         script.fault("fault", CLIENT_DISCONNECT if mode else CLIENT_PAUSE, options={"mode": mode} if mode else None)
         script.take_over()
-        if mode and subject.can("held") and not subject.adapter.makes_locks:
+        if mode and subject.can("held") and not subject.blocks:
             # A holder that relies on the server's word cannot learn of its loss while it is cut off.
             script.sleep(QUEUE_S)
             script.use("lost", OWN, id="asked")
@@ -394,12 +410,15 @@ def _holder_faults(subject: LockUnderTest) -> Iterator[Case]:
 
 def _outages(subject: LockUnderTest) -> Iterator[Case]:
     # One lost message does not expose a lock that fails open only once its retries or its health check have failed.
-    modes = () if subject.adapter.makes_locks else (("reset", "are refused"), ("silent", "go silent"))
-    for mode, title in modes:
+    for mode, title in (("reset", "are refused"), ("silent", "go silent")):
         script = _blocked(subject, 2 * LATE_S)
         script.fault("outage", CLIENT_DISCONNECT, for_s=LATE_S, options={"mode": mode})
         script.acquire(CALL, VICTIM)
-        script.heal("outage")
+        if subject.blocks:
+            script.timeout_s += LATE_S
+            script.last = ("outage" + HEALED,)
+        else:
+            script.heal("outage")
         script.holder = BLOCKER
         title = f"a client tries a held lock while its connections {title}"
         yield script.case(f"acquire-in-outage-{mode}", DISCONNECTED, title, event="acquire in outage")
@@ -461,7 +480,7 @@ def _clocks(subject: LockUnderTest) -> Iterator[Case]:
         script.release(OWN)
         script.heal("clock")
         script.require(requirements.granted(OWN, "the holder"))
-        if not subject.adapter.makes_locks:
+        if not subject.blocks:
             script.require(requirements.refused("witness", "the competing client"))
         return script.case(
             f"client-clock-{direction}{name}",
@@ -491,7 +510,9 @@ def _usage(subject: LockUnderTest) -> Iterator[Case]:
         cancels = any(step.cancel_ms is not None for step in usage.steps)
         script.require(*[requirements.cancelled] * cancels)
         yield script.case(usage.name, USAGE, usage.title, waiver=waiver(usage.promise), optional=cancels)
-    if not subject.kept_alive or adapter.makes_locks:
+    if "handover" in adapter.safe_for and "thread" in adapter.usages():
+        yield _handover(subject)
+    if not subject.kept_alive or subject.blocks:
         return
     for promise, thread in (("nesting", 0), *([("threads", 1)] if "thread" in adapter.usages() else [])):
         script = holding(subject)
@@ -516,6 +537,13 @@ def _usage(subject: LockUnderTest) -> Iterator[Case]:
         title = "a holder that has lost the lock acquires it again without a release"
         # To a reentrant lock this is a nested acquire.
         yield _after_loss(script, "again-after-loss", title, waiver=waiver("nesting"))
+
+
+def _handover(subject: LockUnderTest) -> Case:
+    script = holding(subject, 0 if subject.kept_alive else 2 * LATE_S)
+    script.use("release", OWN, id=CALL, thread=1)
+    script.require(requirements.succeeded(CALL, "the other thread's release"))
+    return script.case("handover", USAGE, "another thread releases the lock (the adapter's `safe_for` has `handover`)")
 
 
 def _reuse(subject: LockUnderTest) -> Case:

@@ -216,7 +216,7 @@ class Plan:
         if round.fault.before(round.aim):
             yield _still_lagging
         yield requirements.granted(held[0].id("own"), "the holder")
-        if self.subject.adapter.makes_locks:
+        if self.subject.blocks:
             yield requirements.blocked(held[0].id("rival"), "the competing client")
             return
         if round.fault.fails_over:

@@ -22,7 +22,7 @@ def _held(key: Key) -> None:
     round = key.round
     own = key.set_up()
     rival = key.compete("rival", key.rival)
-    if key.subject.adapter.makes_locks:  # the rival's acquire blocks until the lock is released
+    if key.subject.blocks:  # the rival's acquire blocks until the lock is released
         key.release(own, round.healed, at_s=1)
         key.release(rival, ())
         return
@@ -108,7 +108,7 @@ def _end(key: Key, *grants: str, after: Sequence[str] = ()) -> None:
 
 
 def _can_refuse(subject: LockUnderTest) -> bool:
-    return not subject.adapter.makes_locks
+    return not subject.blocks
 
 
 def _expires(subject: LockUnderTest) -> bool:

@@ -219,12 +219,7 @@ LIVENESS = {
     ),
     "a release raises without a fault, no expiry": (
         {"lease": "never"},
-        acquire(0.1, 1)
-        + release(0.5, 1)
-        + acquire(1, 1)
-        + release(2, 1, RAISED)
-        + final(3)
-        + attempts((4, 9), "fail held"),
+        acquire(1, 1) + release(2, 1, RAISED) + final(3) + attempts((4, 9), "fail held"),
         "invalid",
     ),
     "releases keep raising": (

@@ -47,6 +47,7 @@ CASES = {
     "second release": (f"0 release a\n0 ok\n0 release a\n0 {RAISES}", MISUSE),
     "loss was reported": (f"0 lost a\n0 ok\n0 release a\n0 {RAISES}", MISUSE),
     "another thread's release": (f"0 release a thread=1\n0 {RAISES}", MISUSE),
+    "a release that was handed over": (f"0 release a thread=1 handover=true\n0 {RAISES}", "invalid"),
     "nested acquire": (f"0 acquire a\n0 {RAISES}", MISUSE),
     "another thread's try": (f"0 acquire a thread=1 wait_ms=0\n0 {RAISES}", MISUSE),
     "another thread's wait": (f"0 acquire a thread=1 wait_ms=-1\n0 {RAISES}", "invalid"),

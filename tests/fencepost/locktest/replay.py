@@ -201,6 +201,7 @@ def replayed(name, folder, tolerance=None, only=None):
 
     with contextlib.chdir(ROOT), mock.patch.dict(os.environ, recording["variables"]):
         lock = subject_of(override(for_test(recording["adapter"], LockTestSpec(thorough, lease_ms)), seed=seed))
+        lock = replace(lock, cannot_try=lock.may_block and "refused" not in executor.recorded)
         with (
             mock.patch.object(LockTestSpec, "selects", selects),
             mock.patch.object(scheduler, "shared_launcher", return_value=contextlib.nullcontext()),

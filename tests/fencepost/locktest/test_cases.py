@@ -1,5 +1,8 @@
 """Generated cases are valid scenarios, and mistakes in their YAML are reported."""
 
+from dataclasses import replace
+from itertools import product
+
 import pytest
 
 from fencepost.libraries import starter_files
@@ -47,6 +50,29 @@ def test_every_case_can_be_reproduced_from_its_yaml(library, tmp_path):
     for case in cases if library in OTHER_KINDS else {case.row: case for case in cases}.values():
         (tmp_path / "repro.yaml").write_text(dump(case.scenario))
         assert load(tmp_path / "repro.yaml") == case.scenario
+
+
+def test_a_lock_that_can_only_block_outlasts_its_waiter():
+    subject = replace(subject_of(for_test("celery-once", LockTestSpec())), cannot_try=True)
+    cases = {case.name: case.scenario for case in standard_cases.cases(subject)}
+    assert not [problem for one in cases.values() for problem in trigger_validation.problems(one)]
+    steps = {step.id: step for step in cases["wait-11s"].workload.steps}
+    assert dict(steps["blocker"].value)["lease_ms"] > steps["release-blocker"].at_ns / 1e6 > 10_000
+    assert steps["release-blocker"].after == ("call.started",)
+
+
+@pytest.mark.parametrize(("library", "tasks"), [("planted:Correct", False), ("redis-asyncio", True)])
+def test_a_standard_test_has_late_grants_and_concurrent_tasks(library, tasks):
+    subject = subject_of(for_test(library, LockTestSpec()))
+    traces = {one: [Request("SET", 1, True)] for one in baseline_cases.situations_of(subject)}
+    traces[baseline_cases.WAIT] += [Request("SET", 1, True, woken=True)]
+    cases = {case.name: case for case in combined_cases.cases(subject, traces)}
+    for call, fault in product(("acquire", "wait-woken"), ("hold-request", "hold-reply")):
+        assert f"combined.{call}-SET.{fault}.deadline" in cases
+    for call in ("acquire", "release"):
+        name = f"combined.{call}-SET.hold-reply.thread"
+        waived = [bool(cases[one].waiver.claims) for one in (f"{name}-same-key", f"{name}-other-key") if one in cases]
+        assert waived == [True, False] * tasks
 
 
 @pytest.mark.parametrize(("counts", "failover"), [("1", False), ("3, least=3", True)])

@@ -47,6 +47,11 @@ def result_of(store, words):
         on("redis", f"{UNSEEN}/round2/lock05.py -k never-free", {"permits"}),
         on("postgresql", f"{UNSEEN}/round2/lock12.py -k wait-briefly", {"timely"}),
         on("redis", f"{UNSEEN}/round2/lock13.py -k reacquires", {"mutual-exclusion"}),
+        on("redis", "late:GivesUpAGrant -k deadline", {"available"}),
+        on("redis", "late:EntersAfterTenSeconds -k wait-11s", {"mutual-exclusion"}),
+        on("redis", "late:CrossesReplies -k thread-other-key", {"mutual-exclusion"}),
+        on("redis", "dogpile_redis -k handover", {"errors"}),
+        on("postgresql", "pglocks_atomic -k exception", {"errors", "available"}),
         on("files", "async_file_lock -k wait-unlimited-thread", {"errors", "timely"}),
     ],
 )
@@ -61,6 +66,9 @@ def test_the_bug_is_found(words, claims, tmp_path):
     [
         on("kubernetes", "k8s_lease:Correct -k contend"),
         on("consul", "consul -k overrun"),
+        on("redis", "dogpile_redis --library-version 0.9.2 -k handover"),
+        on("redis", "client_lease:PerClientLease -k try"),
+        on("files", "diskcache_semaphore -k wait-11s"),
         on("redis", f"{UNSEEN}/round2/lock13.py -k subsecond-lease"),
         on("redis", f"{UNSEEN}/round2/lock02.py -k reacquires"),
     ],
@@ -69,6 +77,18 @@ def test_a_correct_lock_holds(words, tmp_path):
     result = result_of(tmp_path, words)
     states = {case["state"] for case in result["cases"] if words.split()[-1] in case["name"]}
     assert (result["exit_code"], states) == (0, {"held"}), result
+
+
+@pytest.mark.parametrize(
+    ("words", "function", "mistake"),
+    [
+        on("redis", "cashews_redis -k acquire-released", "unlock", "failing open"),
+        on("redis", "rq_scheduler_lock -k late-renew", "heartbeat", "renewal without an owner check"),
+    ],
+)
+def test_where_is_the_call_that_gave_the_wrong_answer(words, function, mistake, tmp_path):
+    failures = [one for one in result_of(tmp_path, words)["failures"] if one["source"] and one["mistake"]]
+    assert (function, mistake) in [(one["source"]["frames"][0]["function"], one["mistake"]["name"]) for one in failures]
 
 
 @pytest.mark.parametrize("words", ["soft_file_lease", "soft_read_write --library-version 3.29.5"])

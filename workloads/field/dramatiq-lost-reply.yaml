@@ -1,0 +1,22 @@
+# The reply to the EXEC that takes the only slot is lost. The client tries again, and is refused by its own increment.
+name: dramatiq-lost-reply
+library: dramatiq
+time_limit: 20s
+workload:
+  kind: mutex
+  clients: 2
+  keys: 1
+  rate: 10/s
+  lease: 12s
+  hold: 10ms
+  steps:
+    - {client: 1, do: acquire, key: k1, value: {lease_ms: 12000, wait_ms: 0}, grant: first}
+    - {id: used, client: 1, do: release, key: k1, grant: first}
+    - {id: asks, after: used, client: 0, do: acquire, key: k1, value: {lease_ms: 12000, wait_ms: 0}, grant: a}
+    - {id: done, client: 0, do: release, key: k1, grant: a}
+    - {after: done, client: 1, do: acquire, key: k1, value: {lease_ms: 12000, wait_ms: 0}, retry: 8s, grant: b}
+    - {client: 1, do: release, key: k1, grant: b}
+nemesis:
+  - {fault: drop-reply, target: client-0, step: asks, request: EXEC}
+checks: [available]
+expect: {invalid: [available]}
