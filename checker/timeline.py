@@ -117,6 +117,8 @@ class Timeline:
     clocks: tuple[tuple[int, Mapping[str, Any]], ...] = ()
     #: The periods in which a server did not answer the monitor: its name, its last answer (ns), and its next.
     unanswered: tuple[tuple[str, int, int], ...] = ()
+    #: The balancers through which clients connect. Their calls have one as `node`, so the server is not known.
+    entries: frozenset[str] = frozenset()
 
     @classmethod
     def of(cls, events: Iterable[Event]) -> Timeline:
@@ -129,6 +131,10 @@ class Timeline:
         After each unknown outcome, a client's process number grows by the number of clients.
         """
         return process % self.clients if self.clients else process
+
+    def other_services(self, fault: Fault) -> tuple[str, ...]:
+        """Return the names in a fault's targets and cuts that are not nodes, such as a balancer."""
+        return _names(self.details.get(fault.id, {}).get("services"))
 
     def with_attempts(self) -> Timeline:
         """Return a timeline that includes faults that were started and then undone, as they may have had an effect."""
@@ -177,6 +183,7 @@ class TimelineBuilder:
         self._clients: int | None = None
         self._nodes: int | None = None
         self._final: int | None = None
+        self._entries: set[str] = set()
         for event in events:
             if event.process == NEMESIS:
                 self.add(event)
@@ -206,6 +213,8 @@ class TimelineBuilder:
             self._clients = max(0, _whole(value.get("clients")) or 0) or self._clients
             self._nodes = _whole(value.get("nodes")) or self._nodes
             self._final = event.index if value.get("name") == "final" else self._final
+        elif event.f == "entry":
+            self._entries.add(str(value.get("address")))
         elif event.f == "counters":
             self._counters = {name: number for name, number in value.items() if _whole(number) is not None}
         elif event.f == "clocks":
@@ -247,6 +256,7 @@ class TimelineBuilder:
             phases=tuple(self.phases),
             logged=tuple(map(msgspec.structs.replace, self.logged.values())),
             clocks=tuple(self._clocks),
+            entries=frozenset(self._entries),
             unanswered=tuple(self._unanswered),
         )
 

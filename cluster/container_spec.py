@@ -4,7 +4,11 @@ from __future__ import annotations
 
 import os
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+#: Service names that could be mistaken for a numbered node, a client or a directory.
+_AMBIGUOUS = re.compile(r"(?i)(n|client-)\d+|\.+")
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,6 +26,32 @@ class LeaderProbe:
     command: tuple[str, ...] = ()
     #: A regular expression.
     match: str = ""
+
+
+class Role(StrEnum):
+    """What a group of services does in a Compose project."""
+
+    NODES = "nodes"
+    COORDINATION = "coordination"
+    BALANCER = "balancer"
+    OTHER = "other service"
+    #: It has no address of its own.
+    SIDECAR = "sidecar"
+    JOB = "one-shot job"
+
+
+@dataclass(frozen=True, slots=True)
+class Tier:
+    """A group of equal services, such as the members of an etcd cluster."""
+
+    role: Role
+    services: tuple[str, ...]
+
+    @property
+    def takes_faults(self) -> bool:
+        """Whether faults may name these services, although they are not nodes."""
+        long_running = self.role in (Role.COORDINATION, Role.BALANCER, Role.OTHER)
+        return long_running and not any(map(_AMBIGUOUS.fullmatch, self.services))
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +75,12 @@ class Deployment:
     variables: tuple[tuple[str, str], ...] = ()
     #: The directories of a node that disk faults apply to, with `{node}` for its name; none: all its volumes.
     data: tuple[str, ...] = ()
+    #: Derived from the files when a scenario is loaded.
+    tiers: tuple[Tier, ...] = field(default=(), compare=False)
+
+    def other_services(self) -> tuple[str, ...]:
+        """Return the services other than nodes that can be killed, paused and partitioned."""
+        return tuple(name for tier in self.tiers if tier.takes_faults for name in tier.services)
 
     def compose_environment(self) -> dict[str, str]:
         return {**dict(self.variables), **os.environ}
@@ -52,7 +88,7 @@ class Deployment:
     def node_names(self) -> tuple[str, ...] | None:
         """Return the services' names; None if the nodes must be numbered, because a name could be mistaken."""
         names = tuple(entry.partition(":")[0] for entry in self.services)
-        return None if any(re.fullmatch(r"(?i)(n|client-)\d+|\.+", name) for name in names) else names
+        return None if any(map(_AMBIGUOUS.fullmatch, names)) else names
 
 
 def split_reference(reference: str) -> tuple[str, str | None]:

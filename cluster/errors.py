@@ -3,3 +3,7 @@
 
 class PlaceError(Exception):
     """The harness could not run or control a node, for example for lack of a port, a program or a privilege."""
+
+
+class DeploymentError(PlaceError):
+    """The user's description of their containers is incomplete. The message says what to add."""

@@ -105,7 +105,7 @@ def _exit_code(app: Callable[[], object]) -> int:
 def _explain(problem: Exception) -> int:
     """Print the message for an exception, and return the exit code for bad input or a harness failure."""
     from checker import HistoryError, OptionsError
-    from cluster.errors import PlaceError
+    from cluster.errors import DeploymentError, PlaceError
     from fencepost.scenario.syntax.yaml_document import ScenarioError
 
     match problem:
@@ -113,7 +113,7 @@ def _explain(problem: Exception) -> int:
             # Each line starts with FILE:LINE, like a compiler's.
             print(escape_controls(str(problem)), file=sys.stderr)
             return _as_json(str(problem), Exit.BAD_INPUT)
-        case UserError() | HistoryError() | OptionsError():
+        case UserError() | DeploymentError() | HistoryError() | OptionsError():
             return _report_error(str(problem), Exit.BAD_INPUT)
         case MemoryError():
             return _report_error(

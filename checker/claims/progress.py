@@ -66,6 +66,8 @@ class _Span(NamedTuple):
 
 def check(history: History, narrator: FindingBuilder, time: DisturbedTime, *, seconds_max: float) -> ClaimResult:
     asked = [one for one in history.operations if one.f in ("acquire", "release", "inspect", "renew") and one.node]
+    # A balancer may pass a call to a node outside the majority.
+    asked = [one for one in asked if one.node not in time.exemptions.timeline.entries]
     findings: list[Finding] = []
     invoked = [one.invoke.time for one in asked]
     judged_ns = judged = 0
@@ -104,7 +106,7 @@ def _spans(history: History, timeline: Timeline) -> Iterator[_Span]:
     for start_ns, until_ns in pairwise(sorted(moment for moment in moments if moment <= end_ns)):
         middle_s = (start_ns + until_ns) / 2 / NANOSECONDS
         active = [fault for fault in timeline.faults if fault.start_s <= middle_s <= (fault.end_s or middle_s)]
-        span = _span(start_ns, until_ns, nodes, active)
+        span = None if any(map(timeline.other_services, active)) else _span(start_ns, until_ns, nodes, active)
         if span is not None and span.connected(span.alive):
             yield span
 
@@ -123,7 +125,7 @@ def _nodes(history: History, timeline: Timeline) -> Sequence[str]:
     for fault in timeline.faults:
         if traits(fault.kind).topology in (Topology.DOWN, Topology.CUT):
             named |= {*fault.targets, *(node for cut in fault.cuts for node in cut)}
-    return sorted(named)
+    return sorted(named.difference(timeline.entries, *map(timeline.other_services, timeline.faults)))
 
 
 def _span(start_ns: int, end_ns: int, nodes: Sequence[str], active: Sequence[Fault]) -> _Span | None:

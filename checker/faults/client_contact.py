@@ -95,7 +95,8 @@ class Contact:
         if not one.outage:
             return
         service = self._service(node, needed_ns)
-        if self._impacts.servers == 1 or node in out.nodes or not (out.nodes or one.cuts):
+        host = node.rpartition(":")[0] if node is not None and node in self._timeline.entries else node
+        if self._impacts.servers == 1 or host in out.nodes or not (out.nodes or one.cuts):
             end = _failing_until(service, one.end) if one.restarts else one.end
             yield Interruption(one._replace(end=end), SERVER_OUT, bool(one.cuts) and self._impacts.servers > 1)
             return
@@ -120,6 +121,8 @@ class Contact:
             if one.outage or one.clients is not None:
                 return not one.outage
             unreached = one.nodes  # it affects the connections of all clients to these servers
+        if unreached and node in self._timeline.entries:  # it does not use its own links to the servers
+            return False
         if not unreached or node is None or node in unreached or self._impacts.servers == 1:
             return True
         return not self._pinned and self._impacts.no_majority_without(unreached)

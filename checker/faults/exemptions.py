@@ -315,15 +315,25 @@ class Exemptions:
         shortest = min(margin, DETECTION_NS) if self._timeout_assumed else margin
         unstarved = silences(reached, shortest)
         stalled = silences(reached, shortest, (*self.timeline.busy, *self.timeline.starved))
+        balanced = grant.node in self.timeline.entries
+        unknown = grant.node is None or balanced
         # A session stays with one server. A renewal can go to any, unless the client must find the leader.
         elsewhere = [
             one
             for one in self.impacts.affecting(grant)
-            if promises.connects_to != "assigned" or grant.node is None
-            if session or grant.node is None or (promises.connects_to == "any" and self._hits_leader(one))
+            if promises.connects_to != "assigned" or unknown
+            if session or unknown or (promises.connects_to == "any" and self._hits_leader(one))
         ]
         for one in elsewhere:
-            if session and one.closes and (self._hits_leader(one) or "minority" not in promises.survives):
+            if (
+                session
+                and one.closes
+                and (
+                    self._hits_leader(one)
+                    or (balanced and not self.timeline.leaders)
+                    or "minority" not in promises.survives
+                )
+            ):
                 yield Threat(one.start, one.end, CLOSED, doubt=OTHER_SERVER)
         for doubt, spans, needed in (
             (SHORT_SESSION, unstarved if self._timeout_assumed else (), shortest),

@@ -79,13 +79,13 @@ class Impacts:
         faults = timeline.with_attempts().faults
         self._clients = timeline.clients or affected_clients.count(operations)
         named = {name for fault in faults for name in _servers(fault)} | {one.node for one in timeline.leaders}
-        self.servers = max(timeline.nodes or 1, len(named))
+        self.servers = max(timeline.nodes or 1, len(named.difference(*map(timeline.other_services, faults))))
         found = [
             one
             for one in map(self._impact, faults)
             if one.lag >= NEGLIGIBLE_NS or one.closes or one.kind in _OF_ONE_MESSAGE
         ]
-        found = [one._replace(quorum=one.outage and self._reaches_quorum(one)) for one in found]
+        found = [one._replace(quorum=one.outage and (one.quorum or self._reaches_quorum(one))) for one in found]
         minor = [one for one in found if one.outage and not one.quorum]
         joint = [part for one in minor for part in self.joint_losses(one, minor)]
         self.all = sorted([*found, *joint], key=lambda one: one.start)
@@ -121,8 +121,9 @@ class Impacts:
         gaps = self._timeline.unanswered if restarts else ()
         back = [until for node, since, until in gaps if node in nodes and since <= end and until >= heals]
         end, closes = max([end, *back]), restarts or bool(closes)
+        vital = detail.get("outage") is True  # the nodes lost another service, which they may all need
         return Impact(
-            kind, start, heals, end, touched, nodes, outage, False, lag, closes, restarts, fault.cuts, bool(back)
+            kind, start, heals, end, touched, nodes, outage, vital, lag, closes, restarts, fault.cuts, bool(back)
         )
 
     def isolated(self, cuts: Iterable[tuple[str, str]], leaders: Collection[str]) -> frozenset[str]:

@@ -194,7 +194,7 @@ def prepare(
     if isinstance(factory, Preparable):
         factory.prepare(say)
     if deployment is not None:
-        resolve("place", {}, _FOR_DEPLOYMENTS).prepare(deployment, say)
+        resolve("place", {}, _FOR_DEPLOYMENTS).prepare(deployment, say, system)
     elif system is not None and isinstance(factory, PreparesSystem):
         factory.prepare_system(system, say)
 

@@ -98,6 +98,8 @@ class RedisSentinel(Redis):
     _expected: Mapping[str, int] = MappingProxyType({})
 
     def client_nodes(self, nodes: Sequence[str]) -> Sequence[str]:
+        if named := [node for node in nodes if "sentinel" in node.lower()]:  # services of a Compose project
+            return named
         half = -(-len(nodes) // 2)
         return nodes[-(half if half % 2 else half - 1) :]
 

@@ -103,9 +103,10 @@ class Run:
             closing(HistoryWriter(self._folder.history, clock) if self._keeps else Recorder(clock)) as writer,
             closing(Ledger(self._folder.ledger)) as ledger,
         ):
-            recording = RecordedPhases(
-                self._scenario, self.service, self._interrupts, self._recorder(writer), clock, ledger
-            )
+            record, processes = self._recorder(writer), self.service.clients.processes
+            if self.service.entries is not None and processes is not None:
+                record = self.service.entries.recording(record, processes, self._scenario.workload.clients)
+            recording = RecordedPhases(self._scenario, self.service, self._interrupts, record, clock, ledger)
             stamping = log_stamps.following(self.service.place, self._folder, clock, own=self.service.owns_nodes)
             try:
                 async with stamping if self._keeps else nullcontext():

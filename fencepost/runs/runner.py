@@ -20,7 +20,7 @@ import checker
 from checker.history import Event, HistoryError
 from checker.live.safety_monitor import Alarm, Monitor
 from cluster import places, registry, systems, venvs
-from cluster.errors import PlaceError
+from cluster.errors import DeploymentError, PlaceError
 from cluster.quantities import parse_duration_ns
 from cluster.redaction import redact
 from cluster.registry import UnknownNameError
@@ -261,6 +261,8 @@ def _prepare_place(scenario: Scenario, console: Console, accept_new_host_keys: b
             system=systems.create(scenario.system, scenario.mutant, scenario.server_version),
             deployment=container_fields.for_scenario(scenario),
         )
+    except DeploymentError as problem:
+        raise UserError(str(problem)) from problem
     except (PlaceError, venvs.InstallError) as problem:
         logger.error("the place could not be prepared: %s", problem)
         return str(problem)

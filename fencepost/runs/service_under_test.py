@@ -17,7 +17,6 @@ from cluster.places.base import (
     Place,
     SupportsDiscovery,
     SupportsLeaderProbe,
-    SupportsOtherServices,
     SupportsPowerCuts,
 )
 from cluster.places.proxies.client_proxies import ClientProxies
@@ -27,6 +26,7 @@ from cluster.systems.contract_enforcement import Contract
 from cluster.systems.server import Server, serving
 from fencepost.run_folder import RunFolder
 from fencepost.runs import client_providers, lock_readiness, recording_proxies
+from fencepost.runs.client_entries import ClientEntries, SupportsEntries
 from fencepost.runs.connection_pool import ConnectionPool, Open
 from fencepost.runs.node_starvation import NodeStarvation
 from fencepost.runs.time_budgets import (
@@ -69,6 +69,8 @@ class Service:
         #: The proxies in front of the nodes, used only if the scenario drops replies.
         self.doors: ClientProxies | None = None
         self.wiretap = recording_proxies.RecordingProxies()
+        #: Set if clients could connect to services other than the nodes.
+        self.entries: ClientEntries | None = None if owner is None else owner.entries
         self._others: Mapping[str, Address] = {}
         #: Limitations of this machine or of the set-up that may explain the run's result.
         self.notices: list[str] = []
@@ -92,8 +94,8 @@ class Service:
             raise PhaseError("; ".join(problems) + (await self._remedy(ready.missing) if slow else ""))
         if isinstance(self.place, SupportsPowerCuts):
             await all_of(disk.begin_run() for disk in self.place.disks().values())
-        if self.owns_nodes and isinstance(self.place, SupportsOtherServices):
-            await self._note_other_services(self.place)
+        if self.owns_nodes and isinstance(self.place, SupportsEntries) and (entries := await self.place.entries()):
+            self.entries = ClientEntries(entries)
 
     async def _remedy(self, unready: Collection[str]) -> str:
         remedy = "\nif it needs more time, set `ready_timeout` in the scenario or the adapter"
@@ -102,13 +104,6 @@ class Service:
         directory = await self.place.directory()
         ports = [label for label in (directory.others if directory else ()) if label.rpartition(":")[0] in unready]
         return remedy + f"\nif clients use one of {', '.join(ports)}, set `port` in `compose` or `image`" * bool(ports)
-
-    async def _note_other_services(self, place: SupportsOtherServices) -> None:
-        if names := ", ".join(sorted(await place.other_services())):
-            self.notices.append(
-                f"these services are not nodes, so they were never killed, paused or delayed: {names}."
-                " To test a store's own faults, list it in `services`"
-            )
 
     async def start(self) -> None:
         """Start the nodes and clients, and return once every node serves. Raises PhaseError, PlaceError."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import re
@@ -19,6 +20,7 @@ from cluster.container_spec import Deployment, LeaderProbe
 from cluster.errors import PlaceError
 from cluster.libraries.adapter_metadata import CLUSTER_FIELDS, Adapter
 from cluster.quantities import format_duration
+from cluster.registry import UnknownNameError
 from cluster.systems.credentials import Tls
 from fencepost.scenario import container_replay, credentials
 from fencepost.scenario.credentials import Auth, CredentialError
@@ -231,7 +233,7 @@ def with_node_services(scenario: Scenario, document: Document) -> Scenario:
         remedy = "a Compose file, relative to the file that names it; repeat a run from its project's directory"
         document.add_problem("compose", f"no file {absent[0]}", remedy)
         document.finish()
-    from cluster.places.docker.compose import project  # the Docker SDK is slow to import
+    from cluster.places.docker.compose import project, tiers  # the Docker SDK is slow to import
 
     for file in project.with_override(deployment.files):
         try:
@@ -243,12 +245,14 @@ def with_node_services(scenario: Scenario, document: Document) -> Scenario:
     try:
         resolved = project.load(deployment)
         services = project.node_services(resolved, deployment.services, scenario.system)
+        with contextlib.suppress(UnknownNameError):  # validation reports it
+            project.client_ports(resolved, services, deployment.port, systems.create(scenario.system))
     except PlaceError as problem:
         document.add_problem("compose", f"that {problem}", "a Compose project as in `fencepost docs clusters`")
         document.finish()  # the number of nodes is unknown, so other complaints would mislead
-    return replace(
-        scenario, deployment=container_replay.with_variables(replace(deployment, services=services), resolved)
-    )
+    found = tiers.of(resolved["services"], [entry.partition(":")[0] for entry in services], scenario.system)
+    deployment = replace(deployment, services=services, tiers=found)
+    return replace(scenario, deployment=container_replay.with_variables(deployment, resolved))
 
 
 def for_scenario(scenario: Scenario) -> Deployment | None:
@@ -261,7 +265,7 @@ def for_scenario(scenario: Scenario) -> Deployment | None:
 def prepare(scenario: Scenario, say: Callable[[str], object]) -> None:
     """Build or pull the images of the scenario's deployment, if it has one. Raises PlaceError."""
     if scenario.deployment is not None:
-        places.prepare(scenario.place, say, deployment=for_scenario(scenario))
+        places.prepare(scenario.place, say, system=systems.create(scenario.system), deployment=for_scenario(scenario))
 
 
 def problems(scenario: Scenario, system: object) -> Iterator[tuple[str, str, str]]:

@@ -170,7 +170,10 @@ class Scenario:
     def with_service_names(self) -> Scenario:
         """Return the scenario with its faults' nodes spelled as in `node_names`. n1, n2, ... name them by position."""
         nodes = self.node_names()
-        spelled = {node.lower(): node for node in nodes} | dict(zip(node_names(self.nodes), nodes, strict=True))
+        others = () if self.deployment is None else self.deployment.other_services()
+        spelled = {name.lower(): name for name in (*others, *nodes)} | dict(
+            zip(node_names(self.nodes), nodes, strict=True)
+        )
 
         def renamed(fault: FaultSpec) -> FaultSpec:
             if isinstance(fault.target, tuple):

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from typing import TypeVar
 
 from cluster.places.base import CutsPorts, DetectsProxyBypass, Link, Place, PortCut, ProcessState
+from nemesis import other_services
 from nemesis.faults.cut_tracker import CutLinks
 from nemesis.injector import Skipped
 
@@ -26,7 +27,7 @@ class Probes:
 
     def __init__(self, place: Place, nodes: Sequence[str], cuts: CutLinks) -> None:
         self._place = place
-        self._nodes = tuple(nodes)
+        self._nodes = (*nodes, *other_services.of(place))
         self._cuts = cuts
 
     async def to_running_nodes(self, links: Iterable[Link]) -> list[Link]:

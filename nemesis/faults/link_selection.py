@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from cluster.places.base import Link, Place
-from nemesis import partition_shapes
+from nemesis import other_services, partition_shapes
 from nemesis.injector import Skipped
 from nemesis.schedule import PlannedFault
 from nemesis.spec import PARTITION, SHAPES, FaultSpec
@@ -38,6 +38,8 @@ class LinkSelection:
 async def select_links(place: Place, nodes: Sequence[str], planned: PlannedFault) -> LinkSelection:
     """Resolve a fault's shape and target to links. Raises Skipped if there is no target."""
     spec = planned.spec
+    if other_services.named(spec, services := other_services.of(place)):
+        nodes = [*nodes, *services]
     if spec.cuts is not None:
         links = frozenset(Link(*link) for link in spec.cuts)
         touched = {node for link in links for node in link}

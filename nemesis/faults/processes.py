@@ -18,7 +18,7 @@ from cluster.places.base import Place, ProcessState
 from cluster.plurals import counted
 from cluster.systems.base import NodeUnreachable
 from cluster.systems.server import answers_probes
-from nemesis import step_signals
+from nemesis import other_services, step_signals
 from nemesis.faults.task_registry import BackgroundTasks, sleep_random
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CRASH_LOOP, KILL, PAUSE, STOP
@@ -73,7 +73,7 @@ class ProcessFaults(ABC):
         target = planned.spec.target
         assert target is not None
         leader = await find_leader(self._place, self._nodes) if target in LEADER_TARGETS else None
-        states = await self._states(self._nodes)
+        states = await self._states([*self._nodes, *other_services.named(planned.spec, other_services.of(self._place))])
         candidates = [node for node, state in states.items() if state in self._changes]
         candidates = [*await nodes_in_role(self._place, target, candidates)]
         try:
@@ -84,6 +84,7 @@ class ProcessFaults(ABC):
         if not targets:
             raise Skipped(f"nothing to {self.kind}: {self._describe({node: states[node] for node in chosen})}")
         detail: dict[str, object] = {"target": target if isinstance(target, str) else list(target)}
+        detail |= other_services.detail(self._place, targets)
         if leader is not None:
             detail["leader"] = {"node": leader.node} | ({} if leader.counted else {"term": leader.term})
         if left_out := [node for node in chosen if node not in targets]:
@@ -223,7 +224,7 @@ class Pauses(ProcessFaults):
 
     async def apply(self, fault: Fault) -> str:
         await self._drive_to_state(fault, self._place.pause_node, ProcessState.PAUSED)
-        if not answers_probes(self._place.system):
+        if not answers_probes(self._place.system) or "services" in fault.detail:
             return f"the process of {', '.join(fault.targets)} is stopped"
         answered = await asyncio.gather(*map(self._answers, fault.targets))
         if talking := [node for node, answer in zip(fault.targets, answered, strict=True) if answer]:

@@ -9,7 +9,7 @@ import asyncio
 import json
 import logging
 import secrets
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import asdict, dataclass, field, replace
 from functools import partial
@@ -87,6 +87,17 @@ class Agents:
         """Name the services that a node loses whenever it cannot hear a majority of the nodes."""
         self._cuts.backends = frozenset(addresses)
 
+    def set_other_services(self, names: Iterable[str]) -> None:
+        """Name the agents that have no node. Their links can be cut, but are neither proxied nor shaped."""
+        self._cuts.other_services = frozenset(names)
+
+    def _of_nodes(self) -> dict[str, _Agent]:
+        return {name: agent for name, agent in self._agents.items() if name not in self._cuts.other_services}
+
+    async def set_names(self, overrides: Mapping[str, Sequence[str]]) -> None:
+        """Make these DNS names resolve to these addresses, or to none, in every container. Raises PlaceError."""
+        await all_of(self._ask(name, {"do": "names", "overrides": overrides}) for name in self._agents)
+
     async def cut_ports(self, cuts: Iterable[PortCut]) -> None:
         """Block exactly these ports on their links, in addition to fully cut links. Raises PlaceError."""
         self._cuts.set_ports(cuts)
@@ -107,7 +118,7 @@ class Agents:
         """Proxy the node's links in its agent. Return the addresses at which the node reaches each port of its peers:
         their real ones if `transparent`. Raises PlaceError."""
         targets = {
-            port: {other: [agent.ports[port].host, agent.ports[port].port] for other, agent in self._agents.items()}
+            port: {other: [agent.ports[port].host, agent.ports[port].port] for other, agent in self._of_nodes().items()}
             for port in self._agents[name].ports
         }
         opened = await self._ask(
@@ -121,7 +132,7 @@ class Agents:
 
     def direct(self, name: str) -> dict[str, dict[str, Address]]:
         """Return the unproxied addresses of the node's peers, by port name and peer."""
-        others = {other: agent for other, agent in self._agents.items() if other != name}
+        others = {other: agent for other, agent in self._of_nodes().items() if other != name}
         return {
             port: {other: agent.ports[port] for other, agent in others.items()} for port in self._agents[name].ports
         }
@@ -136,7 +147,7 @@ class Agents:
         self._lossy = self._lossy or bool(losses)
         await self._apply()
         listed = [[*link, asdict(replace(shaping, loss=0.0))] for link, shaping in shapings.items()]
-        await all_of(self._ask(name, {"do": "shape", "shapings": listed}) for name in self._agents)
+        await all_of(self._ask(name, {"do": "shape", "shapings": listed}) for name in self._of_nodes())
 
     async def reset_links(self, links: Collection[Link]) -> int:
         """Reset every connection that the links' sources opened, and return the count. Raises PlaceError."""
@@ -190,7 +201,8 @@ class Agents:
         target = self._agents[link.target].ports.get(port)
         if target is None:
             raise PlaceError(f"{link.target} has no port named {port}")
-        return relay(partial(self._dial, link, port, target))
+        unproxied = link.target in self._cuts.other_services
+        return relay(partial(self._dial, Link(link.source, link.source) if unproxied else link, port, target))
 
     def route_from_inside(self, name: str) -> AbstractAsyncContextManager[Address]:
         """Open a local relay to the node, and yield its address.

@@ -11,6 +11,7 @@ published on the engine's loopback. A request is one line of JSON; the reply is 
     {"secret": ..., "do": "lost", "from": ...}    {"ok": packets from that address dropped by `Blocked.thinned`}
     {"secret": ..., "do": "connect", "host": ..., "port": ..., "link": [source, target], "named": ...}
         relays the connection there, as a probe of that link; `named` is the port's name
+    {"secret": ..., "do": "names", "overrides": {name: [address]}}    replaces the DNS answers (see `name_server`)
 
 Blocks expire after the most recently requested number of seconds.
 
@@ -41,6 +42,7 @@ import sys
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
+from cluster.places.agents.name_server import NameServer
 from cluster.places.agents.packet_filter import (
     NODE_PORT,
     PROBE_PORTS,
@@ -83,6 +85,7 @@ class Agent:
         self._expiring: asyncio.Task[None] | None = None
         self._probes = ProbePorts(ports=probes)
         self._links: PortLinks | None = None
+        self._names: NameServer | None = None
         self._ended = asyncio.Event()
 
     async def serve(
@@ -154,6 +157,9 @@ class Agent:
             case "lost":
                 loss_filter = self._loss_filter()
                 return loss_filter.lost(await run_step(loss_filter.count_lost()), request["from"])
+            case "names":
+                (await self._name_server()).overrides = request["overrides"]
+                return True
             case "links":
                 return await self._open_links(request)
             case "shape":
@@ -179,6 +185,16 @@ class Agent:
                 self._expiry = None
             if blocked:
                 self._expiry = asyncio.get_running_loop().call_later(seconds, self._expire)
+
+    async def _name_server(self) -> NameServer:
+        if self._names is None:
+            assert self._filter is not None
+            self._names = NameServer()
+            try:
+                await run_steps(self._filter.redirect_queries(await self._names.open()))
+            except AgentError as problem:  # the kernel lacks NAT; everything else works without it
+                print(f"the names of dead containers will still resolve: {problem}", file=sys.stderr, flush=True)
+        return self._names
 
     def _loss_filter(self) -> SupportsPacketLoss:
         """Return the filter. Raises AgentError unless it supports random packet loss."""

@@ -119,6 +119,10 @@ class Filter(Protocol):
         """Redirect new TCP connections to each IPv4 address to a loopback port, except those of probes and proxies.
         `remove` does not undo it: use it only in a network namespace that ends with the run."""
 
+    def redirect_queries(self, servers: Mapping[str, int]) -> Sequence[Step]:
+        """Redirect DNS queries over UDP to each IPv4 address to a loopback port, ahead of Docker's own rule and except
+        those with PROXY_MARK. `remove` does not undo it either."""
+
     def remove(self) -> Sequence[Step]:
         """Return steps that remove all rules. They also succeed if nothing was installed."""
 
@@ -191,6 +195,14 @@ class Nft:
         # What a proxy passes to its own node carries the peer's address, and must not be thinned a second time.
         spared = f"insert rule inet {self._table} input iif lo ip saddr @thinned4 accept\n"
         return [Step(("nft", "-f", "-"), nat + spared)]
+
+    def redirect_queries(self, servers: Mapping[str, int]) -> Sequence[Step]:
+        rules = [
+            "type nat hook output priority -110",
+            f"meta mark {PROXY_MARK} accept",
+            *(f"ip daddr {address} udp dport 53 redirect to :{port}" for address, port in servers.items()),
+        ]
+        return [Step(("nft", "-f", "-"), f"table ip {self._table} {{ chain queries {{ {'; '.join(rules)}; }}; }}\n")]
 
     def count_lost(self) -> Step:
         return Step(("nft", "-j", "list", "counters", "table", "inet", self._table))
@@ -319,6 +331,11 @@ class Iptables:
     def redirect(self, proxies: Mapping[str, int]) -> Sequence[Step]:
         match = f"-p tcp ! --sport {self._probes} -m mark ! --mark {PROXY_MARK}"
         rules = "".join(f"-A OUTPUT -d {to} {match} -j REDIRECT --to-ports {port}\n" for to, port in proxies.items())
+        return [Step((f"iptables{self._suffix}-restore", "-w", "--noflush"), f"*nat\n{rules}COMMIT\n")]
+
+    def redirect_queries(self, servers: Mapping[str, int]) -> Sequence[Step]:
+        match = f"-p udp --dport 53 -m mark ! --mark {PROXY_MARK}"
+        rules = "".join(f"-I OUTPUT -d {to} {match} -j REDIRECT --to-ports {port}\n" for to, port in servers.items())
         return [Step((f"iptables{self._suffix}-restore", "-w", "--noflush"), f"*nat\n{rules}COMMIT\n")]
 
     def _tools(self) -> tuple[tuple[str, bool], tuple[str, bool]]:

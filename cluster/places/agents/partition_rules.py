@@ -22,6 +22,8 @@ class Cuts:
         self._losses: dict[Link, float] = {}
         #: The addresses of the other services that nodes may depend on. They stay on the side of the majority.
         self.backends: frozenset[str] = frozenset()
+        #: The hosts that are not nodes. Their links can be cut, but they count towards no majority.
+        self.other_services: frozenset[str] = frozenset()
 
     def __bool__(self) -> bool:
         return bool(self._links or self._port_cuts or self._clients or self._losses)
@@ -72,6 +74,7 @@ class Cuts:
     def blocked_at(self, name: str) -> Blocked:
         silent = {link.source for link in self._links if link.target == name}
         lost = {source for source in silent if Link(name, source) in self._links}
+        nodes = self._ports.keys() - self.other_services
         lost_at: set[tuple[str, int]] = set()
         mute_at: set[tuple[str, int]] = set()
         for link, port in self._port_cuts:
@@ -93,5 +96,5 @@ class Cuts:
                 for link, share in self._losses.items()
                 if link.target == name
             ),
-            self.backends if 2 * len(silent) >= len(self._ports) else frozenset(),
+            self.backends if name in nodes and 2 * len(silent & nodes) >= len(nodes) else frozenset(),
         )

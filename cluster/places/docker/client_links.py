@@ -33,6 +33,7 @@ class ClientLinks:
         self._nodes = targets[MAIN_PORT]
         self._proxies = PortLinks(targets)
         self._of_clients = ProxyLinks(self._proxies)
+        self._clients: set[str] = set()
         #: Each client's latest process.
         self.processes: dict[str, psutil.Process] = {}
 
@@ -42,10 +43,11 @@ class ClientLinks:
             await self._proxies.add_source(client)
         except OSError as problem:
             raise PlaceError(f"the proxies for {client} could not listen: {problem}") from problem
+        self._clients.add(client)
         return self._proxies.peers(client)
 
     def _owner(self, link: Link) -> Links:
-        return self._between_nodes if self._nodes.keys() >= set(link) else self._of_clients
+        return self._between_nodes if self._clients.isdisjoint(link) else self._of_clients
 
     def probe_address(self, link: Link, port: str = MAIN_PORT) -> AbstractAsyncContextManager[Address]:
         return self._owner(link).probe_address(link, port)

@@ -177,7 +177,7 @@ def alive(client: docker.DockerClient, run: str, role: str) -> set[str]:
 
 
 def collect_logs(left: RunResources, folder: Path) -> list[str]:
-    """Save the agents' logs in `folder/nodes/<node>/`, and return the errors. Nodes' logs are there already."""
+    """Save the agents' logs beside those of their nodes and services in `folder`, and return the errors."""
     problems = []
     for container in left.containers:
         labels = container.attrs.get("Labels") or {}
@@ -185,7 +185,8 @@ def collect_logs(left: RunResources, folder: Path) -> list[str]:
         if node is not None and role == AGENT_ROLE:
             try:
                 with explained(f"the log of {node}'s {role} could not be saved"):
-                    collect_log(container, folder / "nodes" / node / "agent.log")
+                    home = folder / ("services" if (folder / "services" / node).is_dir() else "nodes") / node
+                    collect_log(container, home / "agent.log")
             except (PlaceError, OSError) as problem:
                 problems.append(str(problem))
     return problems

@@ -133,16 +133,20 @@ async def lay_out(
         others = {name: Address(host, number) for name, number in ports.items()}
         return NodeNetwork(container, Address(host, endpoint.port), published, control, others)
 
-    started = await all_of(
-        containers.engine.call(f"the network of {node} could not be created", start_agent, node, endpoint)
-        for node, endpoint in endpoints.items()
-    )
-    by_node = dict(zip(endpoints, started, strict=True))
+    started: dict[str, NodeNetwork] = {}
+    for fixed in (True, False):  # the engine might otherwise give away an address that another endpoint names
+        names = [node for node, endpoint in endpoints.items() if bool(endpoint.address) is fixed]
+        agents_started = await all_of(
+            containers.engine.call(f"the network of {node} could not be created", start_agent, node, endpoints[node])
+            for node in names
+        )
+        started |= zip(names, agents_started, strict=True)
+    by_node = {node: started[node] for node in endpoints}
     for node, network in by_node.items():
         agents.add(node, network.control, network.inner, network.ports)
     await all_of(_await_agent(containers, agents, node, network.container) for node, network in by_node.items())
     await containers.engine.call("the network could not be inspected", inner.reload)
-    direct = outer is None or (_is_here(inner) and await _reachable(one.inner.host for one in started))
+    direct = outer is None or (_is_here(inner) and await _reachable(one.inner.host for one in by_node.values()))
     return Networks(by_node, direct, _gateway(inner.attrs["IPAM"]["Config"][0]), str(inner.name))
 
 

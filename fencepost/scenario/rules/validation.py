@@ -26,6 +26,7 @@ from fencepost.scenario import adapters, container_fields, credentials, fault_pl
 from fencepost.scenario.model import RECOVER_QUORUM, Scenario
 from fencepost.scenario.rules import step_capability_checks, trigger_validation
 from fencepost.scenario.syntax.yaml_document import choice
+from nemesis import other_services
 from nemesis.kinds import LOSE_REPLY, WIRE_FAULTS
 from nemesis.random_faults import RANDOM_THROUGHOUT
 from nemesis.spec import FaultSpec, first_start_ns, validate
@@ -321,6 +322,7 @@ def _faults(scenario: Scenario) -> Iterator[RuleViolation]:
         remedy = f"a time limit of at least {format_duration(RANDOM_NS_MIN)}, or a list of faults"
         yield RuleViolation("nemesis", found, remedy, ("nemesis", "time_limit"))
         return
+    services = () if scenario.deployment is None else scenario.deployment.other_services()
     memory_min = getattr(places.load(scenario.place), "memory_min_bytes", 0)
     for position, spec in enumerate(scenario.nemesis):
         path = f"nemesis[{position}]"
@@ -330,9 +332,24 @@ def _faults(scenario: Scenario) -> Iterator[RuleViolation]:
             found = f"{memory} bytes at the place {scenario.place}"
             yield RuleViolation(f"{path}.memory", found, remedy, (path, "place"))
         known = (scenario.workload.clients, lacking, ports, files, roles, has_leader)
-        for problem in validate(spec, nodes, scenario.time_limit_ns, capabilities, *known):
+        if named := other_services.named(spec, services):
+            yield from _service_fault(spec, named[0], path)
+        for problem in validate(
+            spec, (*nodes, *services) if named else nodes, scenario.time_limit_ns, capabilities, *known
+        ):
             rests_on = (path, "nodes", "time_limit", "place")
             yield RuleViolation(f"{path}.{problem.field}", problem.found, problem.remedy, rests_on)
+
+
+def _service_fault(spec: FaultSpec, service: str, path: str) -> Iterator[RuleViolation]:
+    """Reject what a fault cannot do to a service that is not a node."""
+    found = f"for {service}, which is not a node"
+    if spec.fault not in other_services.KINDS:
+        yield RuleViolation(f"{path}.fault", f"{spec.fault} {found}", f"one of {', '.join(other_services.KINDS)}")
+    elif spec.shape not in (None, "one"):
+        yield RuleViolation(f"{path}.shape", f"{spec.shape} {found}", "the shape one, or `cuts`")
+    elif spec.linked_clients:
+        yield RuleViolation(f"{path}.cuts", f"a client's link together with a cut {found}", "separate faults")
 
 
 def _client_links(scenario: Scenario) -> Iterator[RuleViolation]:

@@ -33,9 +33,10 @@ class Script:
 
     def fault(
         self, kind: str, start: float, end: float, targets: Sequence[str], cuts: Sequence[Sequence[str]] = (),
-        *, outcome: str = "injected",
+        *, outcome: str = "injected", **detail: Any,
     ) -> None:  # fmt: skip
-        value = {"fault": f"f{start}", "targets": list(targets), "detail": {"cuts": [list(cut) for cut in cuts]}}
+        detail["cuts"] = [list(cut) for cut in cuts]
+        value = {"fault": f"f{start}", "targets": list(targets), "detail": detail}
         for time, action in ((start, "inject"), (start, outcome), (end, "healed")):
             said = {**value, "action": action, "evidence": "seen"}
             self._events.append((time, "nemesis", "info", kind, None, said, None, None))

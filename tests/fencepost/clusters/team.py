@@ -11,12 +11,24 @@ import tarfile
 from pathlib import Path
 from urllib.parse import quote
 
+from cluster.places.docker.compose import compose_cli
 from cluster.places.docker.engine import has_image
+from cluster.systems import conda
 from tests.docker_engine import engine
 from tests.fencepost.started import ROOT, finish, start
 
 PASSWORD = "s3cr3t/p@ss$word"
 WORKLOAD = "workload: {kind: mutex, clients: 2, keys: 1, rate: 20/s, lease: 2s, hold: 100ms..200ms}\n"
+
+
+def current_compose():
+    """Return the path of the Go Compose, which is installed from conda-forge on first use."""
+    return conda.install(["docker-compose>=5"], print).program("docker-compose")
+
+
+def use_current_compose(monkeypatch):
+    program = current_compose()
+    monkeypatch.setattr(compose_cli, "command", lambda: (program,))
 
 
 def scratch_image(program, *others):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import copy
 from pathlib import Path
 
@@ -11,7 +12,7 @@ import yaml
 from checker.promises import EVERYTHING
 from cluster.container_spec import LeaderProbe
 from cluster.errors import PlaceError
-from cluster.places.docker.compose import compose_cli, project
+from cluster.places.docker.compose import compose_cli, images, project
 from fencepost import scenario as scenarios
 from fencepost.commands.adapter_options import adapter_scenario, scenario_or_adapter
 from fencepost.exits import UserError
@@ -107,8 +108,29 @@ def test_a_scenario_that_names_other_servers_ignores_the_adapters():
 def test_nodes_are_named_by_service_or_by_position():
     assert load(fault("fault: kill, target: [lock-a, n3]")).nemesis[0].target == ("Lock-a", "lock-c")
     assert load(fault("fault: partition, cuts: [[client-0, n2]]")).nemesis[0].cuts == (("client-0", "lock-b"),)
-    with pytest.raises(ScenarioError, match="no node front"):
-        load(fault("fault: kill, target: [front]"))
+
+
+@pytest.mark.parametrize(
+    ("fields", "complaint"),
+    [
+        ("fault: kill, target: [front, n1]", None),
+        ("fault: partition, shape: one, target: [front]", None),
+        ("fault: partition, cuts: [[front, n2]]", None),
+        ("fault: kill, target: [absent]", "no node absent"),
+        ("fault: delay, delay: 1s, target: [front]", "not a node"),
+        ("fault: partition, shape: one-way, target: [front]", "not a node"),
+    ],
+)
+def test_other_services_can_be_killed_and_partitioned_by_name(fields, complaint):
+    with pytest.raises(ScenarioError, match=complaint) if complaint else contextlib.nullcontext():
+        load(fault(fields))
+
+
+def test_a_port_that_cannot_be_inferred_is_a_mistake_in_the_description(monkeypatch):
+    monkeypatch.setattr(images, "exposed_ports", lambda *_, **__: ["5432/tcp", "8008/tcp"])
+    Path("deploy/compose.yaml").write_text("services: {a: {image: x}}")
+    with pytest.raises(ScenarioError, match="5432, 8008"):
+        load()
 
 
 def test_services_whose_names_could_be_mistaken_are_numbered():
@@ -162,9 +184,9 @@ def test_a_shipped_scenario_keeps_the_faults_that_the_cluster_can_take():
 
 
 def test_a_shipped_scenario_without_any_possible_fault_is_refused():
-    Path("disks.yaml").write_text(f"time_limit: 9s\n{WORKLOAD}{fault('fault: disk-full, target: one')}")
+    Path("disks.yaml").write_text(f"time_limit: 9s\n{WORKLOAD}{fault('fault: disk-wipe, target: one')}")
     Path("suite.yaml").write_text("scenarios: [{scenario: disks.yaml, library: own}]")
-    with pytest.raises(ScenarioError, match="disk-full"):
+    with pytest.raises(ScenarioError, match="disk-wipe"):
         suite_file.load(Path("suite.yaml")).entries[0].load()
 
 

@@ -12,7 +12,6 @@ from cluster.errors import PlaceError
 from cluster.places.docker import node_image
 from cluster.places.docker.compose import compose_cli, images, project
 from cluster.places.docker.node_base import ContainerNode
-from cluster.systems import conda
 from fencepost.audit.report import statement_subjects
 from fencepost.audit.verification import unsupported_subjects
 from tests.docker_engine import engine
@@ -30,12 +29,7 @@ services:
 @pytest.fixture(params=["installed", pytest.param("current", marks=pytest.mark.slow)])
 def compose(request, monkeypatch):
     if request.param == "current":
-        use_current_compose(monkeypatch)
-
-
-def use_current_compose(monkeypatch):
-    program = conda.install(["docker-compose>=5"], print).program("docker-compose")
-    monkeypatch.setattr(compose_cli, "command", lambda: (program,))
+        team.use_current_compose(monkeypatch)
 
 
 def load(folder, text):
@@ -75,7 +69,7 @@ def test_a_service_may_name_the_default_tag_of_another(tmp_path, monkeypatch):
 
 @pytest.mark.containers
 def test_an_optional_dependency_on_an_inactive_profile_is_dropped(tmp_path, monkeypatch):
-    use_current_compose(monkeypatch)
+    team.use_current_compose(monkeypatch)
     loaded = load(
         tmp_path,
         "services:\n  lock: {image: a, depends_on: {metrics: {condition: service_started, required: false}}}\n"

@@ -45,12 +45,9 @@ def resolve(
     """Return the project after Compose has merged and interpolated it. A literal `$` is `$$` in the result."""
     arguments = [*options, *(word for file in files or ["-"] for word in ("-f", file)), "config"]
     # The Go Compose writes YAML 1.2, in which PyYAML takes strings such as = for other types. The others use PyYAML.
-    resolved: Document
     if b"Docker Compose version" in _version(command()):
-        resolved = json.loads(run([*arguments, "--format", "json"], document, environment))
-    else:
-        resolved = yaml.safe_load(run(arguments, document, environment))
-    return resolved
+        return dict(json.loads(run([*arguments, "--format", "json"], document, environment)))
+    return dict(yaml.safe_load(run(arguments, document, environment)))
 
 
 def run(

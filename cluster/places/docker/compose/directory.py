@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from pathlib import Path
 
 from docker.models.containers import Container
 
+from cluster.address import is_loopback
 from cluster.places.agents.network_agent import AGENT_PORT
 from cluster.places.base import Directory
+from cluster.places.docker.compose import sockets
 from cluster.systems.base import Address
-
-_LISTEN = "0A"
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,10 +51,4 @@ def directory_of(nodes: Mapping[str, Address], hosts: list[Host], *, reachable: 
 
 def _listening(pid: int) -> Iterator[int]:
     """Yield the TCP ports that are open beyond loopback in the process's network. Few services declare them all."""
-    for table in ("tcp", "tcp6"):
-        with contextlib.suppress(OSError):
-            for line in Path(f"/proc/{pid}/net/{table}").read_text().splitlines()[1:]:
-                _, local, _, state, *_ = line.split()
-                host, _, port = local.partition(":")
-                if state == _LISTEN and host[-2:] != "7F" and host != f"{1 << 24:032X}":  # 127.x.x.x and ::1
-                    yield int(port, 16)
+    return (one.local.port for one in sockets.table(pid) if one.listens and not is_loopback(one.local.host))

@@ -7,20 +7,21 @@ build arguments, and additional build contexts. Otherwise they would use whateve
 
 from __future__ import annotations
 
+import contextlib
 import graphlib
 import hashlib
 import json
 import re
 import shutil
 import tempfile
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 
 import docker
 
 from cluster.container_spec import split_reference
 from cluster.errors import PlaceError
-from cluster.places.docker import image_build, node_image
+from cluster.places.docker import engine, image_build, node_image
 from cluster.places.docker.compose import compose_cli
 from cluster.places.docker.compose.compose_cli import Document
 
@@ -37,6 +38,17 @@ def reference(service: Document) -> str:
         return str(service["image"])
     build = json.dumps(_without_outputs(service["build"]), sort_keys=True)
     return f"{REPOSITORY}:{hashlib.sha256(build.encode()).hexdigest()[:12]}"
+
+
+def exposed_ports(service: Document, *, built: bool = False) -> Collection[str] | None:
+    """Return the ports that the service's image exposes; None if it is still to be pulled, or `built`."""
+    if "build" in service and not built:  # the image of an earlier build may be out of date
+        return None
+    try:
+        with contextlib.closing(engine.connect()) as client, engine.explained("an image could not be inspected"):
+            return list(client.images.get(reference(service)).attrs["Config"].get("ExposedPorts") or ())
+    except PlaceError:
+        return None
 
 
 def share_builds(project: Document, default_name: str) -> None:

@@ -3,7 +3,8 @@
 1. Settings that reach the host or existing Docker objects are rejected, and the error names them.
 2. Fixed names and published ports are dropped, and `dropped` lists what was. The names stay valid as DNS aliases.
 3. All networks become the run's one internal network, so that a node has one address to partition.
-4. A node's network settings move to its agent, whose namespace it joins. Only the nemesis restarts it.
+4. A long-running service's network settings move to its agent, whose namespace it joins.
+   Only the nemesis restarts a node.
 5. A writable bind mount becomes a copy (`mounts`).
 
 Everything else, such as entrypoint, user, environment, health checks and dependencies, is left to Compose.
@@ -18,7 +19,7 @@ from pathlib import Path
 from types import MappingProxyType
 
 from cluster.errors import PlaceError
-from cluster.places.base import LOOPBACK
+from cluster.places.agents import name_server
 from cluster.places.docker.compose import mounts
 from cluster.places.docker.compose.compose_cli import Document
 from cluster.places.docker.engine import NODE_LABEL, NODE_ROLE, ROLE_LABEL
@@ -40,7 +41,7 @@ _REPORTED = ("ports", "labels", "label_file", "logging", "dns")
 _DROPPED = (*_REPORTED, "container_name", "links", "build", "pull_policy", "networks")
 _OF_THE_NAMESPACE = ("hostname", "domainname", "extra_hosts", "dns_search", "dns_opt", "mac_address", "expose")
 #: Docker's resolver would forward unknown names to the host's.
-_NO_UPSTREAM_DNS = [LOOPBACK]
+_NO_UPSTREAM_DNS = [name_server.UPSTREAM]
 
 
 def hazards(project: Document) -> Iterator[str]:
@@ -125,8 +126,13 @@ def derive(
     network: str,
     labels: Mapping[str, str],
     filled: Mapping[Path, mounts.Filled] = MappingProxyType({}),
+    others: Mapping[str, str] = MappingProxyType({}),
 ) -> tuple[Document, list[mounts.Copy]]:
-    """Return the run's project, and the files to copy. `nodes` maps a service to its node and its agent's container."""
+    """Return the run's project, and the files to copy.
+
+    `nodes` maps a service to its node and its agent's container, and `others` any other service to its agent's.
+    """
+    agents = {name: agent for name, (_, agent) in nodes.items()} | dict(others)
     labels = {name: value.replace("$", "$$") for name, value in labels.items()}
     derived: Document = copy.deepcopy(
         {key: project[key] for key in ("services", "secrets", "configs") if key in project}
@@ -148,12 +154,14 @@ def derive(
         service["labels"] = dict(labels)
         mode = service.pop("network_mode", "bridge")
         if name in nodes:
-            _make_node(service, *nodes[name])
+            _make_node(service, nodes[name][0])
+        if name in agents:
+            _join(service, agents[name])
         elif mode == "bridge":
             service |= {"networks": {"default": {"aliases": _aliases(project, name), **fixed}}, "dns": _NO_UPSTREAM_DNS}
         else:
-            owner = nodes.get(mode.removeprefix("service:"))
-            service["network_mode"] = mode if owner is None else f"container:{owner[1]}"
+            owner = agents.get(mode.removeprefix("service:"))
+            service["network_mode"] = mode if owner is None else f"container:{owner}"
     volumes |= {name: {} for name in shared.values()}
     derived["volumes"] = {name: settings | {"labels": labels} for name, settings in volumes.items()}
     derived["volumes"] |= {shared[path]: {"external": True, "name": one.name} for path, one in filled.items()}
@@ -161,13 +169,17 @@ def derive(
     return derived, copies
 
 
-def _make_node(service: Document, node: str, agent: str) -> None:
+def _make_node(service: Document, node: str) -> None:
+    service.get("deploy", {}).pop("restart_policy", None)
+    service["labels"] |= {NODE_LABEL: node, ROLE_LABEL: NODE_ROLE}
+    service["restart"] = "no"
+
+
+def _join(service: Document, agent: str) -> None:
     for key in _OF_THE_NAMESPACE:
         service.pop(key, None)
-    service.get("deploy", {}).pop("restart_policy", None)
     service["sysctls"] = {key: value for key, value in service.get("sysctls", {}).items() if not key.startswith("net.")}
-    service["labels"] |= {NODE_LABEL: node, ROLE_LABEL: NODE_ROLE}
-    service |= {"network_mode": f"container:{agent}", "restart": "no"}
+    service["network_mode"] = f"container:{agent}"
 
 
 def _aliases(project: Document, name: str) -> list[str]:

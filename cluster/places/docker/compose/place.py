@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from copy import deepcopy
+from dataclasses import replace
 from pathlib import Path
 
 from docker.models.containers import Container
@@ -18,8 +19,19 @@ from cluster.places import fuse_mount, node_names, ownership_markers
 from cluster.places.agents.network_agent import AGENT_PORT
 from cluster.places.base import DISK_FAULTS, Capability, Directory, DiskReport, Exit, Link, MountedDisk, ProcessState
 from cluster.places.docker import engine, networks, node_image
-from cluster.places.docker.compose import compose_cli, images, isolation, masking, mounts, project
+from cluster.places.docker.compose import (
+    compose_cli,
+    images,
+    isolation,
+    masking,
+    mounts,
+    ports,
+    project,
+    sockets,
+    tiers,
+)
 from cluster.places.docker.compose.compose_cli import Document
+from cluster.places.docker.compose.dead_names import DeadNames
 from cluster.places.docker.compose.directory import Host, directory_of
 from cluster.places.docker.compose.leader_probe import LeaderTracker
 from cluster.places.docker.compose.node_disks import NodeDisks
@@ -46,25 +58,28 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         self._project = project.load(deployment, nodes)
         self._masked = masking.masked(self._project)
         self._disks = NodeDisks(self._folder, deployment.data)
-        self._services: dict[str, str] = {}
-        self._endpoints: dict[str, networks.Endpoint] = {}
         self._subjects: list[Subject] = []
         self._healthy: set[str] = set()
         self._status_addresses: dict[str, Address] = {}
         #: The containers of the services that are not nodes.
         self._others: list[tuple[str, Container, ContainerNode]] = []
+        #: The agent's container of each node, and of each service in `tiers`.
+        self._agent_containers: dict[str, Container] = {}
         self._hosts: list[Host] | None = None
         self._relays = contextlib.AsyncExitStack()
         self._leader = None if deployment.leader is None else LeaderTracker(deployment.leader, system, self._execute)
         entries = nodes if deployment.image else project.node_services(self._project, deployment.services, system.name)
+        client_ports = project.client_ports(self._project, entries, deployment.port, system, built=True)
+        self._services = {node: entry.partition(":")[0] for node, entry in zip(nodes, entries, strict=True)}
+        self._node_services = tuple(self._services.values())
+        found = tiers.of(self._project["services"], self._node_services, system.name)
+        #: The tiers whose services have an agent as the nodes do, so that faults can name them.
+        self.tiers = tuple(tier for tier in found if tier.takes_faults)
+        self._services |= {name: name for tier in self.tiers for name in tier.services}
         with contextlib.closing(engine.connect()) as client, engine.explained("an image could not be inspected"):
-            for node, entry in zip(nodes, entries, strict=True):
-                name, _, own_port = entry.partition(":")
-                service = self._project["services"][name]
+            for node in nodes:
+                service = self._project["services"][name := self._services[node]]
                 image = client.images.get(images.reference(service))
-                exposed, usual = image.attrs["Config"].get("ExposedPorts") or (), getattr(system, "usual_port", None)
-                port = int(own_port or deployment.port or project.client_port(name, service, exposed, usual))
-                self._services[node], self._endpoints[node] = name, isolation.endpoint(self._project, name, port)
                 if str(image.id) not in (f"sha256:{known.sha256}" for known in self._subjects):
                     self._subjects.append(node_image.subject(service.get("image", name), image))
                 # By ID, so that the recorded digest is the one that runs even if the tag moves.
@@ -72,14 +87,24 @@ class ComposePlace(ContainerPlace[ContainerNode]):
                 service.pop("build", None)
             for service in self._project["services"].values():
                 service["image"] = client.images.get(images.reference(service)).id
+        self._endpoints = {
+            host: isolation.endpoint(self._project, name, client_ports.get(name, AGENT_PORT))
+            for host, name in self._services.items()
+        }
+        self._names = DeadNames(self._agents, {host: one.aliases for host, one in self._endpoints.items()})
 
     @staticmethod
-    def prepare(deployment: Deployment, say: Callable[[str], object]) -> None:
-        """Build or pull the images, which may take minutes."""
+    def prepare(deployment: Deployment, say: Callable[[str], object], system: System | None = None) -> None:
+        """Build or pull the images, which may take minutes. Then say what each service is taken for."""
+        loaded = project.load(deployment)
         with contextlib.closing(engine.connect()) as client:
-            images.ensure(client, project.load(deployment), say)
-        if deployment.services and deployment.node_names() is None:
-            say(", ".join(f"n{number} is {name}" for number, name in enumerate(deployment.services, start=1)))
+            images.ensure(client, loaded, say)
+        if system is None:
+            return
+        entries = project.node_services(loaded, deployment.services, system.name)
+        client_ports = project.client_ports(loaded, entries, deployment.port, system, built=True)
+        for line in _summary(loaded, deployment, client_ports) if deployment.files else ():
+            say(line)
 
     def equip(self, capabilities: Collection[Capability]) -> None:
         super().equip({*capabilities, Capability.MOUNT_VOLUMES})
@@ -96,9 +121,13 @@ class ComposePlace(ContainerPlace[ContainerNode]):
 
     async def _launch(self, containers: Containers) -> None:
         pool = isolation.address_pool(self._project)
-        self._networks = await networks.lay_out(
+        laid_out = await networks.lay_out(
             containers, self._agents, self._endpoints, {AGENT: AGENT_PORT}, pool=pool, always_publish=False
         )
+        self._networks = replace(laid_out, by_node={node: laid_out.by_node[node] for node in self.nodes})
+        self._agent_containers = {host: one.container for host, one in laid_out.by_node.items()}
+        self._agents.set_other_services(others := self._services.keys() - self.nodes)
+        await self._names.open({host: one.inner.host for host, one in laid_out.by_node.items()})
         if self._leader is not None and self._leader.probe.port and not self._networks.direct:
             raise PlaceError("`leader.port` needs an engine whose containers this machine reaches; use `command`")
         await self._proxy_links()
@@ -108,9 +137,12 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         filled = await containers.engine.call(
             "a mount was not copied", mounts.fill_enclosing, containers, self._project
         )
-        derived, copies = isolation.derive(self._project, agents, self._networks.name, containers.labels(), filled)
+        hosted = {name: str(self._agent_containers[name].id) for name in others}
+        derived, copies = isolation.derive(self._project, agents, laid_out.name, containers.labels(), filled, hosted)
         if self._equipment & DISK_FAULTS:
-            await self._disks.attach(containers.engine, derived, self._services)
+            await self._disks.attach(
+                containers.engine, derived, dict(zip(self.nodes, self._node_services, strict=True))
+            )
         # Compose 1 would wait for dependencies that it has not started.
         independent = {name: service | {"depends_on": {}} for name, service in derived["services"].items()}
         await self._up(derived | {"services": independent}, "--no-start")
@@ -158,9 +190,37 @@ class ComposePlace(ContainerPlace[ContainerNode]):
     def address(self, node: str) -> Address:
         return self._status_addresses.get(node) or self.client_address(node)
 
+    def _node(self, node: str) -> ContainerNode:
+        if node in self._services and node not in self.nodes:
+            return next(service for name, _, service in self._others if name == node)
+        return super()._node(node)
+
+    async def start_node(self, node: str) -> None:
+        await self._names.set_dead(node, False)  # first, because a server may look up its own name
+        await super().start_node(node)
+
+    async def kill_node(self, node: str) -> None:
+        await super().kill_node(node)
+        if node in self._disks.mounts:
+            await self._disks.mounts[node].lose()
+        await self._names.set_dead(node, True)
+
+    async def stop_node(self, node: str) -> None:
+        await super().stop_node(node)
+        await self._names.set_dead(node, True)
+
     async def directory(self) -> Directory:
         nodes = {node: network.inner for node, network in self._networks.by_node.items()}
         return directory_of(nodes, await self._running_hosts(), reachable=self._networks.direct)
+
+    async def entries(self) -> sockets.Entries | None:
+        hosts = [host for host in await self._running_hosts() if host.service not in self._node_services]
+        addresses = {host.address for host in hosts}
+        services = {label: one for label, one in (await self.directory()).others.items() if one.host in addresses}
+        nodes = {network.inner.host for network in self._networks.by_node.values()}
+        return (
+            sockets.Entries(services, (host.pid for host in hosts), nodes, self._networks.gateway) if services else None
+        )
 
     async def other_services(self) -> dict[str, str]:
         names = {name for name, *_ in self._others}
@@ -178,9 +238,9 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         return self._hosts
 
     def _inspect_hosts(self) -> list[Host]:
-        agents = [(self._services[node], network.container) for node, network in self._networks.by_node.items()]
+        agents = [(self._services[host], container) for host, container in self._agent_containers.items()]
         found = (
-            Host.of(name, container, self._networks.name, project.declared_ports(self._project["services"][name]))
+            Host.of(name, container, self._networks.name, ports.declared(self._project["services"][name]))
             for name, container in (*agents, *(other[:2] for other in self._others))
         )
         return [host for host in found if host is not None]
@@ -204,6 +264,8 @@ class ComposePlace(ContainerPlace[ContainerNode]):
     async def unhealthy(self, node: str) -> str | None:
         # At the first start only: a check's interval, 30 s by default, must not count as recovery time.
         problem = None if node in self._healthy else await self._node(node).unhealthy()
+        if node not in self._healthy and len(self.nodes) > 1 and await self._node(node).has_finished():
+            return "if it is a one-shot job, leave it out by listing the lock servers in `services`"
         if problem is None and node == self.nodes[0] and node not in self._healthy:
             problem = await self._unhealthy_service()
         if problem is None:
@@ -235,11 +297,6 @@ class ComposePlace(ContainerPlace[ContainerNode]):
     async def disk_report(self, node: str) -> DiskReport:
         return self._disks.controls.disk_report(node)
 
-    async def kill_node(self, node: str) -> None:
-        await super().kill_node(node)
-        if node in self._disks.mounts:
-            await self._disks.mounts[node].lose()
-
     async def exit_of(self, node: str) -> Exit:
         code = await self._node(node).exit_code()
         return Exit(code == 0, project.restarts(self._project["services"][self._services[node]], code))
@@ -248,8 +305,21 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         self._disks.heal()
         if self._leader is not None:
             self._leader.close()
+        self._names.close()
         await self._relays.aclose()
         try:
             await super().close()
         finally:
             await self._disks.close()
+
+
+def _summary(loaded: Document, deployment: Deployment, client_ports: Mapping[str, int]) -> Iterator[str]:
+    """Yield a line for each tier, and one for the settings that the run leaves out."""
+    numbered = deployment.node_names() is None
+    nodes = (
+        f"n{number} is " * numbered + f"{name}:{port}" for number, (name, port) in enumerate(client_ports.items(), 1)
+    )
+    yield f"nodes: {', '.join(nodes)}"
+    yield from (f"{tier.role}: {', '.join(tier.services)}" for tier in deployment.tiers[1:])
+    if dropped := ", ".join(isolation.dropped(loaded, client_ports)):
+        yield f"left out of the run: {dropped}"

@@ -6,11 +6,10 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from copy import deepcopy
 from pathlib import Path
-from typing import Any
 
-from cluster.container_spec import Deployment, split_reference
-from cluster.errors import PlaceError
-from cluster.places.docker.compose import compose_cli, images, isolation, masking
+from cluster.container_spec import Deployment, Role, split_reference
+from cluster.errors import DeploymentError, PlaceError
+from cluster.places.docker.compose import compose_cli, images, isolation, masking, ports, tiers
 from cluster.places.docker.compose.compose_cli import Document
 
 #: Each replica is a container on this machine.
@@ -132,36 +131,52 @@ def _repository(service: Document) -> str:
 
 
 def node_services(project: Document, listed: Sequence[str], system: str) -> tuple[str, ...]:
-    """Return the Compose services that are the cluster's nodes. Raises PlaceError.
-
-    These are the `listed` ones, if any. Otherwise they are the long-running services if they share an image, or else
-    those whose image is named after the system, or else the only ones that share an image.
-    """
+    """Return the Compose services that are the cluster's nodes: the `listed` ones, if any. Raises PlaceError."""
     services = project["services"]
-    chosen = [one for entry in listed for one in _replicas(services, entry)] or _default_services(services, system)
+    chosen = [one for entry in listed for one in _replicas(services, entry)] or tiers.choose_nodes(services, system)
+    if not chosen:
+        raise DeploymentError(_which_nodes(services, system))
     names = [entry.partition(":")[0] for entry in chosen]
     for name in names:
         if name not in services:
             raise PlaceError(f"there is no service {name}; the project has {', '.join(services)}")
         if names.count(name) > 1:
             raise PlaceError(f"the service {name} is listed twice")
-        if _scale(services[name]) != 1:
+        if tiers.scale(services[name]) != 1:
             raise PlaceError(f"the service {name} has no replicas")
         if services[name].get("network_mode", "bridge") != "bridge":
             raise PlaceError(f"the service {name} has network_mode, but a node needs its own address")
     return tuple(chosen)
 
 
-def _scale(service: Document) -> int:
-    return int(service.get("scale", service.get("deploy", {}).get("replicas", 1)))
+def _which_nodes(services: Mapping[str, Document], system: str) -> str:
+    """Ask for `services` and, if it will be needed too, for `port`."""
+    groups = sorted(
+        tiers.groups(services, system), key=lambda one: (tiers.role(services, one) is not Role.OTHER, -len(one))
+    )
+    if not groups:
+        return "the project has no long-running service, so `services` must say which are the lock servers"
+    candidates = []
+    for group in groups:
+        role, known = tiers.role(services, group), ports.candidates([services[name] for name in group])
+        facts = [role] * (role is not Role.OTHER) + [ports.listing(known)] * bool(known)
+        candidates.append(f"[{', '.join(group)}]" + (f" ({'; '.join(facts)})" if facts else ""))
+    first = [services[name] for name in groups[0]]
+    certain = system != "tcp" or all(ports.infer(one, images.exposed_ports(one) or (), None) for one in first)
+    port = "" if certain else f", port: {min(ports.candidates(first), default='PORT')}"
+    example = f"compose: {{file: FILE, services: [{', '.join(groups[0])}]{port}}}"
+    asked = "`services` must say which are the lock servers" + ("" if certain else ", and `port` where clients connect")
+    return f"{asked}, as in `{example}`. The candidates are {', '.join(candidates)}"
 
 
 def _split_replicas(services: dict[str, Document]) -> None:
     """Replace each service that has replicas by NAME-1, NAME-2, ..., which all answer to NAME, as its replicas did."""
-    for name in [name for name, service in services.items() if _scale(service) > 1]:
-        if _scale(services[name]) > REPLICAS_MAX:
-            raise PlaceError(f"the service {name} has {_scale(services[name]):,} replicas; the limit is {REPLICAS_MAX}")
-        names = [f"{name}-{number}" for number in range(1, _scale(services[name]) + 1)]
+    for name in [name for name, service in services.items() if tiers.scale(service) > 1]:
+        if tiers.scale(services[name]) > REPLICAS_MAX:
+            raise PlaceError(
+                f"the service {name} has {tiers.scale(services[name]):,} replicas; the limit is {REPLICAS_MAX}"
+            )
+        names = [f"{name}-{number}" for number in range(1, tiers.scale(services[name]) + 1)]
         if taken := services.keys() & names:
             raise PlaceError(f"a replica of {name} would have the name of the service {min(taken)}")
         service = services.pop(name)
@@ -183,42 +198,36 @@ def _replicas(services: Mapping[str, Document], entry: str) -> list[str]:
     return [one + colon + suffix for one, service in services.items() if service.get(_REPLICA_OF) == name] or [entry]
 
 
-def _default_services(services: Mapping[str, Document], system: str) -> list[str]:
-    jobs = {
-        name
-        for service in services.values()
-        for name, dependency in service.get("depends_on", {}).items()
-        if dependency["condition"] == "service_completed_successfully"
-    }
-    names = sorted(name for name in services.keys() - jobs if _scale(services[name]))
-    by_image: dict[str, list[str]] = {}
-    for name in names:
-        by_image.setdefault(images.reference(services[name]), []).append(name)
-    if len(by_image) > 1:
-        family = {system, system.partition("-")[0], system.removesuffix("ql")}
-        replicated = [group for group in by_image.values() if len(group) > 1]
-        if len(replicated) > 1:  # the team's own code, rather than the store behind it
-            replicated = [group for group in replicated if "build" in services[group[0]]]
-        named = [name for name in names if _repository(services[name]).rpartition("/")[2] in family]
-        names = named or (replicated[0] if len(replicated) == 1 else [])
-    if not names:
-        which = f"which of {', '.join(services) or 'its services'} are the lock servers"
-        raise PlaceError(f"`services` must say {which}, as in `compose: {{file: FILE, services: [a, b, c]}}`")
-    return names
+def client_ports(
+    project: Document, entries: Sequence[str], port: int | None, system: object, *, built: bool = False
+) -> dict[str, int]:
+    """Return the client port of each node service, given as NAME or NAME:PORT. Raises DeploymentError.
+
+    `port` is the user's choice for all. Unless the images are `built`, those services are left out whose image
+    must be pulled or built first.
+    """
+    found, unknown, usual = {}, {}, getattr(system, "usual_port", None)
+    for name, _, own in (entry.partition(":") for entry in entries):
+        service = project["services"][name]
+        if given := own or port:
+            found[name] = int(given)
+        elif (exposed := images.exposed_ports(service, built=built)) is not None or built:
+            if (inferred := ports.infer(service, exposed or (), usual, name)) is None:
+                unknown[name] = service
+            else:
+                found[name] = inferred
+    if unknown:
+        raise DeploymentError(
+            ports.question(unknown, {*found.values(), *ports.candidates(unknown.values(), built=built)})
+        )
+    return found
 
 
 def client_port(name: str, service: Document, exposed: Collection[str], usual: int | None) -> int:
-    """Infer the client port from the service, the ports that its image exposes, and the system's usual one."""
-    published, declared = _tcp_ports(service.get("ports", ())), declared_ports(service)
-    for ports in (declared, published, _tcp_ports(exposed)):
-        if usual in ports:
-            break
-        if len(ports) == 1:
-            return min(ports)
-    if usual is None:
-        remedy = "add `port` to `image` or `compose`, as in `compose: {file: FILE, port: 8080}`"
-        raise PlaceError(f"cannot infer the client port of {name}: {remedy}")
-    return usual
+    """Infer one service's client port from its image's `exposed` ports. Raises DeploymentError."""
+    if (port := ports.infer(service, exposed, usual, name)) is None:
+        raise DeploymentError(ports.question([name], ports.declared(service)))
+    return port
 
 
 def restarts(service: Document, exit_code: int) -> bool:
@@ -226,18 +235,3 @@ def restarts(service: Document, exit_code: int) -> bool:
     swarm = service.get("deploy", {}).get("restart_policy")
     policy = str(service.get("restart", "no") if swarm is None else swarm.get("condition", "any"))
     return policy in ("always", "unless-stopped", "any") or (policy.startswith("on-failure") and exit_code != 0)
-
-
-def declared_ports(service: Document) -> frozenset[int]:
-    """Return the container's TCP ports in the service's `ports` and `expose`."""
-    return _tcp_ports((*service.get("ports", ()), *service.get("expose", ())))
-
-
-def _tcp_ports(entries: Collection[Any]) -> frozenset[int]:
-    return frozenset(port for entry in entries if (port := _tcp_port(entry)) is not None)
-
-
-def _tcp_port(entry: Any) -> int | None:
-    text = f"{entry['target']}/{entry.get('protocol', 'tcp')}" if isinstance(entry, dict) else str(entry)
-    port = text.rpartition(":")[2].removesuffix("/tcp")
-    return int(port) if port.isdigit() else None

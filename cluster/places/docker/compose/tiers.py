@@ -1,0 +1,213 @@
+"""Sorts the services of a Compose project into tiers, as its author would describe them.
+
+A Compose file does not say what its services are for, so this module goes by convention:
+
+1. A *job* is a service whose end another one waits for, or that looks like a set-up step and runs a program of its own.
+2. Long-running services form a *group* if they run the same program from the same image, or if their names differ only
+   in a number or a replication role, as pg1 and pg2 or redis-master and redis-replica do.
+3. A group is a balancer or a coordination cluster if its name, image or program says so.
+4. The nodes are the only group that fits the system. If several might, none is chosen and the user is asked.
+
+The result is printed before a run, and `services` overrides the choice of nodes.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+from cluster.container_spec import Role, Tier, split_reference
+from cluster.places.docker.compose import images
+from cluster.places.docker.compose.compose_cli import Document
+
+Services = Mapping[str, Document]
+
+
+def _words(text: str) -> list[str]:
+    return re.findall("[a-z]+", text.lower())
+
+
+_BALANCERS = frozenset(
+    _words("balancer caddy envoy haproxy lb loadbalancer maxscale nginx pgbouncer pgcat pgpool proxysql traefik")
+)
+_COORDINATORS = frozenset(_words("consul etcd keeper zk zoo zookeeper"))
+#: Words in the name or the program of a job, including the usual command-line clients.
+_JOB_WORDS = frozenset(
+    _words("bootstrap create createbuckets creator init initialize initializer initiate job migrate migration")
+    + _words("migrations provision seed setup cli curl flyway liquibase mc mongosh psql")
+)
+#: Members of one group may differ in these words.
+_MEMBER_WORDS = frozenset(
+    _words("arbiter backup follower leader main master primary replica secondary seed sentinel server slave standby")
+)
+_SHELLS = ("sh", "bash", "ash", "dash")
+_INTERPRETER = re.compile(r"python[\d.]*|(ba|a|da)?sh|node|ruby|php|java|dotnet")
+#: An option, a setting or a configuration file, which the image's entry point receives.
+_ARGUMENT = re.compile(r"(?s)-.*|.*=.*|.*\.(conf|cfg|cnf|hcl|ini|json|properties|toml|xml|ya?ml)")
+#: The system whose clients connect to the sentinels, which come last among its nodes.
+_WITH_SENTINELS = "redis-sentinel"
+SENTINEL_PORT = 26379
+
+
+def scale(service: Document) -> int:
+    return int(service.get("scale", service.get("deploy", {}).get("replicas", 1)))
+
+
+def of(services: Services, nodes: Sequence[str], system: str) -> tuple[Tier, ...]:
+    """Return the tiers of a project whose nodes are known, beginning with those."""
+    rest = [[name for name in group if name not in nodes] for group in groups(services, system)]
+    found = [Tier(Role.NODES, tuple(nodes)), *(Tier(role(services, one), tuple(one)) for one in rest if one)]
+    jobs = _jobs(services, system)
+    sidecars = [name for name, one in services.items() if _is_sidecar(one) and scale(one) and name not in jobs]
+    found += [Tier(Role.SIDECAR, tuple(sorted(sidecars))), Tier(Role.JOB, tuple(sorted(jobs.difference(nodes))))]
+    return tuple(sorted((tier for tier in found if tier.services), key=lambda tier: list(Role).index(tier.role)))
+
+
+def choose_nodes(services: Services, system: str) -> list[str]:
+    """Return the services that are clearly the lock servers; [] if that is in doubt."""
+    every = groups(services, system)
+    found = [group for group in every if role(services, group) is not Role.BALANCER] or every
+    sentinels = [name for group in found for name in group if is_sentinel(name, services[name])]
+    if system in ("redis", _WITH_SENTINELS):
+        found = [group for group in found if not set(group) <= set(sentinels)]
+    family = _family(system)
+    exact = [group for group in found if _image_name(services[group[0]]) in family]
+    # A lone image such as cp-zookeeper counts, but not one such as redis-exporter.
+    named = exact or [
+        group
+        for group in found
+        if family.intersection(
+            _described(services, group) if group[1:] else _words(_image_name(services[group[0]]))[-1:]
+        )
+    ]
+    if not named and system != "tcp":  # the system says that the lock is not in there
+        found = [group for group in found if role(services, group) is not Role.COORDINATION] or found
+    fitting = named or [group for group in found if group[1:]] or found
+    if not named and len(fitting) > 1 and fitting[0][1:]:  # the team's own code, rather than the store behind it
+        fitting = [group for group in fitting if "build" in services[group[0]]]
+    if len(fitting) != 1:
+        return []
+    (chosen,) = fitting
+    # Another program in the same image may be a tool, or another kind of node.
+    unexplained = (group for group in found if group is not chosen and role(services, group) is Role.OTHER)
+    if any(_image(services[group[0]]) == _image(services[chosen[0]]) for group in unexplained):
+        return []
+    return [*(name for name in chosen if name not in sentinels), *sentinels] if system == _WITH_SENTINELS else chosen
+
+
+def groups(services: Services, system: str) -> list[list[str]]:
+    """Return the long-running services that have an address of their own, in groups of equals."""
+    jobs = _jobs(services, system)
+    found: list[tuple[set[object], list[str]]] = []
+    for name, service in sorted(services.items()):
+        if name in jobs or not scale(service) or _is_sidecar(service):
+            continue
+        # Clients of a single Redis must not be sent to its sentinels.
+        apart = (system == "redis" and is_sentinel(name, service), not _BALANCERS.isdisjoint(_words(name)))
+        marks: set[object] = {(apart, _image(service), _program(name, service, system))}
+        marks.add((apart, _stem(name) or _image(service)))  # primary and replica have no stem
+        alike = [group for group in found if group[0] & marks]
+        found = [group for group in found if group not in alike]
+        found.append((marks.union(*(one for one, _ in alike)), [name, *(one for _, more in alike for one in more)]))
+    return sorted(sorted(names) for _, names in found)
+
+
+def role(services: Services, group: Sequence[str]) -> Role:
+    """Return the role of a group that is not the nodes."""
+    words = _described(services, group)
+    if words & _BALANCERS and "exporter" not in words:
+        return Role.BALANCER
+    sentinels = all(is_sentinel(name, services[name]) for name in group)
+    return Role.COORDINATION if sentinels or (words & _COORDINATORS and "exporter" not in words) else Role.OTHER
+
+
+def is_sentinel(name: str, service: Document) -> bool:
+    """Return whether the service is a Redis Sentinel."""
+    line = " ".join(command_line(service))
+    ports = str([*service.get("ports", ()), *service.get("expose", ())])
+    said = "sentinel" in (*_words(name), *_words(_image_name(service)))
+    return said or str(SENTINEL_PORT) in ports or re.search(r"-sentinel(\s|$)", line) is not None
+
+
+def _jobs(services: Services, system: str) -> set[str]:
+    waits = [(name, one["condition"]) for of in services.values() for name, one in of.get("depends_on", {}).items()]
+    jobs = {name for name, condition in waits if condition == "service_completed_successfully"}
+    programs = {name: (_image(one), _program(name, one, system)) for name, one in services.items()}
+    for name, service in services.items():
+        if service.get("ports") or service.get("restart") in ("always", "unless-stopped") or not scale(service):
+            continue
+        # A node may have such a name too, as consul-bootstrap and cassandra-seed do, but it runs what its peers run.
+        unsuspected = [other for other in services if other != name and _JOB_WORDS.isdisjoint(_words(other))]
+        if any(programs[other] == programs[name] or _stem(other) == _stem(name) != () for other in unsuspected):
+            continue
+        unused = not (name in dict(waits) or service.get("expose") or service.get("healthcheck"))
+        runs_last = service.get("depends_on") and service.get("restart") == "no"
+        if _JOB_WORDS.intersection(_words(name)) or (unused and (runs_last or _JOB_WORDS & {*programs[name][1]})):
+            jobs.add(name)
+    return jobs
+
+
+def _stem(name: str) -> tuple[str, ...]:
+    """Return the words that a service's name shares with those of its peers."""
+    return tuple(word for word in _words(re.sub(r"[-_.][a-zA-Z]$", "", name)) if word not in _MEMBER_WORDS)
+
+
+def _program(name: str, service: Document, system: str) -> tuple[str, ...]:
+    """Return the words that identify what the service runs; () for what its image usually runs."""
+    line = command_line(service)
+    if line and line[0].rpartition("/")[2] in _SHELLS and any(re.fullmatch(r"-\w*c", word) for word in line[1:-1]):
+        last = [part for part in re.split(r"[;\n]|&&", line[-1].replace("\\\n", " ")) if part.strip()][-1:]
+        line = [word for word in "".join(last).split() if word != "exec"]
+    if not line or _ARGUMENT.fullmatch(line[0]):
+        return ()
+    first, rest = line[0].rpartition("/")[2], line[1:]
+    if _INTERPRETER.fullmatch(first):
+        script = next((word for word in rest if not word.startswith("-")), first)
+        words = _words(script.rpartition("/")[2])
+    else:  # with its subcommand
+        words = _words(" ".join([first, *(one for one in rest[:1] if re.fullmatch("[a-z]{2,}", one) and one != name)]))
+    usual = {*_family(system), *_words(_image_name(service))}
+    return tuple(
+        word for word in words if word not in _MEMBER_WORDS and usual.isdisjoint((word, word.removesuffix("d")))
+    )
+
+
+def command_line(service: Document) -> list[str]:
+    return [*_arguments(service.get("entrypoint") or ()), *_arguments(service.get("command") or ())]
+
+
+def _arguments(value: str | Collection[object]) -> Iterator[str]:
+    try:
+        yield from shlex.split(value) if isinstance(value, str) else map(str, value)
+    except ValueError:  # an unclosed quote, which Compose reports
+        return
+
+
+def _described(services: Services, group: Sequence[str]) -> set[str]:
+    """Return the words that the name, image or program of every service in the group has."""
+
+    def words(name: str) -> set[str]:
+        program = next(iter(command_line(services[name])), "").rpartition("/")[2]
+        return {*_words(f"{name} {_image_name(services[name])} {program}")}
+
+    return set.intersection(*map(words, group))
+
+
+def _family(system: str) -> set[str]:
+    """Return the names that an image of the system may have."""
+    first = system.partition("-")[0]
+    return {system, first, first.removesuffix("ql"), *(["mongo"] if first == "mongodb" else [])}
+
+
+def _is_sidecar(service: Document) -> bool:
+    return bool(service.get("network_mode", "bridge") != "bridge")
+
+
+def _image(service: Document) -> str:
+    """Return the service's image without its version, because a cluster may mix versions."""
+    return images.reference(service) if "build" in service else split_reference(service["image"])[0]
+
+
+def _image_name(service: Document) -> str:
+    return split_reference(service.get("image", ""))[0].rpartition("/")[2]

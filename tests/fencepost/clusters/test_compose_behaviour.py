@@ -1,0 +1,62 @@
+"""A project with tiers behaves as under `docker compose up`, with Compose 1 and the current one.
+
+The servers in `shop/` start only if their names, mounts and values are right.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.docker_engine import engine
+from tests.fencepost.clusters import team
+from tests.fencepost.places.killed_runs import left
+
+pytestmark = [pytest.mark.containers, pytest.mark.slow, pytest.mark.timeout(900)]
+
+
+@pytest.fixture
+def shop(tmp_path):
+    return Path(shutil.copytree(Path(__file__).with_name("shop"), tmp_path / "shop"))
+
+
+def put_current_compose_first(monkeypatch):
+    monkeypatch.setenv("PATH", f"{Path(team.current_compose()).parent}{os.pathsep}{os.environ['PATH']}")
+
+
+@pytest.mark.parametrize("compose", ["installed", "current"])
+def test_names_mounts_jobs_and_faults_on_a_balancer(shop, compose, monkeypatch):
+    if compose == "current":
+        put_current_compose_first(monkeypatch)
+    code, output = team.fencepost(shop, "run", "s.yaml")
+    assert code == 0
+    for tier in ("nodes: node-1:8080, node-2:8080", "balancer: balancer", "one-shot job: keys, setup"):
+        assert tier in output
+    run = shop / "store/latest"
+    events = [json.loads(line) for line in (run / "history.jsonl").read_text().splitlines()]
+    injected = [one["value"] for one in events if (one.get("value") or {}).get("action") == "injected"]
+    assert [one["detail"].get("outage") for one in injected] == [None, True, True, True]
+    assert {one.get("node") for one in events if one["type"] == "ok"} == {"balancer:8080"}
+    seen = re.findall(r"addresses (.*)", (run / "services/watcher/node.log").read_text())
+    assert seen[:4] == ["1 2 1 0", "0 1 1 0", "1 2 1 0", "1 2 0 0"]
+    assert not (shop / "keys").exists()
+    assert left(shop) == []
+
+
+def test_a_failed_hook_is_reported_and_leaves_nothing(shop, monkeypatch):
+    put_current_compose_first(monkeypatch)
+    hook = {"command": ["python3", "-c", "raise SystemExit('the migration ' + 'failed')"]}
+    node = {"image": "localhost/fencepost-python", "expose": [1], "volumes": ["data:/data"], "pre_start": [hook]}
+    node["command"] = ["python3", "-V"]
+    (shop / "compose.yaml").write_text(yaml.safe_dump({"services": {"node": node}, "volumes": {"data": None}}))
+    (shop / "s.yaml").write_text((shop / "s.yaml").read_text().partition("nemesis:")[0])
+    code, output = team.fencepost(shop, "run", "s.yaml")
+    assert (code, "the migration failed" in output) == (255, True)
+    assert engine().containers.list(all=True, filters={"id": re.search(r"hook container (\w+)", output)[1]}) == []
+    assert left(shop) == []

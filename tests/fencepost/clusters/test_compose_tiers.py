@@ -1,0 +1,123 @@
+"""The services of a resolved Compose project are taken for what their author meant."""
+
+from __future__ import annotations
+
+import pytest
+import yaml
+
+from cluster import systems
+from cluster.errors import DeploymentError
+from cluster.places.docker.compose import images, project, tiers
+from cluster.systems.base import client_nodes
+
+EXPOSED = {"patroni": ["5432/tcp", "8008/tcp"], "nats": ["4222/tcp", "8222/tcp"], "redis": ["6379/tcp"]}
+PATRONI = """
+etcd1: {image: etcd}
+etcd2: {image: etcd}
+etcd3: {image: etcd}
+pg1: {image: patroni}
+pg2: {image: patroni}
+haproxy: {image: haproxy, ports: ["5000:5000"]}
+"""
+ONE_IMAGE = """
+dcs1: {image: all, command: etcd --name dcs1}
+dcs2: {image: all, command: etcd --name dcs2}
+front: {image: all, command: haproxy}
+db1: {image: all}
+db2: {image: all}
+"""
+SENTINELS = """
+a-watch: {image: redis, command: redis-server /s.conf --sentinel}
+master: {image: redis}
+replica: {image: redis, command: redis-server --replicaof master 6379}
+"""
+
+
+@pytest.fixture(autouse=True)
+def no_engine(monkeypatch):
+    monkeypatch.setattr(images, "exposed_ports", lambda service, **_: EXPOSED.get(service.get("image"), ()))
+
+
+def resolved(text):
+    services = yaml.safe_load(text)
+    for service in services.values():
+        service["depends_on"] = {name: {"condition": "service_started"} for name in service.get("depends_on", ())}
+    return {"services": services}
+
+
+@pytest.mark.parametrize(
+    ("system", "text", "expected"),
+    [
+        ("postgresql", PATRONI, "nodes pg1 pg2, coordination etcd1 etcd2 etcd3, balancer haproxy"),
+        ("postgresql", ONE_IMAGE, "nodes db1 db2, coordination dcs1 dcs2, balancer front"),
+        ("etcd", PATRONI, "nodes etcd1 etcd2 etcd3, balancer haproxy, other service pg1 pg2"),
+        ("redis", SENTINELS, "nodes master replica, coordination a-watch"),
+        ("redis-sentinel", SENTINELS, "nodes master replica a-watch"),
+        (
+            "redis-sentinel",
+            "{master: {image: redis}, slave: {image: redis}, guard-sentinel: {build: {context: .}}}",
+            "nodes master slave guard-sentinel",
+        ),
+        ("tcp", "{a: {image: 'lock:1'}, b: {image: 'lock:2'}, lb: {image: nginx}}", "nodes a b, balancer lb"),
+        ("tcp", "{mq1: {image: mq}, mq2: {image: mq, entrypoint: /join.sh}}", "nodes mq1 mq2"),
+        ("tcp", "{a: {image: x, command: run primary}, b: {image: x, command: run backup}}", "nodes a b"),
+        ("tcp", "{a: {image: x, command: /etc/first.conf}, b: {image: x, command: --follow a}}", "nodes a b"),
+        ("tcp", "{primary: {image: x}, replica: {image: x, command: follow.sh}}", "nodes primary replica"),
+        ("tcp", "{ann: {image: x, command: run ann}, bob: {image: x, command: run bob}}", "nodes ann bob"),
+        ("tcp", "{db-seed: {image: x}, db-node: {image: x, depends_on: [db-seed]}}", "nodes db-node db-seed"),
+        ("tcp", "{a: {image: x}, b: {image: x}, cli: {image: x, deploy: {replicas: 0}}}", "nodes a b"),
+        ("tcp", "{a: {image: x}, tap: {image: x, network_mode: 'service:a'}}", "nodes a, sidecar tap"),
+        ("tcp", "{a: {image: x, command: start}, z: {image: x, command: init}}", "nodes a, one-shot job z"),
+        (
+            "tcp",
+            "{a: {image: x}, b: {image: x}, z: {image: x, command: form, depends_on: [a, b], restart: 'no'}}",
+            "nodes a b, one-shot job z",
+        ),
+        (
+            "redis",
+            "{r1: {image: redis}, z: {image: redis, command: 'sh -c \"sleep 5 && redis-cli --cluster create\"'}}",
+            "nodes r1, one-shot job z",
+        ),
+    ],
+)
+def test_tiers(system, text, expected):
+    document = resolved(text)
+    found = tiers.of(document["services"], project.node_services(document, (), system), system)
+    assert ", ".join(" ".join([tier.role, *tier.services]) for tier in found) == expected
+
+
+@pytest.mark.parametrize(
+    ("system", "text", "candidates"),
+    [
+        ("tcp", PATRONI, ["`port`", "[pg1, pg2]", "5432, 8008", "[etcd1, etcd2, etcd3]", "[haproxy]"]),
+        ("postgresql", "{store1: {image: x, command: [store]}, db1: {image: x}, db2: {image: x}}", ["[db1, db2]"]),
+        ("mongodb", "{m1: {image: mongo}, m2: {image: mongo}, front: {image: mongo, command: mongos}}", ["[front]"]),
+    ],
+)
+def test_doubt_is_one_question_with_every_candidate(system, text, candidates):
+    with pytest.raises(DeploymentError, match="`services`") as question:
+        project.node_services(resolved(text), (), system)
+    assert [one for one in candidates if one not in str(question.value)] == []
+
+
+@pytest.mark.parametrize(
+    ("system", "text", "expected"),
+    [
+        ("nats", "{one: {image: x, ports: ['8222:8222']}, two: {image: nats}}", {"one": 4222, "two": 4222}),
+        ("redis", "{a: {image: redis, expose: [7000]}, b: {image: x, command: --port 7001}}", {"a": 7000, "b": 7001}),
+        ("redis-sentinel", SENTINELS, {"a-watch": 26379, "master": 6379, "replica": 6379}),
+    ],
+)
+def test_client_ports(system, text, expected):
+    document = resolved(text)
+    assert project.client_ports(document, list(document["services"]), None, systems.create(system)) == expected
+
+
+def test_an_unknown_port_is_asked_for_with_the_images_ports():
+    with pytest.raises(DeploymentError, match=r"pg1, pg2.*5432, 8008"):
+        project.client_ports(resolved(PATRONI), ["pg1", "pg2"], None, None)
+
+
+def test_clients_connect_to_the_services_that_are_named_sentinels():
+    nodes = ["redis-master", "redis-sentinel-1", "redis-slave-1", "redis-slave-2"]
+    assert client_nodes(systems.create("redis-sentinel"), nodes) == ["redis-sentinel-1"]
