@@ -250,8 +250,8 @@ def with_node_services(scenario: Scenario, document: Document) -> Scenario:
     except PlaceError as problem:
         document.add_problem("compose", f"that {problem}", "a Compose project as in `fencepost docs clusters`")
         document.finish()  # the number of nodes is unknown, so other complaints would mislead
-    found = tiers.of(resolved["services"], [entry.partition(":")[0] for entry in services], scenario.system)
-    deployment = replace(deployment, services=services, tiers=found)
+    nodes = [entry.partition(":")[0] for entry in services]
+    deployment = replace(deployment, services=services, tiers=tiers.of(resolved["services"], nodes, scenario.system))
     return replace(scenario, deployment=container_replay.with_variables(deployment, resolved))
 
 
