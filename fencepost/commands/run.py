@@ -166,14 +166,13 @@ def repro(
         raise Finished(BISECT_SKIP)
     if bisect:
         bisecting.expect_current_images(plan, _warn, built=bool(build))
-    until_violated = bisect and times is None
-    if times is None:
-        times = bisecting.runs_needed(file, _warn) if bisect else 1
+    step = bisecting.Step(file, _warn) if bisect and times is None else None
+    times = step.times if step else times or 1
     outcomes: list[Outcome] = []
     stopped = None
-    for number in range(times):
+    while len(outcomes) < times:
         if times > 1:
-            console.rule(f"{number + 1} of {times}", style="dim")
+            console.rule(f"{len(outcomes) + 1} of {times}", style="dim")
         try:
             outcomes.append(run_or_test.run(plan, folder, console))
         except UserError as problem:
@@ -187,9 +186,9 @@ def repro(
             break
         if outcomes[-1].signal is not None:
             break
-        if until_violated and outcomes[-1].exit is Exit.VIOLATED:
-            times = len(outcomes)
-            break
+        if step is not None:
+            step.add(outcomes[-1])
+            times = step.times
     result = Repetition(times, tuple(outcomes), stopped)
     if times > 1:
         console.print(f"rate        {result.describe()}", markup=False, highlight=False, soft_wrap=True)
@@ -202,6 +201,9 @@ def repro(
             _warn(warning)
     if result.exit is Exit.COVERAGE and any(spec.fault in kinds.MESSAGE_FAULTS for spec in plan.nemesis):
         print(_OTHER_REQUESTS, file=sys.stderr)
+    if step is not None and result.exit is Exit.VALID and not step.has_enough_evidence:
+        print("too few runs had a fault that hit the leader, so this commit is skipped", file=sys.stderr)
+        raise Finished(BISECT_SKIP)
     if bisect and result.exit not in (Exit.VALID, Exit.VIOLATED):
         raise Finished(BISECT_SKIP)
     raise Finished(result.exit)

@@ -2,6 +2,9 @@
 
 A wrong answer at a single step blames an innocent commit, and nothing shows it. There are two ways to give one: to test
 an image that was built from another commit, and to call a commit good after fewer runs than its bug needs.
+
+A `repro.yaml` aims its faults at fixed nodes, but which node leads is chance. So if the finding's fault hit the leader,
+a clean run in which none did is no evidence, and is not counted.
 """
 
 from __future__ import annotations
@@ -12,14 +15,22 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
+import checker
+from checker.history import HistoryError
+from checker.timeline import Timeline
 from cluster.code_identity import git, repository_of
 from fencepost.atomic_files import document
-from fencepost.exits import UserError
+from fencepost.exits import Exit, UserError
 from fencepost.findings.finding import CONFIDENCE, Finding
+from fencepost.report import isolation
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario, prebuilt_images
 
 #: A rarer finding needs a better scenario, not more runs.
 RUNS_MAX = 100
+#: How many runs a step may try for each one that counts. A fault hits the leader of five nodes in one run of five.
+TRIES_MAX = 10
 #: What a shell exits with if it cannot start the command.
 _NOT_STARTED = (126, 127)
 
@@ -53,6 +64,43 @@ def expect_current_images(scenario: Scenario, warn: Callable[[str], object], *, 
         warn(f"{stale}, although --build ran; check that the command sets this tag")
     elif old and not built:
         warn(f"every step tests the same {', '.join(one.name for one in old)}; to rebuild at each step, use --build")
+
+
+class Step:
+    """Decides how many runs one step of a bisection gets. `times` is the number planned so far."""
+
+    def __init__(self, file: Path, warn: Callable[[str], object]) -> None:
+        self._needed = self.times = runs_needed(file, warn)
+        self._needs_leader = _hit_leader(RunFolder(file.parent)) is True
+        self._runs = self._counted = 0
+
+    def add(self, outcome: Outcome) -> None:
+        self._runs += 1
+        if outcome.exit is Exit.VIOLATED:
+            self.times = self._runs
+        elif self._needs_leader and _hit_leader(outcome.folder) is False:
+            self.times = min(self.times + 1, TRIES_MAX * self._needed)
+        else:
+            self._counted += 1
+
+    @property
+    def has_enough_evidence(self) -> bool:
+        """Whether enough runs have counted to call the commit good, if none showed a violation."""
+        return self._counted >= self._needed
+
+
+def _hit_leader(run: RunFolder) -> bool | None:
+    """Return whether a fault of the run hit the node that led when it began; None if the run knew no leader."""
+    try:
+        timeline = Timeline.of(checker.read(run.history).events)
+    except (OSError, HistoryError):
+        return None
+    for fault in timeline.faults:
+        leading = [one.node for one in timeline.leaders if one.index < fault.start][-1:]
+        hit = isolation.isolated(fault, timeline) if fault.kind == "partition" else fault.targets
+        if fault.took_effect and set(leading) & set(hit):
+            return True
+    return False if timeline.leaders else None
 
 
 def runs_needed(file: Path, warn: Callable[[str], object]) -> int:

@@ -518,4 +518,10 @@ def _client_rows(scene: _ExplanationBuilder, numbers: Mapping[int, int]) -> list
         # A late releaser often reacquires at once. In one row, one bar's label would hide the other's.
         apart = call is scene.cause or (bar.kind is Kind.CALL and invoke.index in scene.renewed)
         rows.setdefault((call.client, apart), []).append(bar)
-    return [Row(f"client {process}", tuple(bars), where[process]) for (process, _), bars in rows.items()]
+    order = list(rows)
+    renewers = {call.client for call in scene.calls if call.invoke.index in scene.renewed}
+    for client in (one for one, apart in rows if apart and one in renewers and (one, False) in rows):
+        # Renewals go above the hold, because the overlap's label is drawn below it
+        order.remove((client, True))
+        order.insert(order.index((client, False)), (client, True))
+    return [Row(f"client {client}", tuple(rows[client, apart]), where[client]) for client, apart in order]

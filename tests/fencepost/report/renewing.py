@@ -37,7 +37,8 @@ class Script:
         cuts = [link for one in minority for other in majority for link in ([one, other], [other, one])]
         for action in ("inject", "injected"):
             detail = {"shape": "cuts", "cuts": cuts}
-            self.note(at_s, "partition", fault="f1", action=action, targets=[*minority, *majority], detail=detail)
+            about = {"targets": [*minority, *majority], "detail": detail, "evidence": "probes time out"}
+            self.note(at_s, "partition", fault="f1", action=action, **about)
 
     @property
     def events(self):
