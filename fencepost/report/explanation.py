@@ -278,7 +278,7 @@ def _explain_calls(
         both,
         _meaning(claim, data),
         sorted(cited),
-        diagram(finding, view.events, wire),
+        diagram(replace(finding, data={**data, "renewals": list(scene.renewed)}), view.events, wire),
         has_cause=cause is not None or scene.late is not None,
     )
 
