@@ -23,7 +23,7 @@ from checker.verdict import Finding, Verdict
 from cluster.wire.log import Record
 from fencepost.report import isolation, missing_calls, node_logs, plot_data, suspect_slow_calls
 from fencepost.report.call_pairing import Call, Ending
-from fencepost.report.glossary import MEANING_WITHOUT_LEASE, MEANINGS
+from fencepost.report.glossary import MEANING_OF_LATE_RENEWAL, MEANING_WITHOUT_LEASE, MEANINGS
 from fencepost.report.history_view import HistoryView
 from fencepost.report.hold_intervals import Grant
 from fencepost.report.leaders import LeadershipPeriod, leaders
@@ -331,6 +331,8 @@ def _renewal_step(scene: _ExplanationBuilder, call: Call, grant: Grant) -> None:
 
 
 def _meaning(claim: str, data: Mapping[str, Any]) -> Sequence[str]:
+    if "late_renewal" in data:
+        return MEANING_OF_LATE_RENEWAL
     if data.get("stale_token"):  # the holders never met
         return MEANINGS["fencing"]
     return MEANING_WITHOUT_LEASE if data.get("endless") and claim == "mutual-exclusion" else MEANINGS.get(claim, ())

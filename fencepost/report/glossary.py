@@ -27,3 +27,7 @@ CLAIMS = {claim.name: claim.description for claim in catalog.CATALOG.values()}
 #: What a violation means for the programs that trust the lock.
 MEANINGS = {claim.name: claim.meaning for claim in catalog.CATALOG.values() if claim.meaning}
 MEANING_WITHOUT_LEASE = catalog.MEANING_WITHOUT_LEASE
+MEANING_OF_LATE_RENEWAL = (
+    "Once a lease has expired, another client may get the lock. A renewal by the former holder must then fail.",
+    "Here it succeeded, so that client went on as if it had held the lock all along.",
+)
