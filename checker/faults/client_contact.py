@@ -21,7 +21,7 @@ from typing import NamedTuple
 from checker.bounds import DETECTION_NS, SETTLE_NS
 from checker.error_reasons import Reason
 from checker.faults.affected_clients import CLIENT
-from checker.faults.fault_scope import CLOCKS, FOREVER, Impact, Impacts, nanoseconds
+from checker.faults.fault_scope import CLOCKS, FOREVER, PROBE_NS, Impact, Impacts, nanoseconds
 from checker.operations import LOST, Operation, refused, wait_end
 from checker.timeline import Timeline
 
@@ -82,7 +82,7 @@ class Contact:
         if not restart.probed:
             return max(restart.end, first)
         failures = (one.last_time for one in self._operations if _failed(one) and one.last_time <= first)
-        return max(restart.end, max(failures, default=0))
+        return max(restart.end + PROBE_NS, max(failures, default=0))
 
     def _caused_by(self, one: Impact, client: int, node: str | None, needed_ns: int) -> Iterator[Interruption]:
         out = self._among_servers(one)
@@ -181,10 +181,14 @@ def _failed(call: Operation) -> bool:
 
 
 def _failing_until(service: _Service, since: int) -> int:
-    """Return the end of the unbroken series of failed calls that goes on at the time `since`."""
+    """Return the end of the unbroken series of failed calls that goes on at the time `since`.
+
+    A short series does not count: after a restart, each pooled connection fails once.
+    """
     answered = service.answered[bisect_left(service.answered, since) :][:1]
     later = _within(service.troubled, since, min(answered, default=FOREVER))
-    return _joined([(since, since), *later], DETECTION_NS)[0][1]
+    _, end = _joined([(since, since), *later], DETECTION_NS)[0]
+    return end if end - since >= SETTLE_NS else since
 
 
 def _within(spans: Iterable[Span], start: int, end: int) -> Iterator[Span]:

@@ -30,6 +30,8 @@ _OF_ONE_MESSAGE = kinds_with(Effect.DROPS, Effect.REJECTS)
 MESSAGES_PER_CALL = 4
 #: A smaller added latency is within the jitter of a healthy system.
 NEGLIGIBLE_NS = NANOSECONDS // 20
+#: The monitor may notice this late that a server answers again: its longest interval, and the time limit of a probe.
+PROBE_NS = 3 * NANOSECONDS // 2
 #: Linux's shortest and longest TCP retransmission timeouts.
 _RETRANSMIT_NS_MIN, _RETRANSMIT_NS_MAX = NANOSECONDS // 5, 120 * NANOSECONDS
 #: How long a majority that has just formed again may take to elect a leader.
@@ -60,7 +62,7 @@ class Impact(NamedTuple):
     restarts: bool
     #: The links that it affected, as (source, target).
     cuts: tuple[tuple[str, str], ...] = ()
-    #: Whether `end` is when the restarted servers answered the monitor again, rather than when their processes ran.
+    #: Whether `end` follows from when the restarted servers answered the monitor again, to within `PROBE_NS`.
     probed: bool = False
 
     @property
@@ -119,7 +121,7 @@ class Impacts:
         closes = detail.get("closes", traits(kind).closes and detail.get("mode") != "silent")
         lag = _lag_ns(kind, detail)
         gaps = self._timeline.unanswered if restarts else ()
-        back = [until for node, since, until in gaps if node in nodes and since <= end and until >= heals]
+        back = [until - PROBE_NS for node, since, until in gaps if node in nodes and since <= end and until >= heals]
         end, closes = max([end, *back]), restarts or bool(closes)
         vital = detail.get("outage") is True  # the nodes lost another service, which they may all need
         return Impact(
