@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
 from checker.history import NEMESIS
@@ -87,9 +87,20 @@ def _ms(ns: int) -> float:
 
 
 class Monitor:
-    """Polls the nodes. Run `run()` until it is cancelled, then call `record_counters()`."""
+    """Polls the nodes. Run `run()` until it is cancelled, then call `record_counters()`.
 
-    def __init__(self, place: Place, *, record: Recorder, interval_s: float = INTERVAL_S) -> None:
+    `on_leader` is called with the name of each new leader.
+    """
+
+    def __init__(
+        self,
+        place: Place,
+        *,
+        record: Recorder,
+        interval_s: float = INTERVAL_S,
+        on_leader: Callable[[str], object] = lambda _: None,
+    ) -> None:
+        self._on_leader = on_leader
         self._interval_s = interval_s
         self._place = place
         self._record = record
@@ -194,3 +205,4 @@ class Monitor:
         self._leaders.append(leader)
         counted = {"counted": True} if leader.counted else {}
         self._record(NEMESIS, "info", "leader", value={"node": leader.node, "term": leader.term, **counted})
+        self._on_leader(leader.node)

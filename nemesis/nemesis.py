@@ -19,6 +19,7 @@ import asyncio
 import contextlib
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, Literal, Protocol
 
 from checker.history import NEMESIS
@@ -29,9 +30,10 @@ from nemesis.faults.clocks import EXACT, ClockBound
 from nemesis.faults.registry import built_in
 from nemesis.injector import Fault, FaultInjector, NeedsLookahead, Skipped, SupportsClientTimeout, SupportsLateEvidence
 from nemesis.kinds import FAILURES, MESSAGE_FAULTS
+from nemesis.leader_replacement import LeaderReplacement
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FOR_NS_MIN, FaultSpec, Trigger
-from nemesis.step_signals import HEALED, STARTED, TIMEOUT, Signals, on_applied
+from nemesis.step_signals import HEALED, REPLACED, STARTED, TIMEOUT, Signals, on_applied
 from nemesis.triggers import await_trigger
 
 #: Undoing faults takes milliseconds, including node restarts. A place that takes this long is stuck.
@@ -107,6 +109,7 @@ class Nemesis:
         self._unfinished: set[asyncio.Task[Any]] = set()
         self._healing: asyncio.Task[None] | None = None
         self._moments: dict[str, str] = {}
+        self.replacement = LeaderReplacement(place.nodes)
 
     @property
     def active(self) -> Sequence[ActiveFault]:
@@ -151,6 +154,7 @@ class Nemesis:
         if not planned.spec.waits_for or await self._signalled(planned):
             await self._inject_and_heal(planned)
         self._signal(planned)
+        self._signal(planned, REPLACED)
         self._signal(planned, HEALED)
 
     def _signal(self, planned: PlannedFault, suffix: str = "") -> None:
@@ -200,10 +204,12 @@ class Nemesis:
             return
         late_ns = self._clock() - self._started_ns - planned.start_ns if planned.spec.when is not None else 0
         async with self._turn(injector):
+            leader = self.replacement.leader
             fault = await self._inject(planned)
         self._signal(planned)
         if fault is not None and (planned.spec.uses_signals or fault.kind in MESSAGE_FAULTS):
-            await self._last(planned.spec, fault)
+            with self.replacement.awaited(fault, leader, partial(self._signal, planned, REPLACED)):
+                await self._last(planned.spec, fault)
         elif fault is not None:
             # A fault that waited for its trigger keeps its full duration.
             await self._sleep_until(planned.end_ns + late_ns)

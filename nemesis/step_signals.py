@@ -1,8 +1,9 @@
 """Named signals that let a scripted step or a fault wait for another one, rather than for a fixed time.
 
 A step with the id X signals `X.started` and, when it has finished, `X`. A fault with the id F signals `F.started` when
-it has been applied, `F` when its effect is verified, and `F.healed` when it is over. A skipped step or fault emits all
-its signals, so nothing waits forever.
+it has been applied, `F` when its effect is verified, `F.replaced` when a node that it spares is known to lead, and
+`F.healed` when it is over. A skipped step or fault emits all its signals, and so does a fault that ends, so nothing
+waits forever.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable
 from contextvars import ContextVar
 
-STARTED, HEALED = ".started", ".healed"
+STARTED, REPLACED, HEALED = ".started", ".replaced", ".healed"
 #: In `until` of a held message: the client has closed the connection, or its step has finished.
 TIMEOUT = "timeout"
 

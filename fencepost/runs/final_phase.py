@@ -15,7 +15,7 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from checker import Options, Promises
+from checker import Promises
 from checker.bounds import FAILURES_MIN
 from checker.claims.reacquire_after_heal import patience_ns
 from checker.error_reasons import Reason
@@ -42,8 +42,8 @@ RETRY_WAIT_MS = 1000
 LEASE_MS_MIN = 1000
 #: The pause between attempts: at first, and after `IMMEDIATE_ATTEMPTS`.
 PAUSE_S, LONG_PAUSE_S = 0.1, 0.5
-#: The checker's bound starts a moment after healing.
-FAILING_S = Options().recovery_s_max + 3
+#: The checker's bound for recovery starts a moment after healing.
+RECOVERY_SLACK_S = 3
 
 
 def is_judged(scenario: Scenario) -> bool:
@@ -59,7 +59,7 @@ def budget_s(scenario: Scenario) -> float:
     spec = scenario.workload
     leases = [spec.lease_ms, LEASE_MS_MIN, *(dict(step.value).get("lease_ms", 0) for step in spec.steps or ())]
     patience_s = _patience_s(adapters.promises(scenario) or Promises(), min(max(leases), kinds.OUTLASTED_MS_MAX))
-    return (FAILURES_MIN + 2) * patience_s + FAILING_S + (FAILURES_MIN + 1) * spec.timeout_ms / 1000
+    return (FAILURES_MIN + 2) * patience_s + _failing_s(scenario) + (FAILURES_MIN + 1) * spec.timeout_ms / 1000
 
 
 class FinalPhase:
@@ -73,6 +73,7 @@ class FinalPhase:
         self._spec = scenario.workload
         self._promises = adapters.promises(scenario) or Promises()
         self._record = record
+        self._failing_s = _failing_s(scenario)
         self._processes = processes
         fixed = processes is not None and self._promises.lease == "ends"
         self._lease_ms = max(self._spec.lease_ms, LEASE_MS_MIN if fixed else 0)
@@ -195,7 +196,7 @@ class FinalPhase:
             for key in sorted(granted & self._release_raised) if "release" in self._worked else ():
                 granted.remove(key)
                 raised[key].append(began := time())
-                if len(raised[key]) >= FAILURES_MIN and began - raised[key][0] > FAILING_S:
+                if len(raised[key]) >= FAILURES_MIN and began - raised[key][0] > self._failing_s:
                     return False
             pending = {key: thread for key, thread in pending.items() if key not in granted}
             if not pending:
@@ -221,7 +222,11 @@ class FinalPhase:
 
     def _limit_s(self, key: str) -> float:
         patience_s = _patience_s(self._promises if key in self._orphans else Promises(), self._orphans.get(key, 0))
-        return patience_s if refused(self._last_acquire[key]) else max(patience_s, FAILING_S)
+        return patience_s if refused(self._last_acquire[key]) else max(patience_s, self._failing_s)
+
+
+def _failing_s(scenario: Scenario) -> float:
+    return scenario.recovery_ns / 1e9 + RECOVERY_SLACK_S
 
 
 def _patience_s(promises: Promises, lease_ms: int) -> float:

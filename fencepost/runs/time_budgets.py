@@ -11,7 +11,7 @@ from cluster.places.base import Place
 from cluster.readiness import Readiness, await_ready
 from fencepost.runs import final_phase
 from fencepost.scenario import Scenario
-from fencepost.scenario.model import RECOVER_QUORUM
+from fencepost.scenario.model import RECOVER_QUORUM, RECOVERY_NS
 from workloads import kinds
 
 START_BUDGET_S = 30.0
@@ -24,7 +24,7 @@ FIRST_GRANT_BUDGET_S = 15.0
 LIBRARY_BUDGET_S = 120.0
 #: For healing all faults. The nemesis also has a budget for each one.
 HEAL_BUDGET_S = 60.0
-#: For probing after healing. It exceeds the limit of the claim `recovery`, so that a violation is observed.
+#: For probing after healing. It exceeds the default limit of the claim `recovery`, so that a violation is observed.
 RECOVERY_BUDGET_S = 40.0
 COUNTERS_BUDGET_S = 5.0
 STOP_BUDGET_S = 30.0
@@ -58,6 +58,10 @@ def first_grant_budget_s(scenario: Scenario) -> float:
     return FIRST_GRANT_BUDGET_S if scenario.ready_timeout_ns is None else ready_budget_s(scenario)
 
 
+def recovery_budget_s(scenario: Scenario) -> float:
+    return RECOVERY_BUDGET_S + max(0, scenario.recovery_ns - RECOVERY_NS) / 1e9
+
+
 def stop_budget_s(scenario: Scenario) -> float:
     return float(getattr(places.load(scenario.place), "stop_budget_s", STOP_BUDGET_S))
 
@@ -80,10 +84,10 @@ def final_budget_s(scenario: Scenario) -> float:
 def budget_s(scenario: Scenario) -> float:
     """Return the total time limit of all phases, in seconds. Only a hung run exceeds it."""
     place = start_budget_s(scenario) + 2 * stop_budget_s(scenario)
-    phases = LIBRARY_BUDGET_S + ready_budget_s(scenario) + HEAL_BUDGET_S + RECOVERY_BUDGET_S + COUNTERS_BUDGET_S
-    phases += first_grant_budget_s(scenario)
+    phases = LIBRARY_BUDGET_S + ready_budget_s(scenario) + HEAL_BUDGET_S + COUNTERS_BUDGET_S
+    phases += first_grant_budget_s(scenario) + recovery_budget_s(scenario)
     if scenario.recovery == RECOVER_QUORUM:
-        phases += RECOVERY_BUDGET_S + SLACK_S
+        phases += recovery_budget_s(scenario) + SLACK_S
     return place + phases + main_budget_s(scenario) + final_budget_s(scenario) + 3 * DRAIN_S + 6 * SLACK_S
 
 

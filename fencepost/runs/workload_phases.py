@@ -22,12 +22,12 @@ from fencepost.runs.time_budgets import (
     COUNTERS_BUDGET_S,
     DRAIN_S,
     HEAL_BUDGET_S,
-    RECOVERY_BUDGET_S,
     SLACK_S,
     PhaseError,
     final_budget_s,
     main_budget_s,
     readiness,
+    recovery_budget_s,
 )
 from fencepost.scenario import Scenario, adapters, fault_plan
 from fencepost.scenario.model import RECOVER_QUORUM
@@ -104,7 +104,8 @@ class RecordedPhases:
             signals=signals,
             clock_bound=_clock_bound(scenario),
         )
-        self._monitor = Monitor(place, record=record, interval_s=service.clients.monitor_interval_s)
+        interval_s, on_leader = service.clients.monitor_interval_s, self._nemesis.replacement.see
+        self._monitor = Monitor(place, record=record, interval_s=interval_s, on_leader=on_leader)
         self._problems: list[str] = []
         self._lost = asyncio.Event()
         #: The nodes that were serving after the faults were healed.
@@ -264,7 +265,7 @@ class RecordedPhases:
         await self._served_by(self._place.nodes)
 
     async def _served_by(self, nodes: Sequence[str]) -> None:
-        ready = await readiness(self._place, nodes, RECOVERY_BUDGET_S)
+        ready = await readiness(self._place, nodes, recovery_budget_s(self._scenario))
         logger.info("%s", ready.describe())
         value: dict[str, Any] = {"seconds": round(ready.seconds, 3)}
         if len(nodes) < len(self._place.nodes):

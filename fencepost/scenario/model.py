@@ -63,6 +63,7 @@ SETTLE_FROM_LOG, SETTLE_NOTHING = "log", "nothing"
 
 #: A leader election takes a second or two, and a split vote doubles that.
 PROGRESS_NS = 10_000_000_000
+RECOVERY_NS = 30_000_000_000
 #: Longer than a request's transit time, even on a busy machine.
 OVERTAKING_NS = 1_000_000_000
 #: The usual duration of all cluster cases of a test on three nodes.
@@ -128,6 +129,8 @@ class Scenario:
     path: Path | None = field(default=None, compare=False)
     #: Descriptions of the changes made to fit the scenario into a shorter time limit or onto another lock.
     adjusted: tuple[str, ...] = field(default=(), compare=False)
+    #: How long the service may take to serve again after a fault.
+    recovery_ns: int = RECOVERY_NS
 
     @property
     def usual_ns(self) -> int:

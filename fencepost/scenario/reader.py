@@ -35,6 +35,7 @@ from fencepost.scenario.model import (
     PROGRESS_NS,
     RECOVER_ALL,
     RECOVER_QUORUM,
+    RECOVERY_NS,
     SETTLE_FROM_LOG,
     SETTLE_NOTHING,
     Expectation,
@@ -110,6 +111,7 @@ class _Assumptions(NamedTuple):
     leader_changes_max: int | None = None
     progress_ns: int = PROGRESS_NS
     overtaking_ns: int = OVERTAKING_NS
+    recovery_ns: int = RECOVERY_NS
 
 
 class _Versions(NamedTuple):
@@ -354,6 +356,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         leader_changes_max=assumptions.leader_changes_max,
         progress_ns=assumptions.progress_ns,
         overtaking_ns=assumptions.overtaking_ns,
+        recovery_ns=assumptions.recovery_ns,
         settle=assumptions.settle == SETTLE_FROM_LOG,
         workload=replace(workload, asks=defaults.asks, handover=defaults.handover),
         nemesis=fields.get("nemesis", read_nemesis, ()),
@@ -405,7 +408,7 @@ def _assumptions(item: Item) -> _Assumptions:
             raise InvalidValueError(error.found(), "less than 100%")
         return share
 
-    fields = item.fields(("clock_error", "late", "leader_changes", "progress", "overtaking", "settle"))
+    fields = item.fields(("clock_error", "late", "leader_changes", "progress", "overtaking", "recovery", "settle"))
     return _Assumptions(
         fields.get("clock_error", parse, 0.01),
         fields.get("late", value_parsers.duration_ns, None),
@@ -413,6 +416,7 @@ def _assumptions(item: Item) -> _Assumptions:
         fields.get("leader_changes", lambda changes: changes.integer(0, COUNT_MAX), None),
         fields.get("progress", value_parsers.duration_ns, PROGRESS_NS),
         fields.get("overtaking", value_parsers.duration_ns, OVERTAKING_NS),
+        fields.get("recovery", value_parsers.duration_ns, RECOVERY_NS),
     )
 
 

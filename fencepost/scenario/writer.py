@@ -20,7 +20,15 @@ from cluster.quantities import (
 from cluster.registry import UnknownNameError
 from cluster.trigger_spec import Trigger
 from fencepost.scenario import adapters, container_fields, container_replay, lock_test
-from fencepost.scenario.model import OVERTAKING_NS, PROGRESS_NS, RECOVER_ALL, SETTLE_NOTHING, Expectation, Scenario
+from fencepost.scenario.model import (
+    OVERTAKING_NS,
+    PROGRESS_NS,
+    RECOVER_ALL,
+    RECOVERY_NS,
+    SETTLE_NOTHING,
+    Expectation,
+    Scenario,
+)
 from fencepost.scenario.replay_code_lookup import run_containing
 from fencepost.scenario.syntax.yaml_document import ScenarioError
 from nemesis.kinds import Form, parameters
@@ -114,8 +122,8 @@ def _assumptions(scenario: Scenario) -> dict[str, Any]:
     late = {} if scenario.late_ns is None else {"late": format_duration(scenario.late_ns)}
     settle = {} if scenario.settle else {"settle": SETTLE_NOTHING}
     changes = {} if scenario.leader_changes_max is None else {"leader_changes": scenario.leader_changes_max}
-    bounds = {"progress": scenario.progress_ns, "overtaking": scenario.overtaking_ns}
-    usual = {"progress": PROGRESS_NS, "overtaking": OVERTAKING_NS}
+    bounds = {"progress": scenario.progress_ns, "overtaking": scenario.overtaking_ns, "recovery": scenario.recovery_ns}
+    usual = {"progress": PROGRESS_NS, "overtaking": OVERTAKING_NS, "recovery": RECOVERY_NS}
     others = {name: format_duration(ns) for name, ns in bounds.items() if ns != usual[name]}
     return {"clock_error": scenario.clock_error, **late, **changes, **others, **settle}
 

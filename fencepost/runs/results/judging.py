@@ -34,6 +34,7 @@ def rules_of(scenario: Scenario, tokens_span_keys: bool, promises: checker.Promi
         leader_changes_max=scenario.leader_changes_max,
         progress_s_max=scenario.progress_ns / 1e9,
         overtaking_s_min=scenario.overtaking_ns / 1e9,
+        recovery_s_max=scenario.recovery_ns / 1e9,
         settle=scenario.settle,
         promises=promises,
         nodes=scenario.nodes,

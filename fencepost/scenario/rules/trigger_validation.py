@@ -9,7 +9,7 @@ from fencepost.scenario.model import Scenario
 from fencepost.scenario.syntax.yaml_document import choice
 from nemesis.kinds import HOLDS
 from nemesis.spec import Problem
-from nemesis.step_signals import HEALED, STARTED, TIMEOUT
+from nemesis.step_signals import HEALED, REPLACED, STARTED, TIMEOUT
 from workloads.spec import ANSWER
 
 
@@ -23,7 +23,7 @@ def problems(scenario: Scenario) -> Iterator[Problem]:
             continue
         if name in signals or name == TIMEOUT or "." in name:
             yield Problem(f"{path}.id", repr(name), f"a unique name without a dot, other than {TIMEOUT!r}")
-        signals += [name, name + STARTED, *([] if path in steps else [name + HEALED])]
+        signals += [name, name + STARTED, *([] if path in steps else [name + REPLACED, name + HEALED])]
     waits = {f"{path}.after": step.after for path, step in steps.items()}
     for path, step in steps.items():
         waits[f"{path}.until"] = tuple(name for name in step.until if name != ANSWER)
@@ -66,6 +66,7 @@ def _cycles(scenario: Scenario) -> Iterator[Problem]:
         if fault.id is not None:
             graph.add(fault.id + STARTED, *fault.waits_for)
             graph.add(fault.id, fault.id + STARTED)
+            graph.add(fault.id + REPLACED, fault.id)
             graph.add(fault.id + HEALED, fault.id)
     try:
         graph.prepare()
