@@ -1,9 +1,10 @@
 """`fencepost test` on three nodes of lockd in a Compose project, as a black box: mutants found, time and memory.
 
-python -m bench.clusters [MUTANT...] [-k PATTERN] [--store DIR]
+python -m bench.clusters [MUTANT...] [-k PATTERN] [--store DIR] [--against REVISION]
 
-Memory is the peak proportional set size of the harness, its clients and the containers' processes. A test takes
-minutes, so this has no `main` and is not part of `make bench`.
+"Every kind" is when one case of each kind of fault had ended: of each row of the result, and of each cluster fault. The
+long partition counts as a split. Memory is the peak proportional set size of the harness, its clients and the
+containers' processes. A test takes minutes, so this has no `main` and is not part of `make bench`.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 import io
+import itertools
 import json
 import os
 import subprocess
@@ -19,10 +21,12 @@ import tempfile
 import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import Any
 
 import docker
 import psutil
 
+from bench import baseline
 from cluster.places.docker import engine, image_build
 
 PROJECT = Path(__file__).with_name("black_box")
@@ -57,23 +61,37 @@ def _bytes(client: docker.DockerClient, root: psutil.Process, store: Path) -> in
     return total
 
 
-def row(client: docker.DockerClient, mutant: str, only: Sequence[str], store: Path) -> list[str]:
+def _every_kind_s(result: dict[str, Any], began_s: float) -> float:
+    first: dict[str, float] = {}
+    for case in (one for one in (*result.get("cases", ()), *result.get("reruns", ())) if one["folder"]):
+        kind = (
+            case["name"].split(".")[1].removeprefix("long-") if case["name"].startswith("cluster.") else case["fault"]
+        )
+        ended_s = Path(result["folder"], case["folder"], "results.json").stat().st_mtime - began_s
+        first[kind] = min(ended_s, first.get(kind, ended_s))
+    return max(first.values(), default=0)
+
+
+def row(client: docker.DockerClient, mutant: str, only: Sequence[str], store: Path, tree: Path) -> list[str]:
+    """Return the figures of one test, run by the code in `tree`."""
     command = [sys.executable, "-m", "fencepost", "test", "lockd_client", "--json", "--quiet", f"--store={store}"]
     command += [f"-k{pattern}" for pattern in only]
     with image(client, mutant) as name, tempfile.TemporaryFile("w+") as output:
-        began, peak, loads = time.monotonic(), 0, []
-        with subprocess.Popen(command, stdout=output, cwd=PROJECT, env={**os.environ, "LOCKD_IMAGE": name}) as process:
+        began, peak, loads = time.time(), 0, []
+        variables = {**os.environ, "LOCKD_IMAGE": name, "PYTHONPATH": str(tree)}
+        with subprocess.Popen(command, stdout=output, cwd=PROJECT, env=variables) as process:
             root = psutil.Process(process.pid)
             while process.poll() is None:
                 peak = max(peak, _bytes(client, root, store))
                 loads.append(os.getloadavg()[0])
                 with contextlib.suppress(subprocess.TimeoutExpired):
                     process.wait(SAMPLE_S)
-        seconds = time.monotonic() - began
+        seconds = time.time() - began
         output.seek(0)
         result = json.loads(output.read() or "{}")
     failures = "; ".join(f"`{one['claim']}`: {one['title']}" for one in result.get("failures", ()))
-    figures = len(result.get("cases", ())), process.returncode, seconds, peak / 1e6, sum(loads) / len(loads)
+    figures: tuple[float, ...] = len(result.get("cases", ())), process.returncode, _every_kind_s(result, began), seconds
+    figures += peak / 1e6, sum(loads) / len(loads)
     return [f"`{mutant}`", *(f"{figure:.0f}" for figure in figures), failures]
 
 
@@ -82,14 +100,16 @@ def compare() -> None:
     parser.add_argument("mutants", nargs="*", default=[CORRECT, *MUTANTS])
     parser.add_argument("-k", action="append", default=[], dest="only", help="run only the cases with this name")
     parser.add_argument("--store", type=Path, help="keep the runs here")
+    baseline.add_option(parser)
     options = parser.parse_args()
-    head = ["image", "cases", "exit code", "s", "MB", "mean load", "failures"]
+    head = ["code", "image", "cases", "exit code", "every kind, s", "whole, s", "MB", "mean load", "failures"]
     print(f"| {' | '.join(head)} |\n{'|---' * len(head)}|")
-    with contextlib.closing(engine.connect()) as client:
-        for mutant in options.mutants:
+    with contextlib.closing(engine.connect()) as client, baseline.checkout(options.against) as earlier:
+        trees = {"this checkout": baseline.ROOT} | ({} if earlier is None else {options.against: earlier})
+        for mutant, (code, tree) in itertools.product(options.mutants, trees.items()):
             with tempfile.TemporaryDirectory() as scratch:
                 store = ((options.store or Path(scratch)) / mutant).resolve()
-                print(f"| {' | '.join(row(client, mutant, options.only, store))} |", flush=True)
+                print(f"| {code} | {' | '.join(row(client, mutant, options.only, store, tree))} |", flush=True)
 
 
 if __name__ == "__main__":

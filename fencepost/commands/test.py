@@ -31,7 +31,7 @@ from fencepost.findings import accepted
 from fencepost.locktest import runner
 from fencepost.locktest.results import html_report, junit, markdown
 from fencepost.locktest.tolerance import Tolerance
-from fencepost.scenario.lock_test import A_LEASE, LEASE_MS, LEASES_MS, LockTestSpec
+from fencepost.scenario.lock_test import A_BUDGET, A_LEASE, BUDGET_NS_MIN, LEASE_MS, LEASES_MS, LockTestSpec
 from fencepost.scenario.reader import override
 
 app = typer.Typer()
@@ -75,6 +75,15 @@ def run_test(
     keep_going: Annotated[
         bool, typer.Option("--keep-going", help="Also run the cases that would only repeat a fault-free failure.")
     ] = False,
+    exit_first: Annotated[
+        bool, typer.Option("--exit-first", "-x", help="Stop at the first confirmed failure that is not tolerated.")
+    ] = False,
+    budget: Annotated[
+        str | None,
+        typer.Option(
+            "--for", metavar="DURATION", help="Run the most valuable cases that fit into this time, such as 5m."
+        ),
+    ] = None,
     fails_on: Annotated[
         list[str] | None,
         typer.Option("--fail-on", metavar="any|safety", help="Which failures give exit code 1. Default: any."),
@@ -111,10 +120,12 @@ def run_test(
     safety_only = fail_on.SAFETY in fail_on.parse(fails_on, (fail_on.ANY, fail_on.SAFETY))
     tolerance = Tolerance(safety_only, {} if accepted_file is None else accepted.load(accepted_file))
     version = INSTALLED if installed else version or None
-    spec = LockTestSpec(thorough, _lease_ms(lease), tuple(only or ()), fork=not no_fork)
+    spec = LockTestSpec(thorough, _lease_ms(lease), tuple(only or ()), fork=not no_fork, budget_ns=_budget_ns(budget))
     scenario = override(adapter_scenario(adapter, spec, system, compose), version=version, seed=seed)
     console = make_console(as_json, quiet=quiet, verbose=verbose)
-    result, _ = runner.run(scenario, store, console, jobs, keep_going=keep_going, tolerance=tolerance)
+    result, _ = runner.run(
+        scenario, store, console, jobs, keep_going=keep_going, tolerance=tolerance, exit_first=exit_first
+    )
     if as_json:
         print_json(msgspec.to_builtins(result))
     elif quiet:
@@ -126,6 +137,16 @@ def run_test(
     if markdown_file is not None:
         write_file(markdown_file, lambda path: write_text(path, markdown.page(result)))
     raise Finished(result.exit_code)
+
+
+def _budget_ns(text: str | None) -> int | None:
+    try:
+        budget_ns = None if text is None else parse_duration_ns(text)
+    except ValueError as problem:
+        raise UserError(f"--for: found {text!r}; expected {problem}") from None
+    if budget_ns is not None and budget_ns < BUDGET_NS_MIN:
+        raise UserError(f"--for: found {text!r}; expected {A_BUDGET}")
+    return budget_ns
 
 
 def _lease_ms(text: str) -> int:

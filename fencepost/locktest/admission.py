@@ -6,12 +6,44 @@ import asyncio
 import contextlib
 import math
 import os
+from collections import Counter
 from collections.abc import AsyncIterator, Callable
 
 #: The machine is busy while timers are later than LAG_S_MAX, and for CALM_S after a process has waited for a CPU.
 LAG_S_MAX, CALM_S = 0.02, 1.5
 #: Other programs may keep the machine busy for good. So this many cases per core start after PATIENCE_S anyway.
 CASES_PER_CORE, UNFORKED_CASES_PER_CORE, PATIENCE_S = 5, 2, 1.0
+
+
+class Slots:
+    """Lets `jobs` cases run at once, in the order in which they ask. The first `breadth` of each row go ahead."""
+
+    def __init__(self, jobs: int, breadth: float = 1) -> None:
+        self.jobs, self._breadth, self._free = jobs, breadth, jobs
+        self._started: Counter[str] = Counter()
+        self._waiting: list[tuple[str, asyncio.Event]] = []
+
+    @contextlib.asynccontextmanager
+    async def turn(self, row: str) -> AsyncIterator[None]:
+        self._waiting.append(entry := (row, (granted := asyncio.Event())))
+        asyncio.get_running_loop().call_soon(self._grant)  # once the cases that start together have all asked
+        try:
+            await granted.wait()
+            yield
+        finally:
+            if granted.is_set():
+                self._free += 1
+                self._grant()
+            else:
+                self._waiting.remove(entry)
+
+    def _grant(self) -> None:
+        while self._free and self._waiting:
+            row, granted = entry = min(self._waiting, key=lambda one: min(self._started[one[0]], self._breadth))
+            self._waiting.remove(entry)
+            self._started[row] += 1
+            self._free -= 1
+            granted.set()
 
 
 class Admission:

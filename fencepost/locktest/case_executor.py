@@ -8,11 +8,13 @@ import itertools
 import logging
 import time
 from collections import Counter
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from dataclasses import dataclass, replace
+from pathlib import Path
 
 import checker
 from checker.history import Event
+from checker.severity import is_safety
 from checker.timeline import BUSY
 from cluster.errors import PlaceError
 from cluster.systems.base import redirects_clients
@@ -28,6 +30,7 @@ from fencepost.runs import phases
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results import judging
 from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.results.record import Rules
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError
@@ -82,6 +85,7 @@ class Executor:
         self._numbers = itertools.count(1)
         self._tokens_span_keys = server.system.tokens_span_keys
         self._names: Counter[str] = Counter()
+        self._running: dict[Path, tuple[Case, Scenario]] = {}
         self.admission = Admission(forks=subject.forks)
 
     async def run(self, case: Case, record: Record | None = None) -> Attempt:
@@ -91,6 +95,7 @@ class Executor:
         rules = judging.rules_of(scenario, self._tokens_span_keys, adapters.promises(scenario))
         await asyncio.to_thread(case_directories.prepare_case, scenario, rules, case.title, folder, self.folder)
         began, interrupts = time.monotonic(), Interrupts()
+        self._running[folder.path] = case, scenario
         if record is not None:
             failure = await record(scenario, folder)
         else:
@@ -104,7 +109,20 @@ class Executor:
         await asyncio.to_thread(write_json, folder.results, outcome.to_dict())
         seconds = time.monotonic() - began
         logger.info("case %s: %s after %.1f s", folder.path.name, failure or outcome.status, seconds)
+        del self._running[folder.path]
         return Attempt(case, outcome, history, seconds)
+
+    def cut_short(self) -> Iterator[Attempt]:
+        """Yield the cancelled runs that had recorded a safety violation. Part of a history shows nothing else."""
+        for path, (case, scenario) in self._running.items():
+            if (folder := RunFolder(path)).history.exists():
+                stored, history = StoredRun(folder), checker.read(folder.history)
+                claims, options = stored.planned_rules.claims, stored.planned_rules.options
+                results = stored.judge(history, Rules(tuple(filter(is_safety, claims)), options))
+                if results.violated:
+                    outcome = Outcome(scenario, folder, results, enough="the test ended")
+                    write_json(folder.results, outcome.to_dict())
+                    yield Attempt(case, outcome, history, history.events[-1].time / 1e9)
 
     def _turn(self, *, shared: bool, alone: bool) -> contextlib.AbstractAsyncContextManager[None]:
         if shared:

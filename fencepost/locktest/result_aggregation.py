@@ -17,7 +17,7 @@ from fencepost.libraries.adapter_checks import CheckStatus
 from fencepost.locktest import failure_entries, guarantee_states
 from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases import baseline_cases, request_cases, server_cases, standard_cases
-from fencepost.locktest.cases.case_scenario import EVERY_CLAIM
+from fencepost.locktest.cases.case_scenario import EVERY_CLAIM, Case
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import BASICS, UNCONFIRMED, CaseResult, LockTestResult, State
 from fencepost.locktest.results.verdict import decide
@@ -72,6 +72,7 @@ def summarize(
         reruns=reruns,
         unconfirmed=unconfirmed,
         skipped=findings.skipped if findings.contradiction is None else 0,
+        left_out={row: [case.name for case in cases] for row, cases in _left_out(findings).items()},
     )
     result, incomplete = tolerance.apply(result), worst(code for code, _ in problems)
     code = decide(result, incomplete, tolerant=True, safety_only=tolerance.safety_only).exit_code
@@ -155,6 +156,7 @@ def _table(subject: LockUnderTest, cases: Sequence[CaseResult], missing: dict[st
 def _unexercised_rows(findings: Findings) -> Iterator[tuple[str, str]]:
     """Yield each row that shows nothing, and why: none of its cases happened, or an essential one did not."""
     rows: dict[str, list[Attempt]] = {}
+    left_out = _left_out(findings)
     for attempt in findings.attempts:
         rows.setdefault(attempt.case.row, []).append(attempt)
     for row, attempts in rows.items():
@@ -164,6 +166,18 @@ def _unexercised_rows(findings: Findings) -> Iterator[tuple[str, str]]:
         for one in (essential or (needed if len(missed) == len(attempts) else []))[:1]:
             reason = one.unmet or guarantee_states.state_of(one)[1]
             yield row, f"'{row}' was not exercised: when {one.case.title}, {reason}"
+        if not any(one.case.essential for one in attempts):
+            for case in [one for one in left_out.get(row, ()) if one.essential][:1]:
+                yield row, f"'{row}' was not exercised: {case.name} was left out"
+
+
+def _left_out(findings: Findings) -> dict[str, list[Case]]:
+    """Return the cases that were worth running when the test ended, by row."""
+    rows: dict[str, list[Case]] = {}
+    pointless = findings.contradiction is not None or findings.unusable is not None
+    for case in () if pointless else findings.agenda.open.values():
+        rows.setdefault(case.row, []).append(case)
+    return rows
 
 
 def _gaps(
@@ -192,6 +206,9 @@ def _notes(findings: Findings, reruns: Sequence[CaseResult]) -> Iterator[str]:
             yield f"{check.answer.tried}: {check.answer.found}"
         elif check.wrong and not failure_entries.counts(check, findings):
             yield f"{check.answer.tried}: {check.answer.found}; but not in a second round, on a server of its own"
+    yield from findings.notes
+    if left_out := _left_out(findings):
+        yield "left out: " + ", ".join(f"{row} ({len(cases)})" for row, cases in left_out.items())
     if findings.disturbed:
         yield _DISTURBED
     if findings.skipped and findings.contradiction is None:

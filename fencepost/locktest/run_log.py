@@ -11,9 +11,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from checker import Finding
-from cluster.plurals import counted
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest import root_causes
+from fencepost.locktest.agenda import Agenda
 from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases.baseline_cases import Situation
 from fencepost.locktest.cases.baseline_requests import Request
@@ -70,7 +70,7 @@ class BasicCheck:
 class Findings:
     """The progress of a `fencepost test`: its runs so far, and the requests that its traces recorded."""
 
-    planned: int = 0
+    agenda: Agenda = field(default_factory=Agenda)
     #: How many cases matched the selection. Traces run whether they match or not.
     selected: int = 0
     log: list[Run | BasicRound] = field(default_factory=list)
@@ -81,6 +81,8 @@ class Findings:
     keep_going: bool = False
     #: How many such cases were left out.
     skipped: int = 0
+    #: What the schedulers have to tell the user.
+    notes: list[str] = field(default_factory=list)
 
     def add(self, attempt: Attempt, *, confirms: Cause | None = None, conclusive: bool = False) -> Run:
         self.log.append(run := Run(attempt, root_causes.causes_of(attempt), confirms, conclusive))
@@ -165,8 +167,5 @@ class Findings:
         shared = (run for run in self.runs if run.causes and not run.attempt.case.own_server)
         return {run for run in shared if self.passed_alone(run.name)} if self.disturbed else set()
 
-    def progress(self) -> str:
-        if not self.planned:
-            return "starting the server"
-        failures = {cause.kin for cause in self.by_cause() if self.is_confirmed(cause)}
-        return f"{len(self.latest)} of {self.planned} cases, {counted(len(failures), 'failure')} confirmed"
+    def confirmed_causes(self) -> set[Cause]:
+        return set(filter(self.is_confirmed, self.by_cause()))

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import math
 import os
 import time
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -17,12 +19,14 @@ from rich.text import Text
 from cluster import systems, venvs
 from cluster.errors import PlaceError
 from cluster.libraries.fork_launcher import shared_launcher
+from cluster.plurals import counted
 from cluster.systems.server import missing
 from fencepost.atomic_files import unwritable, write_json, write_text
 from fencepost.exits import Exit, UserError
 from fencepost.locktest import case_directories, failure_entries, result_aggregation, source_lines
 from fencepost.locktest.case_executor import Executor, started
 from fencepost.locktest.clusters import schedule as cluster_schedule
+from fencepost.locktest.clusters.cases import PREFIX, cluster_of
 from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
 from fencepost.locktest.results import html_report, result, terminal
 from fencepost.locktest.results.merged_outcome import merged
@@ -40,12 +44,17 @@ from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError, first_grant_budget_s
 from fencepost.scenario import Scenario, adapters, container_fields, dump
+from fencepost.scenario.writer import dump_repro
 from fencepost.store import layout
 
 #: Cases mostly wait. Forked clients share their memory; others, such as JVMs, do not.
 JOBS_PER_CORE, UNFORKED_JOBS_PER_CORE, JOBS_MAX = 20, 5, 64
 #: A case has about 50 open files and sockets.
 OPEN_FILES = 16_384
+#: Of a time limit, this much is kept for stopping the servers and writing the reports.
+ENDING_S = 8
+#: And at most this much for cluster cases that run after the others: enough for one of each fault on a fast service.
+CLUSTER_SHARE_S = 90
 
 
 def run(
@@ -56,13 +65,17 @@ def run(
     *,
     keep_going: bool = False,
     tolerance: Tolerance | None = None,
+    exit_first: bool = False,
 ) -> tuple[LockTestResult, Outcome]:
     """Run the cases of a scenario with a `test` field, `jobs` at a time, and print the result. Raises UserError.
 
-    With `keep_going`, even the cases run that a failure without a fault makes meaningless.
+    With `keep_going`, even the cases run that a failure without a fault makes meaningless. With `exit_first`, the
+    test ends at the first confirmed failure that is not tolerated.
     """
     subject = subject_of(scenario)
-    create = partial(_Test, subject, jobs=jobs, keep_going=keep_going, tolerance=tolerance or Tolerance())
+    create = partial(
+        _Test, subject, jobs=jobs, keep_going=keep_going, exit_first=exit_first, tolerance=tolerance or Tolerance()
+    )
     work = partial(_run, scenario, subject, store, console, create)
     return userns_fork.run(work) if userns_fork.is_needed(subject.base) else work()
 
@@ -104,65 +117,129 @@ def _run(
 
 class _Test:
     def __init__(
-        self, subject: LockUnderTest, folder: RunFolder, jobs: int | None, keep_going: bool, tolerance: Tolerance
+        self,
+        subject: LockUnderTest,
+        folder: RunFolder,
+        jobs: int | None,
+        keep_going: bool,
+        exit_first: bool,
+        tolerance: Tolerance,
     ) -> None:
         self._tolerance = tolerance
         self._subject = subject
         self._folder = folder
         self._jobs = jobs
+        self._exit_first = exit_first
         self._interrupts = Interrupts()
         self._findings = Findings(keep_going=keep_going)
         self._ended: list[tuple[Exit, str]] = []
         self._server: Service | None = None
+        self._executor: Executor | None = None
         self._began = time.monotonic()
+        #: How many failures have been confirmed.
+        self._failures = 0
+        if subject.spec.budget_ns is not None:
+            self._findings.agenda.deadline_s = self._began + subject.spec.budget_ns / 1e9 - ENDING_S
 
     async def run(self, console: Console) -> None:
-        interrupts = self._interrupts
+        interrupts, findings = self._interrupts, self._findings
         work = asyncio.create_task(self._cases())
-        progress = asyncio.create_task(terminal.show_progress(self._findings.progress, console))
+        progress = asyncio.create_task(terminal.show_progress(self._progress, console))
+        failures = asyncio.create_task(self._show_failures(console, work))
         stop = asyncio.create_task(interrupts.stop.wait())
         stop.add_done_callback(lambda _: work.cancel())
         try:
             await interrupts.over(asyncio.wait_for(work, None))
         except* asyncio.CancelledError:
-            self._ended.append((Exit.UNKNOWN, f"{interrupts.first} ended the test early"))
+            self._ended.append((Exit.UNKNOWN, f"{interrupts.first or '-x'} ended the test early"))
         except* (PhaseError, PlaceError, OSError) as problems:
             self._ended.append((Exit.HARNESS, f"the harness failed: {problems.exceptions[0]}"))
         finally:
-            progress.cancel()
-            stop.cancel()
+            for task in (progress, failures, stop):
+                task.cancel()
+        if not (self._ended or findings.agenda.complete or findings.unusable):
+            self._ended.append((Exit.COVERAGE, "the time was up before the lock's requests had been recorded"))
+        for attempt in self._executor.cut_short() if self._executor and not interrupts.hurried else ():
+            findings.add(attempt, conclusive=attempt.case.name.startswith(f"{PREFIX}."))
+
+    def _progress(self) -> str:
+        return self._findings.agenda.progress() + f", {counted(self._failures, 'failure')}" * bool(self._failures)
+
+    async def _show_failures(self, console: Console, work: asyncio.Task[None]) -> None:
+        """Print each failure once it is confirmed. With `exit_first`, cancel `work` at one that is not tolerated."""
+        findings, shown = self._findings, set[str | None]()
+        known: object = set(), []
+        while True:
+            await asyncio.sleep(terminal.LIVE_INTERVAL_S)
+            confirmed = findings.confirmed_causes(), [one.name for one in findings.basics if one.confirmed]
+            if confirmed == known:
+                continue
+            known, agenda = confirmed, replace(findings.agenda, open={})
+            snapshot = replace(findings, log=[*findings.log], protocol={**findings.protocol}, agenda=agenda)
+            so_far = await asyncio.to_thread(self._summarize, snapshot)  # the cases' timing needs the event loop
+            for failure in so_far.failures:
+                if shown.isdisjoint(ids := {part.id for part in failure.parts}):
+                    terminal.show_confirmed(failure, so_far, console)
+                shown |= ids
+            self._failures = len(so_far.failures)
+            if self._exit_first and any(part.tolerated is None for part in so_far.parts):
+                work.cancel()
+                return
 
     async def _cases(self) -> None:
-        subject = self._subject
+        """Run the cases until they are done, or the time is up."""
+        async with _within(self._findings.agenda.spare_s), asyncio.TaskGroup() as group:
+            await self._server_cases(group, stopped := asyncio.Event())
+            stopped.set()
+
+    async def _server_cases(self, group: asyncio.TaskGroup, stopped: asyncio.Event) -> None:
+        """Run the cases of the shared server, and start the cluster cases in `group`."""
+        subject, findings, agenda = self._subject, self._findings, self._findings.agenda
         per_core = JOBS_PER_CORE if subject.forks else UNFORKED_JOBS_PER_CORE
         jobs = self._jobs or min(JOBS_MAX, per_core * len(os.sched_getaffinity(0)))
         # The server starts with one client, so an adapter that cannot start fails once instead of in every case.
         workload = replace(subject.base.workload, lease_ms=subject.spec.lease_ms)
         if first_grant_budget_s(subject.base):  # only a client can tell whether its node is ready
             workload = replace(workload, clients=subject.base.nodes)
+        # A local server's namespaces end with it, and would take the processes of other clusters along.
+        agenda.concurrent = subject.base.deployment is not None and self._jobs != 1
         async with (
             shared_launcher(fork=subject.forks),
             started(replace(subject.base, workload=workload), self._folder) as server,
         ):
             self._server = server
             case_directories.record_subject(subject.base, self._folder, server)
-            executor = Executor(subject, self._folder, server)
+            self._executor = executor = Executor(subject, self._folder, server)
             if subject.may_block and await executor.blocks():
                 subject = self._subject = replace(subject, cannot_try=True)
-            scheduler = Scheduler(subject, executor, self._findings, jobs)
-            await scheduler.run()
-        if self._findings.unusable is None:
-            await cluster_schedule.run(subject, executor, self._findings, scheduler.wants)
+            scheduler = Scheduler(subject, executor, findings, jobs)
+            turn = scheduler.tried if agenda.concurrent else stopped
+            group.create_task(
+                cluster_schedule.run(
+                    subject,
+                    executor,
+                    findings,
+                    scheduler.wants,
+                    jobs=self._jobs,
+                    turn=turn.wait,
+                    others_done=stopped.wait,
+                )
+            )
+            later = not agenda.concurrent and cluster_of(subject) is not None
+            async with _within(agenda.spare_s - min(agenda.spare_s / 2, CLUSTER_SHARE_S) if later else math.inf):
+                await scheduler.run()
+
+    def _summarize(self, findings: Findings) -> LockTestResult:
+        base = self._subject.base
+        own = ", ".join(base.node_names()) if base.system == systems.GENERIC else base.system
+        server, seconds = (self._server and self._server.serving) or own, time.monotonic() - self._began
+        return result_aggregation.summarize(
+            self._subject, findings, self._folder.path, server, seconds, self._ended, self._tolerance
+        )
 
     def write(self, scenario: Scenario) -> tuple[LockTestResult, Outcome]:
         findings, folder = self._findings, self._folder
-        base = self._subject.base
-        own = ", ".join(base.node_names()) if base.system == systems.GENERIC else base.system
-        server = (self._server and self._server.serving) or own
-        seconds = time.monotonic() - self._began
-        done = result_aggregation.summarize(
-            self._subject, findings, folder.path, server, seconds, self._ended, self._tolerance
-        )
+        done = self._summarize(findings)
         examples = {one.folder for one in (*done.parts, *done.unconfirmed)} | {one.folder for one in done.overlaps}
         for run in findings.runs:
             if failure_entries.relative(run.attempt, folder.path) in examples:
@@ -177,5 +254,17 @@ class _Test:
         failure = errors[0] if done.exit_code == Exit.HARNESS else None
         outcome = Outcome(scenario, folder, results, failure, self._interrupts.first)
         write_json(folder.results, outcome.to_dict())
-        write_text(folder.repro, dump(scenario))
+        write_text(folder.repro, dump_repro(scenario))
         return done, outcome
+
+
+@contextlib.asynccontextmanager
+async def _within(seconds: float) -> AsyncIterator[None]:
+    """Cancel the block after `seconds`, which may be infinite, and go on after it."""
+    timeout = asyncio.timeout(seconds if math.isfinite(seconds) else None)
+    try:
+        async with timeout:
+            yield
+    except TimeoutError:
+        if not timeout.expired():
+            raise

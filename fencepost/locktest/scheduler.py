@@ -13,6 +13,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
+import statistics
 from collections import Counter, defaultdict
 from collections.abc import Coroutine, Iterable, Sequence
 from dataclasses import replace
@@ -24,6 +26,7 @@ from checker.timeline import NANOSECONDS, Timeline
 from cluster.libraries.fork_launcher import shared_launcher
 from cluster.wire import log
 from fencepost.libraries.adapter_checks import CheckStatus
+from fencepost.locktest.admission import Slots
 from fencepost.locktest.case_executor import Attempt, Executor
 from fencepost.locktest.cases import (
     baseline_cases,
@@ -60,7 +63,15 @@ class Scheduler:
         self._executor = executor
         self._findings = findings
         self._selected = subject.spec.selects
-        self._slots = asyncio.Semaphore(jobs)
+        self._agenda = findings.agenda
+        self._agenda.estimates.append(self._left_s)
+        # With a time limit, any case may be the last.
+        self._slots = Slots(jobs, 1 if subject.spec.budget_ns is None else math.inf)
+        #: Set once the first traces have shown whether the lock works at all.
+        self.tried = asyncio.Event()
+        self._unfinished = 0
+        #: How long each finished case had its slot.
+        self._seconds: list[float] = []
         self._confirming: defaultdict[Cause, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._confirmations: Counter[Cause] = Counter()
         self._starved = self._unclear = 0
@@ -80,14 +91,24 @@ class Scheduler:
             self._traces = {one.name: self._start(one.traced(subject)) for one in baseline_cases.situations_of(subject)}
             if (reason := await self._unusable()) is not None:
                 self._findings.unusable = f"the lock does not work without faults: {reason}"
+            self.tried.set()
+            if reason is not None:
                 return
             if self._selected("try"):
                 self._findings.selected += 1
                 self._spawn(self._basics())
             self._start_all(untraced)
-            for situation in (situations := list(baseline_cases.situations_of(subject))):
-                self._spawn(self._enumerate(situation))
-            self._spawn(self._combine(situations))
+            situations = list(baseline_cases.situations_of(subject))
+            planning = (*map(self._enumerate, situations), self._combine(situations))
+            await asyncio.wait([self._group.create_task(work) for work in planning])
+            self._agenda.complete = True
+
+    def _left_s(self) -> float | None:
+        if not self._seconds:
+            return None if self._unfinished else 0
+        # The cases that are running are half done.
+        running = min(self._unfinished, self._slots.jobs)
+        return statistics.fmean(self._seconds[-running:]) * (self._unfinished - running / 2) / max(1, running)
 
     async def _unusable(self) -> str | None:
         """Return the reason if no case could show anything: a free lock is not granted, or a held one is. Else None."""
@@ -115,15 +136,21 @@ class Scheduler:
 
     def wants(self, _: Case) -> bool:
         """Return whether a case is still worth running after what has been found."""
-        return self._findings.contradiction is None
+        return self._findings.contradiction is None and self._findings.unusable is None
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
         self._group.create_task(work)
 
     def _start(self, case: Case) -> asyncio.Task[Run]:
-        self._findings.planned += 1
+        self._agenda.add(case)
+        self._unfinished += 1
         self._findings.selected += self._selected(case.name)
-        return self._group.create_task(self._run(case), name=case.name)
+        task = self._group.create_task(self._run(case), name=case.name)
+        task.add_done_callback(self._count_finished)
+        return task
+
+    def _count_finished(self, _: asyncio.Task[Run]) -> None:
+        self._unfinished -= 1
 
     def _start_all(self, cases: Iterable[Case]) -> None:
         for case in cases:
@@ -166,8 +193,11 @@ class Scheduler:
         return self._findings.add(await self._executor.run(case), confirms=confirms)
 
     async def _run(self, case: Case) -> Run:
-        async with self._slots, contextlib.nullcontext() if case.forks else shared_launcher(fork=False):
+        name, later = case.name, case.then
+        async with self._slots.turn(case.row), contextlib.nullcontext() if case.forks else shared_launcher(fork=False):
             run = await self._once(case)
+            self._agenda.close(name)
+            self._seconds += [run.attempt.seconds] * (name not in self._traces)
             while case.fallback is not None and run.attempt.unmet is not None:
                 run = await self._once(case := case.fallback)
             if self._needs_repeat(attempt := run.attempt):
@@ -176,6 +206,8 @@ class Scheduler:
                 crowded = state_of(attempt)[0] is State.UNKNOWN and starved(attempt)
                 async with self._executor.admission.quiet() if crowded else contextlib.nullcontext():
                     run = await self._once(case)
+        for one in later:  # `_start` lists those again that do run
+            self._agenda.drop(one)
         if run.causes:
             self._reruns[case.name] = self._group.create_task(self._settle(run, case))
         elif state_of(run.attempt)[0] is State.HELD:
@@ -229,7 +261,6 @@ class Scheduler:
                     return
 
         async def experiment() -> None:
-            self._findings.planned += 2
             holder = self._group.create_task(self._once(case := neighbour_cases.holder(self._subject)))
             self._spawn(disturb(holder))
             for cause in (await holder).causes:
@@ -245,7 +276,8 @@ class Scheduler:
             async with shared_launcher(fork=False):
                 findings.log.append(BasicRound(await self._executor.basics()))
         if findings.contradiction is not None:
-            findings.planned -= sum(task.cancel() for task in self._open)  # traces always finish
+            for task in self._open:  # traces always finish
+                task.cancel()
         elif any(one.wrong and not one.confirmed and is_safety(one.answer.claim) for one in findings.basics):
             await self._try_neighbours()
 

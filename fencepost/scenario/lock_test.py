@@ -10,7 +10,7 @@ from cluster.quantities import NS_PER_MS, format_duration
 from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, one_of
 
-FIELDS = ("thorough", "lease", "only", "fork")
+FIELDS = ("thorough", "lease", "only", "fork", "for")
 #: The scenario's fields that each case sets for itself.
 GENERATED = ("time_limit", "workload", "nemesis", "recovery", "coverage", "nodes")
 #: Short enough to wait for, and long enough for servers with a minimum, such as etcd.
@@ -18,6 +18,9 @@ LEASE_MS = 3_000
 #: The steps after a takeover must fit into one lease, and many cases wait for one to expire.
 LEASES_MS = range(2_000, 120_001)
 A_LEASE = "a lease from 2s to 2m"
+#: In less time a test only starts its server and records the lock's requests.
+BUDGET_NS_MIN = 30 * 10**9
+A_BUDGET = "at least 30s"
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,13 +28,14 @@ class LockTestSpec:
     """The options of `fencepost test`.
 
     `only` selects cases by substrings or glob patterns of their names. `fork` allows Python clients to be forks of one
-    process.
+    process. With `budget_ns`, the test leaves out the cases that do not fit into that time.
     """
 
     thorough: bool = False
     lease_ms: int = LEASE_MS
     only: tuple[str, ...] = ()
     fork: bool = True
+    budget_ns: int | None = None
 
     @property
     def usual_ns(self) -> int:
@@ -43,7 +47,8 @@ class LockTestSpec:
 
     def to_dict(self) -> dict[str, Any]:
         lease = format_duration(self.lease_ms * NS_PER_MS)
-        return {"thorough": self.thorough, "lease": lease, "only": list(self.only), "fork": self.fork}
+        budget = {} if self.budget_ns is None else {"for": format_duration(self.budget_ns)}
+        return {"thorough": self.thorough, "lease": lease, "only": list(self.only), "fork": self.fork, **budget}
 
 
 def read(item: Item) -> LockTestSpec:
@@ -55,7 +60,14 @@ def read(item: Item) -> LockTestSpec:
         fields.get("lease", _lease_ms, LEASE_MS),
         fields.get("only", lambda names: names.each("names of cases", value_parsers.text("part of a case's name")), ()),
         fields.get("fork", Item.boolean, True),
+        fields.get("for", _budget_ns, None),
     )
+
+
+def _budget_ns(item: Item) -> int:
+    if (budget_ns := value_parsers.duration_ns(item)) < BUDGET_NS_MIN:
+        raise InvalidValueError(item.found(), A_BUDGET)
+    return budget_ns
 
 
 def _lease_ms(item: Item) -> int:

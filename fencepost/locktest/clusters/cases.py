@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -10,9 +9,6 @@ from functools import partial
 from checker.claims import fencing
 from checker.claims.catalog import EXCLUSION
 from checker.claims.unexpected_exceptions import CLAIM as ERRORS
-from checker.faults.fault_scope import FOREVER, nanoseconds
-from checker.operations import Operation, refused
-from checker.timeline import NANOSECONDS
 from cluster import systems
 from cluster.places.base import Capability
 from cluster.places.networks import privileges
@@ -20,18 +16,18 @@ from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.case_scenario import EVERY_CLAIM, Case, Cause, Waiver
 from fencepost.locktest.cases.requirements import Evidence, Requirement
 from fencepost.locktest.cases.server_cases import CLUSTER_NODES, WALL_CLOCK, is_clustered
-from fencepost.locktest.clusters import faults, lock_states
+from fencepost.locktest.clusters import failovers, faults, lock_states
 from fencepost.locktest.clusters.faults import Aim, ClusterFault
-from fencepost.locktest.clusters.rounds import FAILOVER_S, ClusterScript, Placement, Round
+from fencepost.locktest.clusters.pace import Failover, Pace, Timing
+from fencepost.locktest.clusters.rounds import ClusterScript, Placement, Round
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces, with_nodes
 from fencepost.scenario import Scenario, fault_plan
 from nemesis import kinds
 from nemesis.spec import CLIENTS_WITH_LINKS
 
+#: The first part of every cluster case's name.
+PREFIX = "cluster"
 LEADER, FOLLOWER, PRIMARY, REPLICA = "leader", "follower", "primary", "replica"
-
-#: The shortest election that is told apart from a slow call.
-INTERRUPTED_NS = 300_000_000
 
 #: A lock that may be lost with a node may also lose a release, a token or what a holder is told. Whether that loss
 #: explains a second holder is for the checker to say.
@@ -81,7 +77,7 @@ class Planned:
     @property
     def name(self) -> str:
         return ".".join(
-            filter(None, ("cluster", self.fault.name, self.target, f"pass{self.repeat}" if self.repeat else None))
+            filter(None, (PREFIX, self.fault.name, self.target, f"pass{self.repeat}" if self.repeat else None))
         )
 
 
@@ -96,20 +92,10 @@ class ClusterCase:
     def placement(self, key: str | None) -> Placement | None:
         return _placement(self.script, key)
 
-    def interrupted(self, evidence: Evidence) -> bool:
-        """Return whether the fault interrupted the service of the other nodes, as the loss of a leader does."""
+    def failover(self, evidence: Evidence) -> Failover | None:
+        """Return what a run of the case showed about the loss of its target, if its fault takes a node away."""
         round = self.script.rounds[0]
-        return _interrupted(evidence.calls(round.served), evidence.calls(round.settled))
-
-    def failover_s(self, evidence: Evidence) -> float:
-        """Return how long the other nodes took to answer for the spare key and the held ones; infinite if they did not.
-
-        A held lock that gets no answer is left out if the spare key is served: a quorum of votes cannot always tell.
-        """
-        round = self.script.rounds[0]
-        asks = [key.id(lock_states.ASK_DURING) for key in round.keys]
-        served, *held = (_answer_s(evidence.calls(step)) for step in (round.served, *asks))
-        return max([served, *filter(math.isfinite, held)])
+        return failovers.observe(round, evidence) if round.fault.deposes and not round.aim.follows else None
 
 
 class Plan:
@@ -129,7 +115,7 @@ class Plan:
         targets = (self.roles or self.nodes)[: 1 if self._short else None]
         return [
             Planned(fault, target)
-            for fault in usable(sorted(wanted, key=lambda fault: fault.shifts_clock), self.base)
+            for fault in usable(wanted, self.base)
             for target in ([None] if fault.untargeted else targets)
         ]
 
@@ -138,16 +124,24 @@ class Plan:
         wanted = target or next(iter(self.roles), None)
         node = next((one for one in self.nodes if wanted in (one, roles.get(one))), self.nodes[0])
         replicas = [one for one in self.nodes if roles.get(one) == REPLICA and roles.get(node) == PRIMARY]
-        return faults.aim_at(node, self.nodes, replicas)
+        return faults.aim_at(node, self.nodes, replicas)._replace(follows=roles.get(node) == FOLLOWER)
 
     def _placements(self, fault: ClusterFault) -> list[Placement]:
-        raced = fault is faults.NONE and lock_states.RACED.applies(self.subject)
-        return [*self.placements, *[Placement(lock_states.RACED, inside=True)] * raced]
+        own = {faults.NONE: lock_states.RACED, faults.LONG_SPLIT: lock_states.HEALED}.get(fault)
+        usual = [one for one in self.placements if not fault.min_s or one.state in lock_states.LASTING]
+        return [*usual, Placement(own, inside=True)] if own is not None and own.applies(self.subject) else usual
 
-    def shared(self, planned: Planned, roles: Roles, failover_s: float = FAILOVER_S) -> ClusterCase:
+    def timing(self, fault: ClusterFault, pace: Pace | None, *, follows: bool = False) -> Timing:
+        # A shard's failover shows only in the calls that start with the fault.
+        blind = LEADER not in self.roles and not _is_sharded(self.base)
+        # Only a load balancer can reach a node that is cut off from its clients, and only a deployment has one.
+        blind &= fault.row != faults.CLIENTS_SPLIT or self.base.deployment is not None
+        return (pace or Pace()).timing(fault, spares_leader=follows, blind=blind)
+
+    def shared(self, planned: Planned, roles: Roles, pace: Pace | None = None) -> ClusterCase:
         """Return the case with all lock states, for a cluster whose nodes now have these `roles`."""
         fault, aim = planned.fault, self.aim(planned.target, roles)
-        script = ClusterScript(self.subject, self.base, FAILOVER_S if fault.min_s else failover_s)
+        script = ClusterScript(self.subject, self.base, self.timing(fault, pace, follows=aim.follows))
         requires = list(self._requirements(script.add_round(fault, aim, self._placements(fault)), roles.get(aim.node)))
         if planned.target in self.roles and roles.get(aim.node) != planned.target:
             requires.insert(0, lambda _: f"no node reported the role {planned.target}")
@@ -156,9 +150,12 @@ class Plan:
         if fault is not faults.NONE:  # `errors` judges calls before any fault, and this cluster has had some
             scenario = replace(scenario, checks=tuple(one for one in scenario.checks if one != ERRORS))
         # Losing a follower shows nothing about a failover.
-        essential = fault.fails_over and planned.target in self.roles[:1] and not self._waiver(fault).claims
+        essential = planned.target in self.roles[:1] and self.must_fail_over(fault)
         case = self._case(fault, title, script, scenario)
         return ClusterCase(replace(case, requires=tuple(requires), essential=essential), script, roles)
+
+    def must_fail_over(self, fault: ClusterFault) -> bool:
+        return fault.fails_over and not self._waiver(fault).claims
 
     def _waiver(self, fault: ClusterFault) -> Waiver:
         promises = self.subject.promises
@@ -170,7 +167,13 @@ class Plan:
         return Case(fault.row, title, scenario, waiver=self._waiver(fault), cause_of=partial(_cause, fault, script))
 
     def alone(
-        self, planned: Planned, placement: Placement | None, roles: Roles, copies: int = 1, order: Sequence[str] = ()
+        self,
+        planned: Planned,
+        placement: Placement | None,
+        roles: Roles,
+        copies: int = 1,
+        order: Sequence[str] = (),
+        pace: Pace | None = None,
     ) -> Case:
         """Return the case that repeats a failure on a fresh cluster, whose nodes start with these `roles`.
 
@@ -187,11 +190,11 @@ class Plan:
             aims, who = [self.aim(planned.target, roles)], f"the {planned.target}"
         else:
             aims, who = [self.aim(node, {}) for node in order or self.nodes], "each node in turn"
-        script = ClusterScript(self.subject, self.base)
+        script = ClusterScript(self.subject, self.base, self.timing(fault, pace))
         for aim in aims:
             script.add_round(fault, aim, placements)
         state = "locks are in use" if placement is None else placement.state.title
-        name = f"cluster.{fault.name}.{'all' if placement is None else placement.state.name}.alone"
+        name = f"{PREFIX}.{fault.name}.{'all' if placement is None else placement.state.name}.alone"
         return self._case(fault, f"{state}, and {fault.title.format(who)}", script, script.scenario(name))
 
     def orders(self, node: str, roles: Roles, fresh: Roles) -> list[list[str]]:
@@ -216,12 +219,12 @@ class Plan:
         if round.fault.before(round.aim):
             yield _still_lagging
         yield requirements.granted(held[0].id("own"), "the holder")
+        if round.fault.fails_over:
+            unreachable = round.fault.silences or round.fault.row == faults.CLIENTS_SPLIT
+            yield partial(failovers.unmet, round, _is_sharded(self.base) and role == PRIMARY and unreachable)
         if self.subject.blocks:
             yield requirements.blocked(held[0].id("rival"), "the competing client")
             return
-        if round.fault.fails_over:
-            asks = [key.id(lock_states.ASK_DURING) for key in held]
-            yield partial(_failed_over, asks, round.settled, _is_sharded(self.base) and role == PRIMARY)
         # The fault may rightly end a lock that its client must keep alive.
         ended = requirements.answered if self.subject.kept_alive else requirements.refused
         yield ended(held[0].id(lock_states.ASK_AFTER), "after the fault, the competing client")
@@ -247,33 +250,3 @@ def _still_lagging(evidence: Evidence) -> str | None:
     last = max((one.start for one in faults), default=0)
     early = any(one.healing is not None and one.healing < last for one in faults)
     return "the lagging node could catch up, because setting up the locks took too long" if early else None
-
-
-def _failed_over(asks: Sequence[str], settled: str, sharded: bool, evidence: Evidence) -> str | None:
-    """Require that other nodes answered for each held key during the fault, and for a shard, that it had such a key."""
-    fault = [one for one in evidence.timeline.faults if one.kind != kinds.CLIENT_KILL][-1:]
-    healing_ns = min((nanoseconds(one.healing_s) for one in fault if one.healing_s is not None), default=FOREVER)
-    calls = [evidence.calls(step) for step in asks]
-    for last in (each[-1] if each else None for each in calls):
-        answered = last is not None and (last.outcome == "ok" or refused(last))
-        if not answered or last is None or last.completion is None or last.completion.time > healing_ns:
-            return "the other nodes did not answer for a held lock while the fault lasted"
-    if sharded and not any(_interrupted(each, evidence.calls(settled)) for each in calls):
-        return "none of the held locks was on the target's shard"
-    return None
-
-
-def _interrupted(calls: Sequence[Operation], settled: Sequence[Operation]) -> bool:
-    """Return whether a step that began with the fault needed a retry, or took much longer than a `settled` one."""
-    usual_ns = min(map(_took_ns, settled), default=0)
-    return len(calls) > 1 or any(_took_ns(one) >= max(INTERRUPTED_NS, 3 * usual_ns) for one in calls)
-
-
-def _answer_s(calls: Sequence[Operation]) -> float:
-    """Return the seconds from a step's first acquire to its grant or refusal; infinite if it got neither."""
-    answers = (one.completion for one in calls if one.outcome == "ok" or refused(one))
-    return next(((one.time - calls[0].invoke.time) / NANOSECONDS for one in answers if one is not None), math.inf)
-
-
-def _took_ns(call: Operation) -> int:
-    return FOREVER if call.completion is None else call.completion.time - call.invoke.time

@@ -18,15 +18,16 @@ ISOLATED, PAUSED, SLOW, CLIENTS_SPLIT, PAIRS = "node isolated", "node paused", "
 JUMP_NS = 60 * 10**9
 #: Several retries and timer ticks fit into one round trip, but common election timeouts do not.
 DELAY_MS = 200
-#: Failure detectors commonly give up on a silent peer after 5 or 10 s.
-LONG_S = 12
+#: The slowest common failure detectors give up on a silent peer after a minute, and look only every 15 s.
+LONG_S = 90
 
 
 class Aim(NamedTuple):
     """Where a fault strikes.
 
     `others` are the remaining nodes, starting after `node`. `lagging` are those that may be made to miss its writes.
-    `clients` maps each client's name to its own node, and `inside` names the clients on the target's side.
+    `clients` maps each client's name to its own node, and `inside` names the clients on the target's side. `follows`
+    is set if the node is known not to lead.
     """
 
     node: str
@@ -34,6 +35,7 @@ class Aim(NamedTuple):
     lagging: tuple[str, ...]
     clients: tuple[tuple[str, str], ...] = ()
     inside: tuple[str, ...] = ()
+    follows: bool = False
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -69,11 +71,13 @@ class ClusterFault:
     throughout: Specs = lambda _: []
     #: Whether the target is lost to the other nodes, so that they must elect another leader if it leads.
     deposes: bool = False
-    #: Whether a pass shows nothing unless the other nodes served while the fault lasted.
+    #: Whether a pass shows nothing unless the other nodes took over while the fault lasted.
     fails_over: bool = False
+    #: Whether the target cannot answer any client, so that every reply comes from the other nodes.
+    silences: bool = False
     #: If not 0, no majority may be left, so the fault ends after this many seconds instead of waiting for service.
     for_s: float = 0
-    #: The least seconds that it lasts once the other nodes have served.
+    #: The least seconds that it lasts.
     min_s: float = 0
     #: Whether nodes restart from their data, which should then include a snapshot.
     restarts: bool = False
@@ -125,15 +129,18 @@ RESTART_MAJORITY = replace(
     specs=lambda aim: [FaultSpec(KILL, aim.nodes[: majority(len(aim.nodes))])],
     for_s=2,
 )
-ISOLATE = ClusterFault("isolate", ISOLATED, "{} is isolated", lambda aim: _cut(_links(aim, [aim.node])), deposes=True)
+ISOLATE = ClusterFault(
+    "isolate", ISOLATED, "{} is isolated", lambda aim: _cut(_links(aim, [aim.node])), deposes=True, fails_over=True
+)
 MUTE = replace(
     ISOLATE,
     name="cut-outbound",
     title="{} cannot send to the other nodes",
     specs=lambda aim: _cut((aim.node, other) for other in aim.others),
+    fails_over=False,
 )
 DEAF = replace(
-    ISOLATE,
+    MUTE,
     name="cut-inbound",
     title="{} cannot receive from the other nodes",
     specs=lambda aim: _cut((other, aim.node) for other in aim.others),
@@ -163,6 +170,7 @@ KILLED = ClusterFault(
     lambda aim: [FaultSpec(KILL, (aim.node,))],
     deposes=True,
     fails_over=True,
+    silences=True,
     restarts=True,
 )
 LAGGING = replace(
@@ -173,16 +181,25 @@ LAGGING = replace(
     # The kernel of a killed node would still deliver what it had sent.
     throughout=lambda aim: _cut(link for link in _links(aim, aim.lagging) if aim.node in link),
 )
-STOPPED = ClusterFault("pause", PAUSED, "{} is paused", lambda aim: [FaultSpec(PAUSE, (aim.node,))], deposes=True)
+STOPPED = ClusterFault(
+    "pause",
+    PAUSED,
+    "{} is paused",
+    lambda aim: [FaultSpec(PAUSE, (aim.node,))],
+    deposes=True,
+    fails_over=True,
+    silences=True,
+)
 SLOWED = ClusterFault(
     "slow", SLOW, "{} is slow", lambda aim: [FaultSpec(DELAY, (aim.node,), options=(("delay", (DELAY_MS, DELAY_MS)),))]
 )
 FORWARD, BACK = _jump("forward", JUMP_NS), _jump("back", -JUMP_NS)
 
-#: In the order in which they run. Clock jumps come last, because some servers distrust their clock long afterwards.
+#: In the order in which they take turns: the kill measures the failover, the long partition must not be the last to
+#: end, and then the most telling come first.
 FAULTS = (
-    *(NONE, RESTART_ALL, ISOLATE, SLOWED, KILLED, LAGGING, STOPPED, MUTE, DEAF, SPLIT, LONG_SPLIT, APART),
-    *(RESTART_MAJORITY, FORWARD, BACK),
+    *(NONE, KILLED, LONG_SPLIT, RESTART_ALL, ISOLATE, LAGGING, STOPPED, SPLIT, SLOWED, FORWARD, BACK, MUTE, DEAF),
+    *(APART, RESTART_MAJORITY),
 )
 #: What depends most on the client library, and on how it asks the server to replicate. Without the first, a bug that
 #: needs no fault would be blamed on one.

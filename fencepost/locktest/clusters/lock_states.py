@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from fencepost.locktest.clusters.rounds import FAILOVER_S, RECOVERY_S, ClusterScript, Key, LockState, Placement
+from fencepost.locktest.clusters.rounds import ClusterScript, Key, LockState, Placement
 from fencepost.locktest.lock_under_test import LockUnderTest
 from nemesis.step_signals import STARTED
 
@@ -26,7 +26,8 @@ def _held(key: Key) -> None:
         key.release(own, round.healed, at_s=1)
         key.release(rival, ())
         return
-    key.await_in_fault(key.ask_in_fault(ASK_DURING, key.witness), key.witness)
+    witness = round.lane_after_failover(key.witness)
+    key.await_in_fault(key.ask_in_fault(ASK_DURING, witness), witness)
     key.release(rival, ())
     asked = (key.ask(ASK_AFTER, key.rival, round.healed),)
     key.question(own, asked)
@@ -77,7 +78,7 @@ def _released_late(key: Key) -> None:
 def _contended(key: Key) -> None:
     round, script = key.round, key.round.script
     # Some libraries raise if the lease has ended, however often the release is retried.
-    retry_s = script.expiry_s if key.subject.promises.lease == "ends" else script.fault_s + RECOVERY_S
+    retry_s = script.expiry_s if key.subject.promises.lease == "ends" else script.fault_s + script.recovery_s
     for name, lane in (("holder", key.holder), ("rival", key.rival), ("witness", key.witness)):
         key.turns(name, lane, round.warm, 1000, hold_s=0.15, retry_s=retry_s, until=(round.over,))
 
@@ -100,6 +101,13 @@ def _gone(key: Key) -> None:
     key.release(waiter, round.healed)  # in case it was granted before the kill, which may be skipped
 
 
+def _healed(key: Key) -> None:
+    round = key.round
+    own = key.acquire("own", key.holder, (*round.healed, round.recovered), retry_s=key.recovery_s)
+    rival = key.ask("rival", key.rival, (own,))
+    key.release(own, (key.ask("witness", key.witness, (rival,)),))
+
+
 def _end(key: Key, *grants: str, after: Sequence[str] = ()) -> None:
     """Add the steps in which a third client asks for the lock after the fault, and its holder then releases it."""
     witness = key.ask("witness", key.witness, (*key.round.healed, *grants, *after))
@@ -117,10 +125,15 @@ def _expires(subject: LockUnderTest) -> bool:
 
 def _past_failover_s(script: ClusterScript) -> float:
     """Return a lease that just outlasts a failover. The run must wait for a lost grant's lease to end."""
-    return min(FAILOVER_S, script.fault_s)
+    return script.timing.failover_s
 
 
-HELD = LockState("held", "a lock is held", _held, lease_s=lambda script: script.fault_s + FAILOVER_S)
+def _past_recovery_s(script: ClusterScript) -> float:
+    """Return a lease that outlasts the failover, the rest of the fault and a restart."""
+    return script.timing.failover_s + script.expiry_s + 2 + script.timing.restart_s
+
+
+HELD = LockState("held", "a lock is held", _held, lease_s=_past_recovery_s)
 GRANTED = LockState("granted", "a lock is being granted", _granted, _can_refuse, lease_s=_past_failover_s)
 RENEWED = LockState("renewed", "a lock is renewed", _renewed, lambda lock: _expires(lock) and lock.can("renew"))
 EXPIRING = LockState("expiring", "a lock expires", _expiring, _expires)
@@ -137,9 +150,13 @@ GONE = LockState(
 CONTENDED = LockState("contended", "clients contend for a lock", _contended, symmetric=True)
 #: Only the case without a fault has it. If that case missed a race between nodes, the next fault would be blamed.
 RACED = LockState("raced", "clients ask for a free lock at the same moment", _raced, _can_refuse, symmetric=True)
+#: Only the long partition has it. Nodes that have given up on one another may stay apart after healing.
+HEALED = LockState("healed", "a lock is acquired after the fault", _healed, _can_refuse, symmetric=True)
 
 #: The simplest first: a failure is attributed to the first state that shows it.
-STATES = (HELD, GRANTED, RENEWED, EXPIRING, LATE, RELEASED, WAITED_FOR, GONE, RACED, CONTENDED)
+STATES = (HELD, GRANTED, RENEWED, EXPIRING, LATE, RELEASED, WAITED_FOR, GONE, HEALED, RACED, CONTENDED)
+#: The states that are still there when a long fault ends.
+LASTING = (HELD, RENEWED, CONTENDED)
 
 
 def placements(subject: LockUnderTest, *, short: bool = False, sharded: bool = False) -> list[Placement]:
@@ -148,7 +165,7 @@ def placements(subject: LockUnderTest, *, short: bool = False, sharded: bool = F
     Without threads each key takes three processes, and a semaphore's takes a caller per permit, so those get fewer.
     So does a `short` test.
     """
-    states = [state for state in STATES if state.applies(subject) and state is not RACED]
+    states = [state for state in STATES if state.applies(subject) and state not in (RACED, HEALED)]
     threads = "thread" in subject.adapter.usages()
     if subject.promises.permits > 1 or (short and not threads):
         states = [state for state in states if state in (HELD, GRANTED)]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from dataclasses import replace
 
 from fencepost.locktest.clusters import faults
 from fencepost.locktest.clusters.cases import Plan, usable
@@ -15,6 +16,8 @@ ROUNDS = 5
 OMITTED = 0.4
 #: Up to this many nodes get a fault in turn, so that it usually hits the leader.
 TURNS_MAX = 3
+#: A search gains more from many faults than from a long one. This is past failure detectors of 5 or 10 s.
+LONG_S = 12
 
 
 def draw(plan: Plan, seed: int) -> Scenario:
@@ -24,6 +27,7 @@ def draw(plan: Plan, seed: int) -> Scenario:
     """
     draws = random.Random(f"{seed}/cluster")
     singles, pairs = (usable(group, plan.base) for group in (faults.FAULTS[1:], list(faults.pairs())))
+    singles = [replace(one, min_s=min(one.min_s, LONG_S)) for one in singles]
     if adapters.wall_clock_limit(plan.base) is not None:  # a jump would only leave the run without a verdict
         singles, pairs = ([one for one in group if not one.shifts_clock] for group in (singles, pairs))
     script, fault = ClusterScript(plan.subject, plan.base), singles[seed % len(singles)]

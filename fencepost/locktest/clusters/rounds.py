@@ -4,10 +4,12 @@ A round has five stages. Each waits for the one before it, so the round adapts t
 
 1. Every caller acquires and releases its key, retrying until the cluster serves it.
 2. The locks are brought into their states.
-3. The fault starts. It lasts until a client of another node has been served and a lease has passed since then, and
-   until the steps that a state marks as `awaited` have finished.
+3. The fault starts. It lasts until another node leads, if the service reports that, until a client of another node
+   has then been served and a lease has passed, and until the steps that a state marks as `awaited` have finished.
 4. The fault is healed.
 5. The states ask for one holder too many, and release their grants. The run's final phase follows the last round.
+
+Every limit and every long lease comes from the script's `Timing`.
 
 A *seat* is a client's number modulo the number of seats, and determines its node. Each caller has its own *lane*, so
 that a blocked call holds up no other: a thread with its own adapter object or, without threads, a process.
@@ -24,18 +26,16 @@ from typing import Any, NamedTuple
 from checker.bounds import CALL_S
 from cluster import systems
 from cluster.systems.base import client_nodes
-from fencepost.locktest.clusters.faults import LONG_SPLIT, SPLIT, Aim, ClusterFault
+from fencepost.locktest.clusters.faults import CLIENTS_SPLIT, Aim, ClusterFault
+from fencepost.locktest.clusters.pace import Timing
 from fencepost.locktest.lock_under_test import LockUnderTest
-from fencepost.scenario import Scenario
+from fencepost.scenario import Scenario, fault_plan
 from nemesis.faults.clients import client_name
 from nemesis.kinds import CLIENT_KILL
 from nemesis.spec import FaultSpec
-from nemesis.step_signals import HEALED, STARTED
+from nemesis.step_signals import HEALED, REPLACED, STARTED
 from workloads.spec import ANSWER, Step
 
-#: How long a fault waits at most for the other nodes to serve, and how long a healed cluster may take. MongoDB's
-#: default election timeout is 10 s.
-FAILOVER_S, RECOVERY_S = 15, 30
 #: Each turn is two writes. That is enough for a service that is configured to take a snapshot every 100.
 SNAPSHOT_TURNS = 60
 #: The writes stop after this long if a node is cut off meanwhile, which may make each wait for a timeout.
@@ -75,13 +75,16 @@ class LockState:
 class ClusterScript:
     """The steps and faults of a scenario with one or more rounds.
 
-    `base` has the cluster's fields. A fault waits `failover_s` seconds for the other nodes to serve.
+    `base` has the cluster's fields.
     """
 
-    def __init__(self, subject: LockUnderTest, base: Scenario, failover_s: float = FAILOVER_S) -> None:
+    def __init__(self, subject: LockUnderTest, base: Scenario, timing: Timing | None = None) -> None:
         self.subject = subject
         self.base = base
-        self.failover_s = failover_s
+        self.timing = timing or Timing()
+        self.recovery_s = self.timing.recovery_s
+        #: Whether the service reports a leader, and no other roles.
+        self.probed = fault_plan.has_leader(base) and not fault_plan.roles(base)
         self.steps: list[Step] = []
         self.faults: list[FaultSpec] = []
         self.rounds: list[Round] = []
@@ -92,7 +95,7 @@ class ClusterScript:
         self.seats = [*nodes] * math.ceil(ROLES / len(nodes))
         self.expiry_s = subject.expiry_s(subject.lease_s)
         #: The most that one round's fault lasts.
-        self.fault_s = failover_s + self.expiry_s + 2
+        self.fault_s = self.timing.patience_s + self.expiry_s + 2
 
     def add_round(self, fault: ClusterFault, aim: Aim, placements: Sequence[Placement], delay_s: float = 0) -> Round:
         """Add a round after the previous one. Its fault starts `delay_s` seconds after the locks are set up."""
@@ -115,12 +118,18 @@ class ClusterScript:
             clients=self.clients,
             keys=len(self.keys),
             lease_ms=self.subject.spec.lease_ms,
-            timeout_ms=round((self.fault_s + RECOVERY_S + CALL_S) * 1000),
+            timeout_ms=round((self.fault_s + self.recovery_s + CALL_S) * 1000),
             steps=tuple(self.steps),
             wire=False,
         )
-        limit_s = len(self.rounds) * (self.fault_s + 3 * RECOVERY_S)
-        return replace(self.base, name=name, workload=workload, nemesis=tuple(self.faults), time_limit_ns=_ns(limit_s))
+        return replace(
+            self.base,
+            name=name,
+            workload=workload,
+            nemesis=tuple(self.faults),
+            time_limit_ns=_ns(len(self.rounds) * (self.fault_s + 3 * self.recovery_s)),
+            recovery_ns=max(self.base.recovery_ns, _ns(self.recovery_s)),
+        )
 
 
 class Round:
@@ -136,7 +145,7 @@ class Round:
         seats = script.seats
         self.seat = seats.index(aim.node) if aim.node in seats else 0
         self._lost = {seat for seat, node in enumerate(seats) if node == aim.node and fault.deposes}
-        self._lost |= {self.seat} if fault in (SPLIT, LONG_SPLIT) else set()
+        self._lost |= {self.seat} if fault.row == CLIENTS_SPLIT and fault.deposes else set()
         #: The signals that the fault waits for before it starts, and before it ends.
         self.prepared: list[str] = []
         self.awaited: list[str] = []
@@ -144,11 +153,20 @@ class Round:
         self.warm: tuple[str, ...] = ()
         self.struck: tuple[str, ...] = ()
         self.over = f"over{self.suffix}{STARTED}"
+        #: The signals that each end the fault: the second if an awaited step takes as long as another failover.
+        self._endings = self.over, f"overdue{self.suffix}{STARTED}"
         self.healed: tuple[str, ...] = ()
         #: The step in which the target's client is served after the fault. A release that still fails then is given up.
         self.recovered = f"recovered{self.suffix}"
         #: The step in which a client of another node is first served after the fault has started.
         self.served = f"served{self.suffix}"
+        #: Whether the fault waits for another node to lead. If not, it doubts the replies of its first seconds.
+        self.awaits_leader = fault.deposes and script.probed and not aim.follows
+        self.doubt_s = script.timing.doubt_s if fault.deposes and not script.probed else 0
+        #: Signals: `doubt_s` after them, a reply comes from the other nodes.
+        self.replaced: tuple[str, ...] = ()
+        #: The step in which that client is served then, unless `served` shows it already.
+        self.served_again = f"served-again{self.suffix}"
         #: The same client's next step, a lease later.
         self.settled = f"lease-passed{self.suffix}"
         self.fault_ids = [f"fault{'-b' * place}{self.suffix}" for place in range(len(fault.specs(self._aimed(ROLES))))]
@@ -163,6 +181,15 @@ class Round:
             return Lane(seats)
         self._lanes[seat := (self.seat + offset) % seats] += 1
         return Lane(seat, self._lanes[seat] - 1)
+
+    def lane_after_failover(self, usual: Lane) -> Lane:
+        """Return the lane of a caller that the other nodes can serve, which is the `usual` one if that will do.
+
+        A call that has no timeout may hang on a connection to the old leader, so a new thread asks the new leader.
+        """
+        if self.can_be_served(usual) and not (self.awaits_leader and "thread" in self.script.subject.adapter.usages()):
+            return usual
+        return self.lane(usual.client - self.seat if self.can_be_served(usual) else 1)
 
     def can_be_served(self, lane: Lane) -> bool:
         return lane.client % len(self.script.seats) not in self._lost
@@ -183,21 +210,24 @@ class Round:
         early = []
         for name, specs, until in (
             ("lag", fault.before, tuple(self.fault_ids[-1:])),
-            ("cut", fault.throughout, (self.over,)),
+            ("cut", fault.throughout, self._endings),
         ):
             for spec in specs(self.aim):
-                lasts_ns = _ns(RECOVERY_S + script.fault_s)
+                lasts_ns = _ns(script.recovery_s + script.fault_s)
                 early.append(id := name + self.suffix)
                 script.faults.append(replace(spec, id=id, after=self.warm, until=until, for_ns=lasts_ns, at_ns=0))
                 self.warm = (id,)
         if fault.restarts:
             timer = Key(self, None, 1) if early else None
             until = () if timer is None else (timer.turns("timer", timer.rival, self.warm, at_s=LAG_S) + STARTED,)
-            writes = spare.turns("writes", spare.rival, self.warm, SNAPSHOT_TURNS, retry_s=RECOVERY_S, until=until)
+            writes = spare.turns(
+                "writes", spare.rival, self.warm, SNAPSHOT_TURNS, retry_s=script.recovery_s, until=until
+            )
             self.warm = (writes,)
         begin = f"begin{self.suffix}"
         # A leader that has lost its majority may step down sooner than a partition can be verified.
         self.struck = tuple(id + STARTED for id in self.fault_ids[-1:]) or (begin,)
+        self.replaced = (self.fault_ids[-1] + REPLACED,) if self.awaits_leader else self.struck
         self.healed = (self.over, *(id + HEALED for id in (*early, *self.fault_ids)))
         for key in self.keys:
             assert key.placement is not None
@@ -206,19 +236,33 @@ class Round:
         prepared = tuple(self.prepared) or self.warm
         if not self.fault_ids:
             spare.turns("begin", spare.rival, prepared)
-        spare.turns("served", spare.rival, self.struck, retry_s=RECOVERY_S if fault.for_s else script.failover_s)
-        wait_s = max(script.expiry_s + MARGIN_S, fault.min_s)
-        waited = spare.turns("lease-passed", spare.rival, (self.served,), at_s=wait_s)
-        last = spare.turns("over", spare.rival, (waited, *self.awaited))
-        spare.turns("recovered", self.lane(0), (*self.healed, last), retry_s=RECOVERY_S)
+        last, inside = self._outlast(spare), self.lane(0)
+        overdue_s = script.timing.failover_s + script.expiry_s
+        spare.turns("overdue", inside, (self.settled,), at_s=overdue_s, until=(self.over,))
+        spare.turns("recovered", inside, (*self.healed, last), retry_s=script.recovery_s)
         self._strike(prepared, delay_s)
+
+    def _outlast(self, spare: Key) -> str:
+        """Add the steps that decide how long the fault lasts, and return the one whose start ends it."""
+        script, lane = self.script, spare.rival
+        patience_s = script.recovery_s if self.fault.for_s else script.timing.patience_s
+        served = spare.turns("served", lane, self.struck, retry_s=patience_s)
+        if self.awaits_leader:
+            lane = self.lane_after_failover(lane)
+            served = spare.turns("served-again", lane, self.replaced, retry_s=patience_s)
+        elif self.doubt_s:
+            spare.turns("served-again", lane, self.replaced, at_s=self.doubt_s, retry_s=patience_s - self.doubt_s)
+        waited = spare.turns("lease-passed", lane, (served,), at_s=script.expiry_s + MARGIN_S)
+        if self.fault.min_s:
+            waited = spare.turns("long", lane, self.struck, at_s=self.fault.min_s)
+        return spare.turns("over", lane, (waited, *self.awaited))
 
     def _strike(self, after: tuple[str, ...], delay_s: float) -> None:
         script = self.script
         for id, spec in zip(self.fault_ids, self.fault.specs(self._aimed(script.clients)), strict=True):
             lasts_ns = _ns(self.fault.for_s or script.fault_s)
             script.faults.append(
-                replace(spec, id=id, after=after, at_ns=_ns(delay_s), until=(self.over,), for_ns=lasts_ns)
+                replace(spec, id=id, after=after, at_ns=_ns(delay_s), until=self._endings, for_ns=lasts_ns)
             )
             after, delay_s = (id,), 0
 
@@ -235,7 +279,7 @@ class Key:
 
     def __init__(self, round: Round, placement: Placement | None, copy: int) -> None:
         self.round, self.placement = round, placement
-        self.subject = round.script.subject
+        self.subject, self.recovery_s = round.script.subject, round.script.recovery_s
         self.name = round.script.new_key(placement)
         #: A delay that differs between keys, so that their pollers meet an expiry at different moments.
         self.phase_s = len(round.script.keys) * 0.618 % 1
@@ -255,9 +299,9 @@ class Key:
     def warm_up(self, after: tuple[str, ...]) -> str:
         """Add a turn for each caller, and take all but one permit of a semaphore."""
         for number, lane in enumerate(dict.fromkeys((self.holder, self.rival, self.witness)), 1):
-            after = (self.turns(f"warm-up{number}", lane, after, retry_s=RECOVERY_S),)
+            after = (self.turns(f"warm-up{number}", lane, after, retry_s=self.recovery_s),)
         for number in range(1, self.subject.promises.permits if self.placement else 1):
-            after = (self.acquire(f"permit{number}", self.round.lane(2), after, retry_s=RECOVERY_S),)
+            after = (self.acquire(f"permit{number}", self.round.lane(2), after, retry_s=self.recovery_s),)
             self._fillers += after
         return after[0]
 
@@ -312,7 +356,7 @@ class Key:
 
     def set_up(self) -> str:
         """Add the step in which the holder acquires the lock before the fault."""
-        id = self.acquire("own", self.holder, self.round.warm, retry_s=RECOVERY_S)
+        id = self.acquire("own", self.holder, self.round.warm, retry_s=self.recovery_s)
         self.round.prepared.append(id)
         return id
 
@@ -323,12 +367,12 @@ class Key:
 
     def ask(self, name: str, lane: Lane, after: Sequence[str]) -> str:
         """Add a step that tries to acquire the lock until it gets an answer, and releases it if it was granted."""
-        return self.turns(name, lane, after, retry_s=RECOVERY_S, until=(ANSWER,))
+        return self.turns(name, lane, after, retry_s=self.recovery_s, until=(ANSWER,))
 
     def ask_in_fault(self, name: str, lane: Lane) -> str:
-        """Add such a step that starts with the fault, and gives up when the fault ends."""
-        round = self.round
-        return self.turns(name, lane, round.struck, retry_s=round.script.fault_s, until=(ANSWER, round.over))
+        """Add such a step that starts once only the other nodes can answer, and gives up when the fault ends."""
+        round, until = self.round, (ANSWER, self.round.over)
+        return self.turns(name, lane, round.replaced, at_s=round.doubt_s, retry_s=round.script.fault_s, until=until)
 
     def await_in_fault(self, step: str, lane: Lane) -> None:
         """Keep the fault in effect until the step has finished, unless the fault takes its client's node away."""
@@ -336,7 +380,7 @@ class Key:
             self.round.awaited.append(step)
 
     def keep_renewing(self, grant: str) -> str:
-        retry_ns = _ns(self.round.script.fault_s + RECOVERY_S)
+        retry_ns = _ns(self.round.script.fault_s + self.recovery_s)
         lane, lease, until = self._grants[grant], self._terms()[:1], (self.round.over,)
         return self._add("renew", lane, "renew", (), value=lease, grant=grant, retry_ns=retry_ns, until=until)
 
@@ -348,7 +392,7 @@ class Key:
 
     def release(self, grant: str, after: Sequence[str], *, at_s: float = 0) -> str:
         name = f"release-{grant.removeprefix(self._prefix).removesuffix(self.round.suffix)}"
-        retry_ns = _ns(self.round.script.fault_s + RECOVERY_S)
+        retry_ns = _ns(self.round.script.fault_s + self.recovery_s)
         until = (self.round.recovered,)
         return self._add(name, self._grants[grant], "release", after, at_s, grant=grant, retry_ns=retry_ns, until=until)
 

@@ -1,202 +1,345 @@
-"""Runs the cluster cases in turn on one cluster, and confirms each failure alone on a fresh one.
+"""Runs the cluster cases on as many clusters as the machine has room for, and confirms each failure on a fresh one.
 
-- Only one cluster runs at a time, after the test's other cases. Their many clients would starve its nodes, and a
-  Compose project with fixed addresses cannot run twice.
-- A violation or an unclear result may mean that the cluster's state is damaged, so the next case gets a new cluster.
+- Each cluster has a *lane*: a task that takes the next case from the `CaseQueue` until none is left. `Capacity` decides
+  how many lanes there are. If a further cluster does not start, as with fixed addresses, there stay fewer.
+- A violation or an unclear result may mean that the cluster's state is damaged, so the lane's next case gets a new one.
+- Each case is sized by the `Pace` that the earlier ones have measured, and is repeated if it turns out too short.
 - Too many holders, or another safety violation, is a failure even if no fresh cluster repeats it: the history is proof,
   and many bugs of a cluster are races. It stays in doubt if an earlier case had too many holders only with forks.
 - If the leader is unknown, each node gets its turn. The leader can evade that by moving, which shows: no turn
   interrupted the other nodes. If half of the faults did interrupt them, there is a leader, and the rest are repeated.
-- Some faults stop a correct service for as long as they last. Once isolation and kills have shown how fast the service
-  fails over, later faults wait only twice as long. A case that then lacks evidence is repeated with the full wait.
+- With a time limit, a case that cannot finish is not started. Nor are its fault's lesser targets.
 """
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import itertools
+import logging
 import math
+import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import replace
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field, replace
 
-from checker.claims import fencing
 from checker.claims.catalog import EXCLUSION
 from cluster.errors import PlaceError
+from cluster.plurals import counted
+from cluster.wire import log
 from fencepost.locktest.case_executor import Executor
-from fencepost.locktest.cases.case_scenario import Case, Cause
+from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.cases.requirements import Evidence
-from fencepost.locktest.clusters import faults, lock_states, worker
-from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned, Roles, cluster_of
+from fencepost.locktest.clusters import faults, worker
+from fencepost.locktest.clusters.capacity import Capacity, Machine
+from fencepost.locktest.clusters.case_queue import CaseQueue
+from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned, cluster_of
+from fencepost.locktest.clusters.confirmations import Confirmations
 from fencepost.locktest.clusters.faults import ClusterFault
-from fencepost.locktest.clusters.rounds import FAILOVER_S, Placement
+from fencepost.locktest.clusters.pace import Failover, Pace
 from fencepost.locktest.guarantee_states import state_of
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import State
 from fencepost.locktest.run_log import Findings, Run
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
+from nemesis.faults.clients import client_name
 
-#: Runs to confirm one cause, over all the cases that show it.
-CONFIRMATIONS_MAX = 6
 #: If more cases than this have no clear result, repeating them is unlikely to help.
-REPEATS_MAX = 4
+REPEATS_MAX = 8
+#: How often one case runs at most: unsized, sized, and once more if that was unclear.
+RUNS_MAX = 3
 #: How often a fault goes through the nodes to hit the leader. Of three nodes, the leader evades one pass in six.
 PASSES_MAX = 3
-#: A race that one key misses is repeated on this many.
-RACE_COPIES = 4
-#: The shortest wait for a failover. Elections have random timeouts, and can need several rounds.
-FAILOVER_S_MIN = 5
+#: How often the machine is checked for room.
+POLL_S = 1.0
+
+Wait = Callable[[], Awaitable[object]]
+
+logger = logging.getLogger(__name__)
 
 
-async def run(subject: LockUnderTest, executor: Executor, findings: Findings, wanted: Callable[[Case], bool]) -> None:
-    """Run the lock's cluster cases, if it has any, and add their results to `findings`."""
+async def _at_once() -> None:
+    pass
+
+
+async def run(
+    subject: LockUnderTest,
+    executor: Executor,
+    findings: Findings,
+    wanted: Callable[[Case], bool],
+    *,
+    jobs: int | None = None,
+    turn: Wait = _at_once,
+    others_done: Wait = _at_once,
+) -> None:
+    """List the lock's cluster cases, if it has any, run them once `turn` returns, and add their runs to `findings`.
+
+    At most `jobs` run at once. `others_done` returns once the server of the test's other cases has stopped.
+    """
     if (base := cluster_of(subject)) is not None:
-        await _Schedule(Plan(subject, base), executor, findings, wanted).run()
+        schedule = _Schedule(Plan(subject, base), executor, findings, wanted, Capacity(Machine(), jobs))
+        await turn()
+        await schedule.run(others_done)
+
+
+@dataclass(slots=True, eq=False)
+class _Lane:
+    """A place for one cluster at a time, and what that cluster has been through."""
+
+    stack: contextlib.AsyncExitStack = field(default_factory=contextlib.AsyncExitStack)
+    cluster: worker.Worker | None = None
+    booting: bool = True
+    #: The nodes that faults have taken from it, the latest last.
+    lost: list[str] = field(default_factory=list)
+    used: bool = False
+    skewed: bool = False
+    #: When its current work is expected to end.
+    busy_until_s: float = 0
+
+    async def discard(self) -> None:
+        self.cluster, self.booting, self.lost, self.used, self.skewed = None, True, [], False, False
+        await self.stack.aclose()
 
 
 class _Schedule:
-    def __init__(self, plan: Plan, executor: Executor, findings: Findings, wanted: Callable[[Case], bool]) -> None:
+    def __init__(
+        self, plan: Plan, executor: Executor, findings: Findings, wanted: Callable[[Case], bool], capacity: Capacity
+    ) -> None:
         self._plan, self._executor, self._findings, self._wanted = plan, executor, findings, wanted
+        self._capacity, self._pace, self._agenda = capacity, Pace(), findings.agenda
         selected = (one for one in plan.planned() if plan.subject.spec.selects(one.name))
         self._selected = {one: plan.shared(one, {}).case for one in selected}
-        self._stack = contextlib.AsyncExitStack()
-        self._cluster: worker.Worker | None = None
+        self._queue = CaseQueue(self._selected)
+        self._confirmations = Confirmations(plan, executor, findings, self._pace)
+        self._lanes: list[_Lane] = []
         self._numbers = itertools.count(1)
-        self._first_roles: Roles = {}
-        self._violated: set[ClusterFault] = set()
-        self._interrupting: set[ClusterFault] = set()
-        #: The seconds that the other nodes took to serve, by case.
-        self._failovers: dict[Planned, float] = {}
+        self._failovers: dict[Planned, Failover] = {}
+        self._runs: Counter[Planned] = Counter()
         self._repeats = 0
-        #: The faults whose case lacked evidence again when it was repeated.
+        self._violated: set[ClusterFault] = set()
+        #: The faults that have been given further passes, and those that lacked evidence again in a repeat.
+        self._extended: set[ClusterFault] = set()
         self._unexercised: set[ClusterFault] = set()
-        self._confirmations: Counter[Cause] = Counter()
-        doubted = (one for one in findings.by_cause() if not findings.is_confirmed(one))
-        self._distrusts_forks = plan.subject.forks and any(one.claim in EXCLUSION for one in doubted)
-
-    async def run(self) -> None:
-        findings = self._findings
-        findings.planned += len(self._selected)
+        #: Why the only cluster did not start.
+        self._failure: str | None = None
         findings.selected += len(self._selected)
-        async with self._stack:
-            for planned, case in self._selected.items():
-                if not self._wanted(case):
-                    findings.planned -= 1
-                elif not await self._run(planned):
-                    return
-            passes = range(2, PASSES_MAX + 1) if self._has_unknown_leader() else ()
-            for number, (planned, case) in itertools.product(passes, self._selected.items()):
-                missed = planned.fault.deposes and planned.fault not in self._interrupting | self._violated
-                if missed and planned.target is not None and self._wanted(case):
-                    findings.planned += 1
-                    if not await self._run(replace(planned, repeat=number)):
-                        return
+        for case in self._selected.values():
+            self._agenda.add(case)
+        self._agenda.estimates.append(self._left_s)
 
-    def _has_unknown_leader(self) -> bool:
-        """Return whether the service seems to have a leader that it does not report.
+    async def run(self, others_done: Wait) -> None:
+        self._pace.direct = all(map(_uses_own_nodes, self._findings.runs))
+        try:
+            await self._run_lanes()
+            # The other cases' server may have had its addresses, or its memory.
+            if self._failure is not None and self._agenda.concurrent:
+                self._failure = None
+                await others_done()
+                await self._run_lanes()
+        finally:
+            self._findings.notes.extend(self._pace.notes(self._plan.subject))
+        if (failure := self._failure) is not None:
+
+            async def record(scenario: Scenario, folder: RunFolder) -> str:  # noqa: ARG001
+                return f"the cluster did not start: {failure}"
+
+            planned = next(iter(self._queue))
+            self._findings.add(await self._executor.run(self._plan.shared(planned, {}).case, record))
+            for planned in self._queue:
+                self._agenda.close(planned.name)
+
+    async def _run_lanes(self) -> None:
+        async with asyncio.TaskGroup() as group:
+            tasks: set[asyncio.Task[None]] = set()
+            while True:
+                self._drop_unwanted()
+                if self._needs_lane():
+                    self._lanes.append(lane := _Lane())
+                    tasks.add(group.create_task(self._work(lane)))
+                if not tasks:
+                    return
+                _, tasks = await asyncio.wait(tasks, timeout=POLL_S, return_when=asyncio.FIRST_COMPLETED)
+
+    def _drop_unwanted(self) -> None:
+        for planned in self._queue.drop(lambda one: not self._wanted(self._selected[replace(one, repeat=0)])):
+            self._agenda.close(planned.name)
+        boot_s = 0 if self._lanes else self._pace.boot_s
+        late = {one.fault for one in self._queue if self._seconds(one) + boot_s > self._agenda.spare_s}
+        self._queue.drop(lambda one: one.fault in late)
+
+    def _needs_lane(self) -> bool:
+        """Return whether another cluster has room, and would have started before the others have done its work."""
+        lanes, ready, booting = self._lanes, self._queue.ready(), sum(one.booting for one in self._lanes)
+        if not ready or self._failure is not None or booting >= self._capacity.boots_max:
+            return False
+        waits_s = [max(0, one.busy_until_s - time.monotonic()) for one in lanes]
+        work_s = sum(waits_s) + sum(map(self._seconds, ready[:-1]))
+        useful = not lanes or self._pace.boot_s < min(work_s / len(lanes), self._agenda.spare_s - self._pace.case_s)
+        return useful and self._capacity.has_room(len(lanes), booting)
+
+    def _seconds(self, planned: Planned) -> float:
+        """Return how long a case is expected to take."""
+        roles = self._plan.roles
+        hits = 1 if planned.target in (None, *roles[:1]) else 0 if roles else 1 / 2
+        return self._pace.expected_s(planned.fault, leader_odds=hits)
+
+    def _left_s(self) -> float:
+        now, waiting = time.monotonic(), [self._seconds(one) for one in self._queue]
+        busy = [max(0, lane.busy_until_s - now) for lane in self._lanes]
+        lanes = max(len(self._lanes), self._capacity.expected)
+        return max([(sum(waiting) + sum(busy)) / lanes, *waiting, *busy])
+
+    async def _work(self, lane: _Lane) -> None:
+        try:
+            while not self._capacity.is_exceeded(len(self._lanes)):
+                self._drop_unwanted()
+                measuring = self._pace.failover_s is None and any(
+                    one.fault is faults.KILLED for one in self._queue.running
+                )
+                if (planned := self._queue.take(lane.lost, skewed=lane.skewed, measuring=measuring)) is None:
+                    return
+                try:
+                    built, run = await self._attempt(planned, lane)
+                except PlaceError as problem:
+                    self._queue.put_back(planned, keeps_turn=True)
+                    self._give_up_lane(problem)
+                    return
+                self._queue.running.remove(planned)
+                self._follow_up(planned, built, run)
+                if run.causes and self._wanted(built.case):
+                    await lane.discard()
+                    lane.booting = False
+                    lane.busy_until_s = time.monotonic() + self._pace.boot_s + self._seconds(planned)
+                    await self._confirmations.confirm(planned, built, run)
+                elif _may_have_damaged(planned.fault, run):
+                    await lane.discard()
+        finally:
+            self._lanes.remove(lane)
+            await lane.discard()
+
+    def _give_up_lane(self, problem: PlaceError) -> None:
+        if (others := len(self._lanes) - 1) == 0:
+            self._failure = str(problem)
+        elif others < self._capacity.limit:
+            self._capacity.limit = others
+            reason = str(problem).partition("\n")[0]
+            self._findings.notes.append(f"a cluster did not start beside {counted(others, 'other')}: {reason}")
+
+    async def _attempt(self, planned: Planned, lane: _Lane) -> tuple[ClusterCase, Run]:
+        """Run a case on the lane's cluster, starting one if there is none. Raises PlaceError if that fails."""
+        fault, pace = planned.fault, self._pace
+        if (lane.skewed and not fault.shifts_clock) or (lane.used and fault is faults.NONE):
+            await lane.discard()
+        lane.busy_until_s = time.monotonic() + self._seconds(planned) + pace.boot_s * (lane.cluster is None)
+        cluster = lane.cluster or await self._start(lane)
+        roles = await cluster.roles()
+        self._confirmations.fresh_roles = self._confirmations.fresh_roles or roles
+        built = self._plan.shared(planned, roles, pace)
+        attempt = await self._executor.run(built.case, cluster.record)
+        lane.used |= fault is not faults.NONE
+        lane.skewed |= fault.shifts_clock
+        lane.lost += [built.script.rounds[0].aim.node] * fault.deposes
+        failover = None
+        if attempt.history is not None and attempt.outcome.results is not None:
+            failover = built.failover(Evidence(attempt.history, attempt.outcome.results, attempt.outcome.folder.wire))
+        if failover is not None:
+            self._failovers[planned] = failover
+            if math.isinf(failover.seconds) and planned.target and self._plan.must_fail_over(fault):
+                # Whatever its role, the other nodes depend on the target.
+                attempt = replace(attempt, case=replace(attempt.case, essential=True))
+        pace.saw(fault, attempt.seconds, failover)
+        self._agenda.close(planned.name)
+        return built, self._findings.add(attempt, conclusive=not self._distrusts_forks())
+
+    async def _start(self, lane: _Lane) -> worker.Worker:
+        folder = RunFolder(self._executor.folder.path / "clusters" / str(next(self._numbers)))
+        folder.path.mkdir(parents=True)
+        began, base, lane.booting = time.monotonic(), self._plan.base, True
+        cluster = await lane.stack.enter_async_context(worker.started(base, folder.log, self._capacity.measured))
+        every_fault = tuple(spec for case in self._selected.values() for spec in case.scenario.nemesis)
+        await cluster.start(replace(base, nemesis=every_fault), folder, self._plan.subject.forks)
+        self._pace.booted(seconds := time.monotonic() - began)
+        lane.cluster, lane.booting = cluster, False
+        cost = f"{self._capacity.cores:.2f} cores and {self._capacity.memory_bytes >> 20} MiB"
+        logger.info(
+            "cluster %s started in %.1f s; %d run, at %s each", folder.path.name, seconds, len(self._lanes), cost
+        )
+        return cluster
+
+    def _distrusts_forks(self) -> bool:
+        findings = self._findings
+        doubted = (one for one in findings.by_cause() if not one.fault and not findings.is_confirmed(one))
+        return self._plan.subject.forks and any(one.claim in EXCLUSION for one in doubted)
+
+    def _follow_up(self, planned: Planned, built: ClusterCase, run: Run) -> None:
+        """Queue the repeats and the further passes that the runs so far call for."""
+        self._runs[planned] += 1
+        if run.causes:
+            self._violated.add(planned.fault)
+        elif self._runs[planned] < RUNS_MAX:
+            timing = self._plan.timing(planned.fault, self._pace, follows=built.script.rounds[0].aim.follows)
+            resized = run.attempt.unmet is not None and timing.failover_s > built.script.timing.failover_s
+            if resized or self._is_worth_repeating(planned, run):
+                self._repeat(planned, keeps_turn=resized)
+        for one, failover in list(self._failovers.items()):
+            short = self._pace.was_too_short(failover, self._plan.timing(one.fault, self._pace))
+            if short and self._runs[one] < RUNS_MAX and one.fault not in self._violated | self._pace.given_up:
+                self._repeat(one, keeps_turn=True)
+        self._add_passes()
+
+    def _is_worth_repeating(self, planned: Planned, run: Run) -> bool:
+        if run.attempt.unmet is not None:
+            if self._runs[planned] > 1:
+                self._unexercised.add(planned.fault)
+                for other in self._queue.drop(lambda one: one.fault is planned.fault and one in self._runs):
+                    self._agenda.close(other.name)
+            if planned.fault in self._unexercised | self._pace.given_up:
+                return False
+        elif state_of(run.attempt)[0] not in (State.UNKNOWN, State.ERROR):
+            return False
+        self._repeats += 1
+        return self._repeats <= REPEATS_MAX
+
+    def _repeat(self, planned: Planned, *, keeps_turn: bool) -> None:
+        self._failovers.pop(planned, None)
+        self._queue.put_back(planned, keeps_turn=keeps_turn)
+        if not planned.repeat:
+            self._agenda.add(self._selected[planned])
+
+    def _add_passes(self) -> None:
+        """Send the faults that have missed an unreported leader through the nodes again, until they hit it.
 
         One slow call proves little, and a lagging node interrupts any service, because it must catch up.
         """
-        telling = {one.fault for one in self._failovers if one.target is not None and one.fault is not faults.LAGGING}
-        return not self._plan.roles and 0 < len(telling) <= 2 * len(telling & self._interrupting)
-
-    async def _run(self, planned: Planned) -> bool:
-        """Run one case, twice if its result is unclear. Return whether a cluster could be started."""
-        try:
-            built, run = await self._attempt(planned, patience_s(self._failovers, self._selected))
-            attempt = run.attempt
-            unmet = attempt.unmet is not None and planned.fault not in self._unexercised
-            if state_of(attempt)[0] in (State.UNKNOWN, State.ERROR) or unmet:
-                self._repeats += 1
-                if self._repeats <= REPEATS_MAX:
-                    built, run = await self._attempt(planned, FAILOVER_S)
-                    attempt = run.attempt
-                    self._unexercised |= {planned.fault} if unmet and attempt.unmet is not None else set()
-        except PlaceError as problem:
-            failure = f"the cluster did not start: {problem}"
-
-            async def record(scenario: Scenario, folder: RunFolder) -> str:  # noqa: ARG001
-                return failure
-
-            self._findings.add(await self._executor.run(self._plan.shared(planned, {}).case, record))
-            return False
-        if attempt.violated:
-            self._violated.add(planned.fault)
-            for cause, placement in to_confirm(run, built, self._findings):
-                await self._confirm(cause, planned, built, placement)
-        elif planned.fault.deposes and attempt.history is not None and attempt.outcome.results is not None:
-            evidence = Evidence(attempt.history, attempt.outcome.results, attempt.outcome.folder.wire)
-            self._interrupting |= {planned.fault} if built.interrupted(evidence) else set()
-            self._failovers[planned] = built.failover_s(evidence)
-        return True
-
-    async def _attempt(self, planned: Planned, failover_s: float) -> tuple[ClusterCase, Run]:
-        """Run a case on the shared cluster, starting one if there is none. Raises PlaceError if that fails."""
-        cluster = self._cluster or await self._start()
-        roles = await cluster.roles()
-        self._first_roles = self._first_roles or roles
-        built = self._plan.shared(planned, roles, failover_s)
-        attempt = await self._executor.run(built.case, cluster.record)
-        run = self._findings.add(attempt, conclusive=not self._distrusts_forks)
-        state, _ = state_of(attempt)
-        skewed = state is State.NOT_PROMISED and planned.fault.shifts_clock
-        if skewed or attempt.violated or state in (State.UNKNOWN, State.ERROR):
-            self._cluster = None
-            await self._stack.aclose()
-        return built, run
-
-    async def _start(self) -> worker.Worker:
-        folder = RunFolder(self._executor.folder.path / "clusters" / str(next(self._numbers)))
-        folder.path.mkdir(parents=True)
-        cluster = await self._stack.enter_async_context(worker.started(self._plan.base, folder.log))
-        every_fault = tuple(spec for case in self._selected.values() for spec in case.scenario.nemesis)
-        await cluster.start(replace(self._plan.base, nemesis=every_fault), folder, self._plan.subject.forks)
-        self._cluster = cluster
-        return cluster
-
-    async def _confirm(self, cause: Cause, planned: Planned, built: ClusterCase, placement: Placement | None) -> None:
-        """Try to repeat a violation with its lock state on one key, then on several, and then with all states."""
-        order, reverse = self._plan.orders(built.script.rounds[0].aim.node, built.roles, self._first_roles)
-        alone = [(placement, 1, order), *[(placement, 1, reverse)] * planned.fault.deposes]
-        for tried, copies, nodes in (*alone, (placement, RACE_COPIES, order), (None, 1, order)):
-            if self._findings.confirmation(cause) or self._confirmations[cause.kin] >= CONFIRMATIONS_MAX:
-                return
-            self._confirmations[cause.kin] += 1
-            case = self._plan.alone(planned, tried, self._first_roles, copies, nodes)
-            self._findings.add(await self._executor.run(case, _on_own_cluster), confirms=cause)
+        hit = {one.fault for one, failover in self._failovers.items() if failover.interrupted}
+        self._queue.drop(lambda one: bool(one.repeat) and not self._runs[one] and one.fault in hit | self._violated)
+        busy = {one.fault for one in (*self._queue, *self._queue.running)}
+        done = {one.fault for one in self._failovers if one.target is not None} - busy
+        telling = done - {faults.LAGGING}
+        if (
+            self._plan.roles
+            or any(not one.repeat for one in self._queue)
+            or 2 * len(telling & hit) < max(1, len(telling))
+        ):
+            return
+        missed = done - hit - self._violated - self._extended
+        self._extended |= missed
+        for number, planned in itertools.product(range(2, PASSES_MAX + 1), self._selected):
+            if planned.fault in missed:
+                self._queue.add(replace(planned, repeat=number))
 
 
-def patience_s(failovers: Mapping[Planned, float], selected: Iterable[Planned]) -> float:
-    """Return the seconds that the next fault waits for the other nodes to serve, given the `failovers` so far."""
-    measuring = [one for one in selected if one.fault in (faults.ISOLATE, faults.KILLED)]
-    if {one.fault for one in measuring} != {faults.ISOLATE, faults.KILLED}:
-        return FAILOVER_S
-    slowest_s = max(failovers.get(one, math.inf) for one in measuring)
-    return math.ceil(min(FAILOVER_S, max(FAILOVER_S_MIN, 2 * slowest_s)))
+def _uses_own_nodes(run: Run) -> bool:
+    """Return whether each client of a run sent its recorded requests only to its own node."""
+    scenario = run.attempt.case.scenario
+    nodes = itertools.cycle(scenario.node_names())
+    own = dict(zip(map(client_name, range(scenario.workload.clients)), nodes, strict=False))
+    return all(one.node == own.get(one.client) for one in log.read(run.attempt.outcome.folder.wire))
 
 
-async def _on_own_cluster(scenario: Scenario, folder: RunFolder) -> str | None:
-    async with worker.started(scenario, folder.log) as cluster:
-        return await cluster.record(scenario, folder)
-
-
-def to_confirm(run: Run, built: ClusterCase, findings: Findings) -> Iterator[tuple[Cause, Placement | None]]:
-    """Yield a cause and its lock state for each claim that a run violated, unless a fresh cluster has shown one.
-
-    One bug usually shows in several states, so only the simplest is repeated.
-    """
-
-    def simplest(cause: Cause) -> tuple[int, bool]:
-        placement = built.placement(run.causes[cause].key)
-        states = lock_states.STATES
-        return (len(states), False) if placement is None else (states.index(placement.state), not placement.inside)
-
-    for claim in dict.fromkeys(cause.claim for cause in run.causes):
-        causes = sorted((cause for cause in run.causes if cause.claim == claim), key=simplest)
-        if any(map(findings.confirmation, causes)):
-            continue
-        if claim == fencing.CLAIM and built.script.subject.promises.tokens != "per-key":
-            yield causes[0], Placement(lock_states.HELD, inside=True)  # the shortest script with grants on every node
-        else:
-            yield causes[0], built.placement(run.causes[causes[0]].key)
+def _may_have_damaged(fault: ClusterFault, run: Run) -> bool:
+    """Return whether a run without a failure may have left its cluster broken, such as split for good."""
+    state, _ = state_of(run.attempt)
+    excused = state is State.NOT_PROMISED and (fault.shifts_clock or run.attempt.seconds > faults.LONG_S / 2)
+    return excused or bool(run.attempt.violated) or state in (State.UNKNOWN, State.ERROR, State.NOT_EXERCISED)

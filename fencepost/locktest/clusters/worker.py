@@ -12,7 +12,8 @@ import os
 import pickle
 import socket
 import sys
-from collections.abc import AsyncIterator
+import time
+from collections.abc import AsyncIterator, Callable
 from functools import partial
 from pathlib import Path
 from subprocess import DEVNULL
@@ -23,8 +24,8 @@ from checker.history import Event
 from cluster.errors import PlaceError
 from cluster.libraries import fork_launcher
 from cluster.libraries.fork_launcher import Launcher, shared_launcher
+from fencepost.locktest.clusters.capacity import Usage, own_usage
 from fencepost.locktest.clusters.cases import FOLLOWER, LEADER, Roles
-from fencepost.locktest.clusters.rounds import RECOVERY_S
 from fencepost.run_folder import RunFolder
 from fencepost.runs import child_process, event_loop, phases, userns_fork
 from fencepost.runs.interrupts import Interrupts
@@ -35,16 +36,20 @@ from fencepost.scenario import Scenario, fault_plan
 from fencepost.store import layout
 from nemesis import targets
 
-#: How long a healed cluster may take to report a leader.
-LEADER_BUDGET_S = 15.0
 _HEADER_BYTES = 4
+
+#: Receives what a shared cluster used during a case: CPU seconds, elapsed seconds and bytes of memory.
+Measured = Callable[[float, float, int], object]
 
 
 class Worker:
     """The test's end of a worker process. A case starts its own cluster, unless `start` has started a shared one."""
 
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, log: Path) -> None:
-        self._reader, self._writer, self._log = reader, writer, log
+    def __init__(
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, log: Path, measured: Measured | None
+    ) -> None:
+        self._reader, self._writer, self._log, self._measured = reader, writer, log, measured
+        self._usage: tuple[float, Usage] | None = None
 
     async def start(self, scenario: Scenario, folder: RunFolder, forks: bool) -> None:
         """Start the nodes of `scenario`, equipped for its faults. Raises PlaceError.
@@ -52,6 +57,15 @@ class Worker:
         `forks` is whether the Python clients of its cases may be forks of one process.
         """
         await self._ask("start", scenario, folder, forks)
+        await self._measure()
+
+    async def _measure(self) -> None:
+        with contextlib.suppress(PlaceError):  # the next case reports a cluster that has failed
+            now_s, usage = time.monotonic(), await self._ask("usage")
+            then_s, before = self._usage or (now_s, usage)
+            self._usage = now_s, usage
+            if self._measured is not None:
+                self._measured(usage.cpu_s_since(before), now_s - then_s, usage.memory_bytes)
 
     async def roles(self) -> Roles:
         """Return the current role of each node of the shared cluster that reports one. Raises PlaceError."""
@@ -64,6 +78,8 @@ class Worker:
             await self._ask("record", scenario, folder)
         except PlaceError as problem:
             return str(problem)
+        if self._usage is not None:
+            await self._measure()
         return None
 
     async def _ask(self, *request: object) -> Any:
@@ -77,7 +93,7 @@ class Worker:
 
 
 @contextlib.asynccontextmanager
-async def started(base: Scenario, log: Path) -> AsyncIterator[Worker]:
+async def started(base: Scenario, log: Path, measured: Measured | None = None) -> AsyncIterator[Worker]:
     """Start a worker for clusters with the fields of `base`. At the end, wait until it has stopped its cluster."""
     ours, theirs = socket.socketpair()
     request = child_process.request(base, partial(_main, theirs.fileno(), log))
@@ -97,7 +113,7 @@ async def started(base: Scenario, log: Path) -> AsyncIterator[Worker]:
             process.stdin.close()
             reader, writer = await asyncio.open_connection(sock=ours)
             try:
-                yield Worker(reader, writer, log)
+                yield Worker(reader, writer, log, measured)
             finally:
                 writer.transport.abort()
     finally:
@@ -122,6 +138,8 @@ class _Cluster:
 
     def __init__(self, base: Scenario) -> None:
         self._base = base
+        #: How long the cluster may take to recover from the latest case.
+        self._recovery_s = base.recovery_ns / 1e9
         self.service: Service | None = None
         self.launcher: Launcher | None = None
 
@@ -131,6 +149,17 @@ class _Cluster:
         self.launcher = Launcher(fork=forks)
         await self.launcher.reaper.start()
 
+    async def usage(self) -> Usage:
+        assert self.service is not None
+        parts = {"processes": own_usage()}
+        if self._base.place == "docker":
+            from cluster.places.docker import container_usage, place_base  # slow to import
+
+            place = self.service.place
+            assert isinstance(place, place_base.ContainerPlace)
+            parts |= await asyncio.to_thread(container_usage.of_run, place.run)
+        return Usage({name: cpu_s for name, (cpu_s, _) in parts.items()}, sum(size for _, size in parts.values()))
+
     async def roles(self) -> Roles:
         assert self.service is not None
         place = self.service.place
@@ -138,14 +167,14 @@ class _Cluster:
             statuses = await targets.ask_all(place, place.nodes, targets.SLOW_STATUS_TIMEOUT_S)
             return {status.id: status.role for status in statuses if status.role is not None}
         if fault_plan.has_leader(self._base) and (
-            leader := await targets.find_leader(place, place.nodes, LEADER_BUDGET_S)
+            leader := await targets.find_leader(place, place.nodes, self._recovery_s)
         ):
             return {node: LEADER if node == leader.node else FOLLOWER for node in place.nodes}
         return {}
 
     async def record(self, scenario: Scenario, folder: RunFolder) -> None:
         """Run a case. A violation skips the final phase, and too many holders also the remaining rounds."""
-        interrupts = Interrupts()
+        interrupts, self._recovery_s = Interrupts(), scenario.recovery_ns / 1e9
 
         def observe(event: Event) -> None:
             value = event.value or {}
@@ -161,7 +190,7 @@ class _Cluster:
         async with shared_launcher(fork=False, trace=True) if traced else contextlib.nullcontext():
             run = phases.Run(scenario, folder, interrupts, observe, lambda _: None, owner=self.service)
             if self.service is not None:
-                run.service.first_grant_budget_s = RECOVERY_S
+                run.service.first_grant_budget_s = self._recovery_s
             await run.run()
 
 

@@ -174,6 +174,7 @@ class LockTestResult(msgspec.Struct, frozen=True):
 
     `cases` has each case's last run, and any rerun that showed a new violation. `reruns` has all other runs.
     `unconfirmed` has the failures that no rerun repeated. `skipped` counts the cases that a failure made meaningless.
+    `left_out` has the names of the cases that `--for`, `-x` or an interrupt kept from running, by fault.
     """
 
     library: str
@@ -192,6 +193,7 @@ class LockTestResult(msgspec.Struct, frozen=True):
     reruns: list[CaseResult] = []
     unconfirmed: list[Failure] = []
     skipped: int = 0
+    left_out: dict[str, list[str]] = {}
 
     def __post_init__(self) -> None:
         force_setattr(self, "summary", "; ".join(self._summary()))
@@ -219,6 +221,11 @@ class LockTestResult(msgspec.Struct, frozen=True):
         yield from self.caveats
         if self.unexercised:
             yield f"not exercised: {', '.join(self.unexercised)}"
+        if self.left_out:
+            tried = {case.fault for case in self.cases}
+            untried = ", ".join(fault for fault in self.left_out if fault not in tried)
+            count = counted(sum(map(len, self.left_out.values())), "case")
+            yield f"{count} left out" + f", among them all for: {untried}" * bool(untried)
         if self.problems and not unsafe:
             yield "incomplete"
         if self.skipped:

@@ -74,6 +74,13 @@ def show(result: LockTestResult, console: Console) -> None:
         console.print(verdict if text.plain == verdict.plain else text, soft_wrap=True)
 
 
+def show_confirmed(failure: Failure, so_far: LockTestResult, console: Console) -> None:
+    """Print a failure while the test goes on. Its ID and its other symptoms are left to the final result."""
+    console.print(Text(escape_controls(f"Confirmed: {failure.headline} ({failure.severity})"), style="bold red"))
+    for line in _rows(replace(failure, id=None, also=()), so_far):
+        console.print(Text(indented(line)), soft_wrap=True)
+
+
 def verdict_line(result: LockTestResult) -> str:
     return f"{result.verdict.upper()}  {result.summary}"
 
@@ -88,7 +95,7 @@ def _details(result: LockTestResult) -> Iterator[str]:
     """Yield the failures, the other cases that did not pass, and the verdict again, which is what stays on screen."""
     for number, failure in enumerate(result.failures, 1):
         yield f"{number}. {failure.headline} ({failure.severity}, {counted(len(failure.cases), 'case')})"
-        yield from (f"   {name:<8}{text}" for name, text in (*facts(failure), *_commands(failure, result)))
+        yield from _rows(failure, result)
         yield ""
     yield from _listed("Too many holders, outside the lock's promises", result.overlaps)
     for state, heading in _HEADINGS.items():
@@ -104,7 +111,7 @@ def _details(result: LockTestResult) -> Iterator[str]:
     if doubted := [one for one in result.unconfirmed if one.safety]:
         yield f"Possibly unsafe, {UNCONFIRMED}:"
         for failure in doubted:
-            yield from (f"   {name:<8}{text}" for name, text in (*facts(failure), *_commands(failure, result)))
+            yield from _rows(failure, result)
     if result.notes:
         yield "Notes:"
         yield from (f"   {note}" for note in result.notes)
@@ -114,6 +121,10 @@ def _details(result: LockTestResult) -> Iterator[str]:
     if tolerated := sum(all(part.tolerated for part in failure.parts) for failure in result.failures):
         yield f"   exit code {result.exit_code}, with {counted(tolerated, 'failure')} tolerated"
     yield f"   report  {Path(result.folder, 'report.html')}"
+
+
+def _rows(failure: Failure, result: LockTestResult) -> Iterator[str]:
+    return (f"   {name:<8}{text}" for name, text in (*facts(failure), *_commands(failure, result)))
 
 
 def facts(failure: Failure) -> Iterator[tuple[str, str]]:

@@ -1,11 +1,14 @@
 """Which cluster cases a lock gets, and that each is a valid scenario."""
 
 from collections import defaultdict
+from dataclasses import replace
 
 import pytest
 
+from checker import Promises
 from fencepost.locktest.clusters import faults, lock_states
 from fencepost.locktest.clusters.cases import Plan, Planned, cluster_of
+from fencepost.locktest.clusters.pace import Pace
 from fencepost.locktest.clusters.rounds import Placement
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.scenario import dump, load
@@ -109,9 +112,38 @@ def test_a_confirmation_begins_with_the_node_that_has_the_same_place_after_the_l
     assert plan.orders("n3", {}, {}) == [["n3", "n1", "n2"], ["n3", "n2", "n1"]]
 
 
-def test_a_short_wait_for_failovers_does_not_shorten_the_long_split():
-    plan = plan_of("etcd-lock", thorough=True)
-    (planned,) = (one for one in plan.planned() if one.fault is faults.LONG_SPLIT)
-    built = plan.shared(planned, {}, failover_s=1)
-    (wait,) = (step for step in built.script.steps if step.id == built.script.rounds[0].settled)
-    assert faults.LONG_S * 10**9 <= wait.at_ns < built.case.scenario.nemesis[-1].for_ns
+def lease_s(built, step):
+    return next(dict(one.value)["lease_ms"] / 1000 for one in built.script.steps if one.id == step)
+
+
+@pytest.mark.parametrize("pace", [Pace(), Pace(failover_s=0.5), Pace(failover_s=42, boot_s=30)])
+def test_the_long_partition_and_its_holders_outlast_a_failure_detector_of_a_minute(pace):
+    built = plan_of("nats-kv", thorough=True).shared(Planned(faults.LONG_SPLIT, None), {}, pace)
+    (wait,) = (step for step in built.script.steps if step.id == "long")
+    assert 75 < wait.at_ns / 1e9 < built.case.scenario.nemesis[-1].for_ns / 1e9
+    assert min(lease_s(built, "held-own"), lease_s(built, "held-outside-own")) > wait.at_ns / 1e9 + 15
+    assert Placement(lock_states.HEALED, inside=True) in built.script.keys.values()
+
+
+@pytest.mark.parametrize("fault", [faults.KILLED, faults.ISOLATE, faults.STOPPED, faults.LAGGING, faults.SPLIT])
+def test_a_fault_on_the_leader_waits_for_its_successor_with_leases_that_outlast_the_failover(fault):
+    plan, roles = plan_of("mongodb"), {"n1": "follower", "n2": "leader", "n3": "follower"}
+    leader, follower = (plan.shared(Planned(fault, role), roles, Pace(42, 30)) for role in ("leader", "follower"))
+    asked, unhindered = (
+        {step.id: step.after for step in one.script.steps}["held-during"] for one in (leader, follower)
+    )
+    assert (asked, unhindered) == (("fault.replaced",), ("fault.started",))
+    assert leader.case.scenario.nemesis[-1].for_ns >= 120 * 10**9
+    assert lease_s(leader, "held-own") > lease_s(leader, "granted-own") > 1.5 * 42 > lease_s(follower, "granted-own")
+    assert leader.case.scenario.recovery_ns > (42 + 30) * 10**9
+
+
+def test_a_clock_jump_passes_the_held_lease_of_a_slow_service():
+    built = plan_of("mongodb").shared(Planned(faults.FORWARD, "leader"), {"n1": "leader"}, Pace(100, 60))
+    assert lease_s(built, "held-own") < faults.JUMP_NS / 1e9
+
+
+@pytest.mark.parametrize(("lease", "failover_s", "notes"), [("renewed", 2, 0), ("renewed", 12, 1), ("ends", 12, 0)])
+def test_a_renewed_lease_that_is_shorter_than_the_failover_is_noted(lease, failover_s, notes):
+    subject = replace(plan_of("mongodb").subject, promises=Promises(lease=lease))
+    assert len(list(Pace(failover_s).notes(subject))) == notes

@@ -1,9 +1,10 @@
 """Which cluster cases run on which cluster, and what counts as their evidence. Histories are constructed."""
 
+import asyncio
 import contextlib
 import itertools
 import json
-import math
+import time
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from pathlib import Path
@@ -17,8 +18,8 @@ from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases.baseline_cases import ACQUIRE
 from fencepost.locktest.cases.requirements import Evidence
 from fencepost.locktest.clusters import faults, schedule
+from fencepost.locktest.clusters.capacity import Capacity
 from fencepost.locktest.clusters.cases import Plan, Planned
-from fencepost.locktest.clusters.rounds import FAILOVER_S
 from fencepost.locktest.lock_under_test import subject_of, with_nodes
 from fencepost.locktest.run_log import Findings
 from fencepost.run_folder import RunFolder
@@ -27,7 +28,26 @@ from fencepost.scenario.reader import for_test
 from tests.checker import script
 from tests.fencepost.locktest.scripted_lock import FINE, TWO_HOLDERS, attempt, subject
 
-INTERRUPTED = f'{FINE}\n1 acquire k9 step="served"\n@ 3\n1 ok\n1 release k9\n1 ok'
+
+def kill(action, kind="kill", id="f1"):
+    return f"nemesis {kind} {json.dumps({'fault': id, 'action': action, 'targets': ['n1'], 'evidence': 'seen'})}"
+
+
+def failover(seconds, lasted_s=None):
+    """Return a history in which the other nodes serve `seconds` after a kill, which ends 4 s later or at `lasted_s`."""
+    served = f"@ {1 + seconds}\n1 ok\n1 release k9\n1 ok"
+    healed = f"@ {1 + (lasted_s or seconds + 4)}\n{kill('heal')}\n{kill('healed')}"
+    began = [FINE, "@ 1", kill("inject"), kill("injected"), '1 acquire k9 step="served"']
+    return "\n".join([*began, *([served, healed] if lasted_s is None else [healed, served])])
+
+
+SPARED, INTERRUPTED = failover(0.01), failover(3)
+
+
+def machine(cores, idle=0, free_gb=16, overloaded=False):
+    return SimpleNamespace(
+        cores=cores, is_overloaded=lambda: overloaded, idle_cores=lambda: idle, free_bytes=lambda: free_gb * 2**30
+    )
 
 
 @pytest.fixture
@@ -45,10 +65,11 @@ def run(tmp_path, monkeypatch):
     async def started(*_):
         yield SimpleNamespace(start=start, roles=roles, record=None)
 
-    async def run(only, histories, findings=None, **promises):
+    async def run(only, histories, findings=None, jobs=1, **promises):
         async def execute(case, _):
+            await asyncio.sleep(0.005 * (jobs > 1))
             happened.append(case.name.removeprefix("cluster."))
-            text = next((text for name, text in histories.items() if fnmatchcase(happened[-1], name)), FINE)
+            text = next((text for name, text in histories.items() if fnmatchcase(happened[-1], name)), SPARED)
             return attempt(case, text, tmp_path / str(next(numbers)))
 
         subject, findings = (
@@ -56,10 +77,13 @@ def run(tmp_path, monkeypatch):
             findings or Findings(),
         )
         subject = replace(subject, promises=replace(subject.promises, **promises))
-        await schedule.run(subject, SimpleNamespace(folder=RunFolder(tmp_path), run=execute), findings, lambda _: True)
+        executor = SimpleNamespace(folder=RunFolder(tmp_path / str(next(numbers))), run=execute)
+        await schedule.run(subject, executor, findings, lambda _: True, jobs=jobs)
         return happened, findings
 
     monkeypatch.setattr(schedule.worker, "started", started)
+    monkeypatch.setattr(schedule, "POLL_S", 0.001)
+    monkeypatch.setattr(schedule, "Machine", lambda: machine(cores=4))
     monkeypatch.setattr(Plan, "_requirements", lambda *_: ())
     return run
 
@@ -71,11 +95,11 @@ def examples(findings):
 
 
 async def test_cases_share_a_cluster_until_one_fails_and_is_confirmed_alone(run):
-    histories = {"kill.n2": TWO_HOLDERS, "kill.held.alone": TWO_HOLDERS, "pause.n1": TWO_HOLDERS}
+    histories = {"kill.n2": TWO_HOLDERS, "kill.held.alone": TWO_HOLDERS, "kill.n3": TWO_HOLDERS}
     happened, findings = await run(("cluster.kill.n", "cluster.pause.n1"), histories)
-    assert happened == ["start", "kill.n1", "kill.n2", "kill.held.alone", "start", "kill.n3", "pause.n1"]
-    assert [cause.fault for cause in findings.by_cause()] == ["kill", "pause"]
-    assert examples(findings) == ["cluster.kill.held.alone"] * 2
+    assert happened == ["start", "kill.n1", "pause.n1", "kill.n2", "kill.held.alone", "start", "kill.n3"]
+    assert [cause.fault for cause in findings.by_cause()] == ["kill"]
+    assert examples(findings) == ["cluster.kill.held.alone"]
 
 
 async def test_two_holders_are_a_failure_even_if_no_fresh_cluster_repeats_them(run):
@@ -124,7 +148,7 @@ async def test_a_service_without_a_leader_gets_one_pass(run, interrupting):
 
 
 async def test_a_cluster_that_does_not_start_is_tried_once(run, monkeypatch):
-    async def refuse(_):
+    async def refuse(*_):
         raise PlaceError("no image")
 
     monkeypatch.setattr(schedule._Schedule, "_start", refuse)
@@ -132,31 +156,97 @@ async def test_a_cluster_that_does_not_start_is_tried_once(run, monkeypatch):
     assert happened == ["kill.n1"]
 
 
-@pytest.mark.parametrize(
-    ("seconds", "patience_s"),
-    [
-        ((0.1, 0.1), schedule.FAILOVER_S_MIN),
-        ((0.1, 3.2), 7),
-        ((11, 0.1), FAILOVER_S),
-        ((math.inf, 0.1), FAILOVER_S),  # the other nodes did not serve
-        ((0.1,), FAILOVER_S),  # the kill is yet to come
-    ],
-)
-def test_later_faults_wait_twice_as_long_as_the_slowest_failover(seconds, patience_s):
-    selected = [Planned(fault, "n1") for fault in (faults.ISOLATE, faults.KILLED, faults.DEAF)]
-    failovers = dict(zip(selected, seconds, strict=False))
-    assert schedule.patience_s(failovers, selected) == patience_s
-    assert schedule.patience_s(failovers, selected[1:]) == FAILOVER_S
-
-
 async def test_a_fault_that_lacks_evidence_twice_is_not_repeated_on_other_nodes(run, monkeypatch):
     monkeypatch.setattr(Attempt, "unmet", "no failover")
-    happened, _ = await run(("cluster.kill.n", "cluster.split.n1"), {})
-    assert happened[1:] == ["kill.n1", "kill.n1", "kill.n2", "kill.n3", "split.n1", "split.n1"]
+    happened, _ = await run(("cluster.kill.n",), {})
+    assert [name for name in happened if name != "start"] == ["kill.n1", "kill.n2", "kill.n3", "kill.n1"]
 
 
-def kill(action, kind="kill", id="f1"):
-    return f"nemesis {kind} {json.dumps({'fault': id, 'action': action, 'targets': ['n1'], 'evidence': 'seen'})}"
+async def test_each_fault_has_a_case_before_any_has_two(run):
+    happened, findings = await run(tuple(f"cluster.{one.name}." for one in faults.FAULTS), {})
+    cases = [name.split(".") for name in happened if name != "start" and "-and-" not in name]
+    kinds = {fault for fault, *_ in cases}
+    assert {fault for fault, *_ in cases[: len(kinds)]} == kinds
+    assert [node for _, node in cases[:3]] == ["n1", "n2", "n3"], "a leader that moves would evade one node's turns"
+    assert not findings.agenda.open
+
+
+async def test_a_cluster_whose_clock_was_shifted_gets_no_other_fault(run):
+    happened, _ = await run(("cluster.clock-forward.n", "cluster.cut-inbound.n"), {})
+    kinds = [name.partition(".")[0] for name in happened]
+    assert kinds == ["start", "clock-forward", "start", *["cut-inbound"] * 3, *["clock-forward"] * 2]
+
+
+async def test_cases_are_spread_over_several_clusters_and_each_runs_once(run):
+    happened, findings = await run(("cluster.kill.n", "cluster.pause.n", "cluster.slow.n"), {}, jobs=3)
+    assert 1 < happened.count("start") <= 3
+    assert len(findings.runs) == len(findings.latest) == 9
+
+
+async def test_a_project_that_can_run_only_once_gets_one_cluster_after_the_other_cases(run, monkeypatch):
+    start, findings, refusals = schedule._Schedule._start, Findings(), ["the other cases' server"]
+    findings.agenda.concurrent = True
+
+    async def once(self, lane):
+        if (refusals and refusals.pop()) or any(one.cluster for one in self._lanes):
+            raise PlaceError("the subnet is in use")
+        return await start(self, lane)
+
+    monkeypatch.setattr(schedule._Schedule, "_start", once)
+    happened, _ = await run(("cluster.kill.n", "cluster.pause.n"), {}, findings, jobs=3)
+    assert (happened.count("start"), len(findings.latest)) == (1, 6)
+    assert not any(one.attempt.outcome.failure for one in findings.runs)
+
+
+async def test_a_cut_that_a_balancer_could_have_bridged_is_repeated_once_the_failover_is_known(
+    run, monkeypatch, tmp_path
+):
+    monkeypatch.setattr(schedule, "_uses_own_nodes", lambda _: False)
+    earlier = Findings()
+    earlier.add(attempt(ACQUIRE.traced(subject()), FINE, tmp_path / "trace"))
+    _, findings = await run(("cluster.kill.n", "cluster.isolate.n2"), {"kill.n3": failover(40)}, earlier)
+    first, second, *_ = (one.attempt.case.scenario for one in findings.runs if "isolate" in one.name)
+    asked_s = [
+        next(step.at_ns / 1e9 for step in one.workload.steps if step.id == "held-during") for one in (first, second)
+    ]
+    assert 0 == asked_s[0] < 40 < asked_s[1]
+
+
+async def test_a_node_without_which_the_others_never_serve_is_waited_for_once(run):
+    _, findings = await run(("cluster.kill.n",), {"kill.n1": failover(130, lasted_s=125)}, survives=())
+    assert not any(one.attempt.case.essential for one in findings.runs)
+    _, findings = await run(("cluster.kill.n",), {"kill.n1": failover(130, lasted_s=125)}, survives=("failover",))
+    assert [one.attempt.case.essential for one in findings.runs] == [True, False, False]
+    waits_s = [one.attempt.case.scenario.nemesis[-1].for_ns / 1e9 for one in findings.runs]
+    assert waits_s[0] > 120 > 30 > waits_s[1]
+
+
+async def test_a_case_that_cannot_finish_in_time_is_left_out_and_shorter_ones_run(run):
+    findings = Findings()
+    findings.agenda.deadline_s = time.monotonic() + 60
+    happened, _ = await run(("cluster.long-split", "cluster.pause.n1"), {}, findings)
+    assert (happened, list(findings.agenda.open)) == (["start", "pause.n1"], ["cluster.long-split"])
+
+
+@pytest.mark.parametrize(
+    ("spare", "cores", "memory_gb", "clusters"),
+    [
+        (machine(cores=2, idle=0), 0.3, 0.5, 3),  # a busy machine
+        (machine(cores=2, idle=0), 0.05, 0.5, 3),  # starved clusters look cheap
+        (machine(cores=2, idle=0, overloaded=True), 0.05, 0.5, 2),
+        (machine(cores=2, idle=0), 1.5, 0.5, 1),
+        (machine(cores=2, idle=1.5), 0.1, 0.5, 6),
+        (machine(cores=16, idle=15, free_gb=3), 0.1, 2, 1),
+    ],
+)
+def test_the_number_of_clusters_follows_their_cost(spare, cores, memory_gb, clusters):
+    capacity = Capacity(spare)
+    capacity.measured(10 * cores, 10, memory_gb * 2**30)
+    assert next(running for running in itertools.count() if not capacity.has_room(running)) == clusters
+
+
+def leads(node):
+    return f"nemesis leader {json.dumps({'node': node, 'term': 1})}"
 
 
 def asks(step, copies, outcome, process=1):
@@ -190,8 +280,33 @@ def test_a_failover_counts_only_if_the_held_keys_were_served_without_the_target(
     subject = subject_of(for_test(library, LockTestSpec()))
     plan = Plan(subject, with_nodes(subject.base, 6 if library == "redis-cluster" else 3))
     case = plan.shared(Planned(faults.LAGGING, plan.roles[0]), {"n1": plan.roles[0]}).case
-    lines = [asks("own", 1, "ok", 0), kill("inject"), kill("injected"), *during, kill("heal"), kill("healed")]
+    lines = [leads("n1"), asks("own", 1, "ok", 0), kill("inject"), kill("injected"), leads("n2"), *during]
+    lines += [kill("heal"), kill("healed")]
     history = History.of(script.events("\n".join([*lines, asks("after", 1, after)])))
+    assert (case.unmet(Evidence(history, None, Path())) is None) is reached
+
+
+@pytest.mark.parametrize(
+    ("successor", "lease_s", "reached"),
+    [
+        ("n1", 70, False),  # a balancer fetched the refusal from the isolated leader
+        ("n2", 15, False),
+        ("n2", 70, True),
+    ],
+)
+def test_a_leader_must_be_replaced_while_the_leases_last(successor, lease_s, reached):
+    subject = subject_of(for_test("mongodb", LockTestSpec()))
+    case = Plan(subject, with_nodes(subject.base, 3)).shared(Planned(faults.ISOLATE, "leader"), {"n1": "leader"}).case
+    lines = [
+        leads("n1"),
+        asks("own", 1, "ok", 0).replace("step", "lease_ms=99000 step"),
+        kill("inject"),
+        kill("injected"),
+    ]
+    lines += [f'2 acquire k2 lease_ms={lease_s * 1000} step="granted-own"\n2 ok', "@ 42", leads(successor)]
+    lines += [asks("during", 1, "fail held"), kill("heal"), kill("healed"), asks("after", 1, "fail held")]
+    history = History.of(script.events("\n".join(lines)))
+    assert case.essential
     assert (case.unmet(Evidence(history, None, Path())) is None) is reached
 
 
@@ -204,7 +319,7 @@ def test_a_lag_counts_only_if_it_lasts_until_the_kill(caught_up):
     )
     killed = [kill("inject"), kill("injected")]
     lines = [*begins, asks("own", 1, "ok", 0), *([*ends, *killed] if caught_up else [*killed, *ends])]
-    lines += [asks("during", 1, "fail held"), kill("heal"), kill("healed"), asks("after", 1, "fail held")]
+    lines += [leads("n2"), asks("during", 1, "fail held"), kill("heal"), kill("healed"), asks("after", 1, "fail held")]
     history = History.of(script.events("\n".join(lines)))
     assert (case.unmet(Evidence(history, None, Path())) is None) is not caught_up
 

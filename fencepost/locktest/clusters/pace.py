@@ -1,0 +1,146 @@
+"""Sizes the cluster cases by how fast the service has been seen to fail over and to boot.
+
+Services differ by two orders of magnitude: Raft elects a leader in a second, and a database behind a load balancer is
+promoted in a minute. A case that is too short for its service passes without a failover having happened.
+
+1. A fault that must cause a failover waits for it for up to `GIVE_UP_S`. That costs a fast service nothing, and
+   measures a slow one. Once it has waited in vain, it waits only briefly for its other targets.
+2. Leases are fixed when a case begins, so they come from the slowest failover so far. A case whose leases ended before
+   its failover is not exercised, and is repeated with the new measurement.
+3. A one-way cut stops some correct services for as long as it lasts. It waits only as long as a failover may take.
+4. A node that is only cut off from its peers can still answer, through a load balancer or a redirect. Without a
+   `leader` probe, nothing tells such a reply from a failover, so the fault lasts as long as a failover has taken.
+"""
+
+from __future__ import annotations
+
+import math
+import statistics
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+
+from fencepost.locktest.clusters.faults import ClusterFault
+from fencepost.locktest.lock_under_test import LockUnderTest
+from fencepost.scenario.lock_test import LEASES_MS
+
+#: What is assumed until the service has been measured. MongoDB's default election timeout is 10 s.
+FAILOVER_S, RECOVERY_S, CASE_S = 15, 30, 10
+#: Twice the longest common failure detector.
+GIVE_UP_S = 120
+#: The least that a measured failover is allowed. Elections have random timeouts, and can need several rounds.
+FAILOVER_S_MIN = 10
+
+
+@dataclass(frozen=True, slots=True)
+class Timing:
+    """The durations of one script, in seconds."""
+
+    #: How long a fault waits at most for the other nodes to take over.
+    patience_s: float = FAILOVER_S
+    #: How long that may take without a lease ending that was meant to outlast it.
+    failover_s: float = FAILOVER_S
+    #: How long after the start of a fault a reply may still have come from its target.
+    doubt_s: float = 0
+    #: How long a held lock must outlast the fault, because its nodes may have to start again.
+    restart_s: float = RECOVERY_S / 2
+    #: How long a healed cluster may take to serve again.
+    recovery_s: float = RECOVERY_S
+
+
+@dataclass(frozen=True, slots=True)
+class Failover:
+    """What one case showed about the loss of its target.
+
+    `interrupted` is whether the other nodes depended on the target, as they do on a leader. `seconds` is how long they
+    took to serve without it; infinite if they did not in the `lasted_s` of the fault.
+    """
+
+    interrupted: bool
+    seconds: float
+    lasted_s: float
+
+
+@dataclass(slots=True)
+class Pace:
+    """The measurements of a service so far. `failover_s` is None until a fault has caused a failover."""
+
+    failover_s: float | None = None
+    boot_s: float = 0
+    #: Whether each client has been seen to use only its own node, so that no reply can come from another.
+    direct: bool = False
+    #: The faults that have waited for `GIVE_UP_S` without a failover.
+    given_up: set[ClusterFault] = field(default_factory=set)
+    #: The seconds that each case took, apart from its failover.
+    _cases_s: list[float] = field(default_factory=list)
+
+    def booted(self, seconds: float) -> None:
+        """Note the time that a cluster took to start. Only the first counts, because later ones compete for the CPU."""
+        self.boot_s = self.boot_s or seconds
+
+    def saw(self, fault: ClusterFault, seconds: float, failover: Failover | None = None) -> None:
+        """Note a case that took `seconds`."""
+        waited_s = 0 if failover is None else min(failover.seconds, failover.lasted_s)
+        self._cases_s.append(max(0, seconds - max(fault.min_s, waited_s)))
+        if failover is None:
+            return
+        if math.isfinite(failover.seconds):
+            if failover.interrupted:
+                self.failover_s = max(self.failover_s or 0, failover.seconds)
+        elif failover.lasted_s >= GIVE_UP_S:
+            self.given_up.add(fault)
+
+    @property
+    def is_slow(self) -> bool:
+        return (self.failover_s or 0) > FAILOVER_S
+
+    @property
+    def case_s(self) -> float:
+        """The usual duration of a case without a failover."""
+        return statistics.fmean(self._cases_s or [CASE_S])
+
+    def expected_s(self, fault: ClusterFault, leader_odds: float) -> float:
+        """Return the expected duration of a case whose target leads with this probability."""
+        return self.case_s + max(fault.min_s, fault.deposes * leader_odds * (self.failover_s or 0))
+
+    @property
+    def recovery_s(self) -> int:
+        """The time that a restarted node may take: it boots, and may have to wait for an election."""
+        return math.ceil(max(RECOVERY_S, 1.5 * self.boot_s + (self.failover_s or 0)))
+
+    def timing(self, fault: ClusterFault, *, spares_leader: bool = False, blind: bool = False) -> Timing:
+        """Return the durations of a case of `fault`. A `blind` case has no way to see which node leads."""
+        measured_s, deposes = self.failover_s, fault.deposes and not spares_leader
+        failover_s = FAILOVER_S if measured_s is None else max(FAILOVER_S_MIN, measured_s + min(measured_s, RECOVERY_S))
+        failover_s = failover_s if deposes else min(failover_s, FAILOVER_S)
+        restart_s = (self.recovery_s if deposes or fault.restarts else RECOVERY_S) / 2
+        if fault.restarts and fault.for_s:
+            failover_s = max(failover_s, restart_s)
+        hopeless = fault in self.given_up or (measured_s is None and len(self.given_up) > 1)
+        patience_s = GIVE_UP_S if fault.fails_over and not hopeless else min(failover_s, GIVE_UP_S)
+        doubt_s = 1.25 * (measured_s or 0) if blind and deposes and not (fault.silences or self.direct) else 0
+        patience_s = max(patience_s, fault.min_s, doubt_s + FAILOVER_S_MIN / 2)
+        seconds = patience_s, max(failover_s, fault.min_s), doubt_s, restart_s, self.recovery_s
+        return Timing(*map(math.ceil, seconds))
+
+    def was_too_short(self, failover: Failover, timing: Timing) -> bool:
+        """Return whether a fault ended sooner than a failover has since taken, and would last longer with `timing`."""
+        doubted = timing.doubt_s > 0 and not failover.interrupted
+        return (doubted or math.isinf(failover.seconds)) and failover.lasted_s < (self.failover_s or 0)
+
+    def notes(self, subject: LockUnderTest) -> Iterator[str]:
+        """Yield what the user should know about a service that fails over slowly."""
+        if self.failover_s is None:
+            return
+        took = f"the slowest failover took {self.failover_s:.0f} s"
+        if self.is_slow:
+            yield f"{took} and a start {self.boot_s:.0f} s, so the cluster cases were lengthened to match"
+        if subject.kept_alive and (expiry_s := subject.expiry_s(subject.lease_s)) < self.failover_s:
+            fixed = subject.promises.lease == "session" and subject.promises.session_timeout_s
+            remedy = "lengthen the session's timeout" if fixed else f"use --lease {self._lease_to_outlast_s()}s"
+            yield (
+                f"{took}, and a lock that is not kept alive ends after {expiry_s:g} s. A held lock may rightly end in"
+                f" such a failover, so whether the failover loses grants is untested; to test it, {remedy}"
+            )
+
+    def _lease_to_outlast_s(self) -> int:
+        return min(LEASES_MS[-1] // 1000, math.ceil(2 * (self.failover_s or 0)))
