@@ -209,13 +209,13 @@ class _Key:
             ]
             if refused(last) and last.last_time - free - stalled >= FREE_NS:
                 yield self._finding(Verdict.INVALID, "stuck", f"{headline}, although no client held the lock", roles)
+            elif holder is not None and (release := self._left_it_held(holder, last)):
+                headline += ": its last holder's release raised, although no fault had occurred"
+                yield self._finding(Verdict.INVALID, "stuck", headline, [roles[0], (release, "raised"), roles[1]])
             elif holder is None or holder.end + FREE_NS < last.last_time:
                 yield self._finding(Verdict.UNKNOWN, "unrecovered", f"{headline}: {last.error}", roles)
             elif self._outlasts_run(holder, last):
                 exempted["key still held at the end"] += 1
-            elif holder.end == FOREVER and refused(last) and (release := self._raised_unprovoked(holder.by)):
-                headline += ": its release raised although no fault had occurred, and nothing else ends it"
-                yield self._finding(Verdict.INVALID, "stuck", headline, [roles[0], (release, "raised"), roles[1]])
             elif holder.end == FOREVER:
                 headline += ": the lock never expires, and its holder died or could not release it"
                 yield self._finding(Verdict.UNKNOWN, "held-forever", headline, roles)
@@ -224,16 +224,19 @@ class _Key:
                     Verdict.UNKNOWN, "unrecovered", f"{headline}; a grant may not have expired yet", roles
                 )
 
-    def _raised_unprovoked(self, grant: Operation) -> Operation | None:
-        """Return the holder's first release, if it raised an undeclared exception in a run without any fault."""
-        timeline = self._exemptions.timeline
+    def _left_it_held(self, holder: Span, last: Operation) -> Operation | None:
+        """Return the holder's release, if it raised without any fault, and `last` still met the lock."""
+        timeline, grant = self._exemptions.timeline, holder.by
+        outlived = holder.end == FOREVER or holder.end + FREE_NS < last.last_time
+        if not outlived or not (refused(last) or last.reason is Reason.NO_ANSWER):
+            return None
         if timeline.faults or timeline.attempts or self._exemptions.elections or grant.outcome != "ok":
             return None
         own = calls_by_grant(self._operations, ("release",))[grant.index]
         release = next((one for one in own if not is_stray(one, grant, own)), None)
         if release is None or release.completion is None or release.reason is not Reason.RAISED:
             return None
-        starved = self._time.stalled_ns(release, grant.invoke.time, release.last_time)
+        starved = self._time.stalled_ns(release, grant.invoke.time, last.last_time) >= FREE_NS
         return None if starved or (release.completion.value or {}).get(EXPECTED) else release
 
     def _outlasts_run(self, holder: Span, last: Operation) -> bool:

@@ -184,6 +184,8 @@ class Script:
         self._delay_s = 0.0
         self._requires: list[Requirement] = [requirements.all_faults_took_effect]
         self.situation: str | None = None
+        #: The last steps of the probes that block.
+        self._waiters: list[str] = []
         #: The grants that their clients will never release.
         self._abandoned: set[str | None] = set()
         #: The grant that must still be in force when the case ends, if it was granted.
@@ -288,6 +290,7 @@ class Script:
         self.acquire(id, client, retry_s=retry_s, **options)
         self.release(id)
         if self.subject.blocks:  # its acquire blocks until the holder releases
+            self._waiters += self.last
             self.last = (id + STARTED,)
             self.sleep(1 + (0 if "until" in options else retry_s))
 
@@ -384,6 +387,7 @@ class Script:
             if self.holder in held:
                 self.require(requirements.if_granted(self.holder, refused))
         self.release_all(held)
+        self.join(*self._waiters)  # or the next acquires may overtake them
         self.acquire("free-again", RIVAL, retry_s=self.expiry_s + STUCK_S)
         self.release("free-again")
         # No earlier grant is left, so a shorter lease can save time.

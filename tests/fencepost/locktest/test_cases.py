@@ -59,6 +59,9 @@ def test_a_lock_that_can_only_block_outlasts_its_waiter():
     steps = {step.id: step for step in cases["wait-11s"].workload.steps}
     assert dict(steps["blocker"].value)["lease_ms"] > steps["release-blocker"].at_ns / 1e6 > 10_000
     assert steps["release-blocker"].after == ("call.started",)
+    assert (
+        "release-one-more" in {step.id: step for step in cases["separate-processes"].workload.steps}["free-again"].after
+    )
 
 
 @pytest.mark.parametrize(("library", "tasks"), [("planted:Correct", False), ("redis-asyncio", True)])

@@ -53,6 +53,7 @@ class CrossesReplies:
     """Its tasks share a connection, and the task that asked last takes the next reply."""
 
     server = "redis"
+    packages = ["redis==5.3.1"]
     unpromised = ["timely"]
 
     def __init__(self, server):
