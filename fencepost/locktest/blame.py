@@ -87,7 +87,7 @@ class Blame:
     def late_renewal(self) -> Operation | None:
         """A renewal that succeeded although its lease had run out, and another client had acquired the lock since."""
         position = self.finding.data.get("late_renewal")
-        return next((one for one in self.cited if one.index == position), None)
+        return next((one for one in self.history.operations if one.index == position), None)
 
     @cached_property
     def last_holder(self) -> Operation | None:

@@ -365,7 +365,8 @@ def _holder_faults(subject: LockUnderTest) -> Iterator[Case]:
     script.fault("kill", CLIENT_KILL, RIVAL, for_s=0.5)
     script.join(CALL)
     script.require(requirements.waiting_at_fault(CALL, "the other client"))
-    yield script.case("holder-killed", KILLED, "the holder is killed while another client waits")
+    title, endless = "the holder is killed while another client waits", subject.promises.lease == "never"
+    yield script.case("holder-killed", KILLED, title, optional=endless)  # such a lock cannot reach the ending
 
     if not subject.blocks:
         script = _blocked(subject, 0 if subject.kept_alive else LONG_S)

@@ -84,7 +84,7 @@ OVERLAPS = {
     ),
     "a failover": (f"{grant(0)}; {fault('kill', 'n1')}; {grant(1)}", (None, "acquire", "an unreplicated grant")),
     "a late renewal": (
-        f"{EXPIRED}; {grant(1)}; 0 renew k lease_ms=9000; > 0 EXPIRE; 0 ok",
+        f"{EXPIRED}; {grant(1)}; 0 renew k lease_ms=9000; > 0 EXPIRE; 0 ok; 0 release k; > 0 DEL; 0 ok",
         ("EXPIRE", "renew", "renewal without an owner check"),
     ),
     "a renewal in time": (f"{grant(0)}; {grant(1)}; 0 renew k lease_ms=9000; > 0 EXPIRE; 0 ok", (None, "renew", None)),

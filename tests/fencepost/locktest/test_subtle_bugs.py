@@ -67,7 +67,6 @@ def test_the_bug_is_found(words, claims, tmp_path):
         on("kubernetes", "k8s_lease:Correct -k contend"),
         on("consul", "consul -k overrun"),
         on("redis", "dogpile_redis --library-version 0.9.2 -k handover"),
-        on("redis", "client_lease:PerClientLease -k try"),
         on("files", "diskcache_semaphore -k wait-11s"),
         on("redis", f"{UNSEEN}/round2/lock13.py -k subsecond-lease"),
         on("redis", f"{UNSEEN}/round2/lock02.py -k reacquires"),
@@ -89,6 +88,13 @@ def test_a_correct_lock_holds(words, tmp_path):
 def test_where_is_the_call_that_gave_the_wrong_answer(words, function, mistake, tmp_path):
     failures = [one for one in result_of(tmp_path, words)["failures"] if one["source"] and one["mistake"]]
     assert (function, mistake) in [(one["source"]["frames"][0]["function"], one["mistake"]["name"]) for one in failures]
+
+
+@needs(missing(systems.create("redis")))
+def test_try_accepts_a_blocking_lock_with_one_lease_per_client(tmp_path):
+    command = [sys.executable, "-m", "fencepost", "try", "--store", tmp_path, "client_lease:PerClientLease"]
+    done = subprocess.run(command, cwd=LOCKS, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout
 
 
 @pytest.mark.parametrize("words", ["soft_file_lease", "soft_read_write --library-version 3.29.5"])
