@@ -118,9 +118,10 @@ class Result:
             outcome = f"showed {counted(len(self.open_bugs), 'known open bug')}"
         else:
             outcome = "passed"
-        if filtered := [scope for scope in self.scopes if scope.only]:
+        if filtered := [scope for scope in self.scopes if scope.only or scope.left_out]:
             cases = counted(sum(scope.cases for scope in filtered), "case")
-            outcome += f" ({counted(len(filtered), 'test')} filtered to {cases})"
+            how = "filtered" if any(scope.only for scope in filtered) else "shortened"
+            outcome += f" ({counted(len(filtered), 'test')} {how} to {cases})"
         tied = sum(run.tied for run in self._real)
         if not tied:
             return f"{subject} is not tied to the runs; the code that ran {outcome}"

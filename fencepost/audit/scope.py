@@ -33,6 +33,8 @@ class Scope:
     idle: int
     untried: tuple[str, ...]
     unexercised: tuple[str, ...]
+    #: The number of cases that a time limit or an interrupt kept from running.
+    left_out: int
 
     @staticmethod
     def of(entry: Entry) -> Scope | None:
@@ -43,7 +45,9 @@ class Scope:
         cases = [case for case in test.cases if case.fault != BASICS]
         tried = {case.fault for case in cases}
         # The table of guarantees has a row for a fault of the cluster only if one of its cases ran.
-        faults = dict.fromkeys([*test.guarantees, *(fault.row for fault in FAULTS if _has_cluster(scenario))])
+        faults = dict.fromkeys(
+            [*test.guarantees, *test.left_out, *(fault.row for fault in FAULTS if _has_cluster(scenario))]
+        )
         return Scope(
             entry.name,
             scenario.test.only if scenario.test else (),
@@ -52,6 +56,7 @@ class Scope:
             sum(case.state is State.NOT_EXERCISED for case in cases),
             tuple(fault for fault in faults if fault not in tried),
             tuple(test.unexercised),
+            sum(map(len, test.left_out.values())),
         )
 
     @property
@@ -60,7 +65,8 @@ class Scope:
         if self.only:
             selection += f", filtered to {', '.join(self.only)}"
         idle = f", {self.idle} of them not exercised" if self.idle else ""
-        return f"{self.name}: {selection}; {counted(self.cases, 'case')} ran{idle}"
+        left_out = f", {self.left_out} left out for lack of time" if self.left_out else ""
+        return f"{self.name}: {selection}; {counted(self.cases, 'case')} ran{idle}{left_out}"
 
     @property
     def gaps(self) -> Iterator[str]:
@@ -76,6 +82,7 @@ class Scope:
             "thorough": self.thorough,
             "cases": self.cases,
             "casesNotExercised": self.idle,
+            "casesLeftOut": self.left_out,
             "faultsNotTried": list(self.untried),
             "faultsNotExercised": list(self.unexercised),
         }

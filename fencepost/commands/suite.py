@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated
@@ -46,7 +47,7 @@ def suite(
     budget: Annotated[
         str | None,
         typer.Option(
-            "--for", metavar="DURATION", help="Run each scenario once, then repeat them until this time is up."
+            "--for", metavar="DURATION", help="Spend this time: on open findings, tests, other scenarios, then repeats."
         ),
     ] = None,
     jobs: Annotated[
@@ -126,10 +127,16 @@ def suite(
         )
     journal = interrupted or Journal.begin(folder, name, drawn, _seconds(budget))
     budget_s = journal.budget_s if budget is None else _seconds(budget)
-    plan = Plan(
-        planned, seed=journal.seed, budget_s=budget_s, shard=_shard(shard), red=findings_update.recently_failing(where)
-    )
     width = jobs or local_workers.default_width(planned)
+    plan = Plan(
+        planned,
+        seed=journal.seed,
+        budget_s=budget_s,
+        shard=_shard(shard),
+        red=findings_update.recently_failing(where),
+        examples=findings_update.open_examples(where, decided),
+        width=width,
+    )
     progress.print(f"seed        {journal.seed}", markup=False, highlight=False)
     try:
         entries = runner.run(plan, journal, folder, progress, width, cluster)
@@ -146,10 +153,14 @@ def suite(
         only_safety=SAFETY in conditions,
         interrupted=journal.interrupted,
     )
+    if not journal.interrupted:
+        found = replace(found, notes=(*found.notes, *plan.notes()))
     journal.end(result.exit)
     console.print(tables.summary_table(result, found.news(result)), soft_wrap=True)
     if found.known:
         console.print(tables.findings_table(found), soft_wrap=True)
+    for line in tables.lead_lines(found):
+        console.print(line, soft_wrap=True)
     for warning in filter(None, (found.problem, *found.notes)):
         console.print(f"warning     {escape_controls(warning)}", style="yellow", markup=False, soft_wrap=True)
     for path, write in reports.writers(result, found):

@@ -23,6 +23,8 @@ from fencepost.runs.results.caveats import below_floor
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 
+#: The result of `fencepost test`, whose module imports this package.
+TEST_FILE = "test.json"
 #: Runs with these statuses are evidence of whether a bug still exists.
 _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.COVERAGE})
 
@@ -81,6 +83,15 @@ class Sighting:
         claim = ((self.entry.results or {}).get("claims") or {}).get(finding.signature.claim) or {}
         judged = claim.get("verdict") in (Verdict.VALID, Verdict.INVALID)
         return judged and (claim["verdict"] == Verdict.VALID or len(claim["findings"]) < FINDINGS_MAX)
+
+    def left_out(self, example: RunFolder) -> bool:
+        """Return whether this is a test that lacked the time for the case of a finding's `example`."""
+        folder = self.run.path if self.failure is None else self.run.path.parent.parent / self.failure.test
+        if not (test := document(folder / TEST_FILE)).get("left_out"):
+            return False
+        # A basic check has no run of its own, so its example is the whole test.
+        ran = {case["name"] if case["folder"] else self.entry.name for case in test["cases"]}
+        return document(example.record).get("name") not in ran
 
     def _reproduced(self) -> Signature | None:
         """Return the signature of the `fencepost test` failure whose stored example this run reproduces, if any."""

@@ -86,7 +86,8 @@ def update(folder: Path, entries: Sequence[Entry], time: str, suite: str = "", *
         if not showing and not others:
             continue
         trials = {one.trial for one in showing}
-        runs = trials | {one.trial for one in others if one.would_show(finding)}
+        example = RunFolder(folder / finding.id)
+        runs = trials | {one.trial for one in others if one.would_show(finding) and not one.left_out(example)}
         release, revision, server = accepted.newest([one.run for one in showing or others])
         changed, causes = _with_causes(finding, [violation for _, violation in seen])
         replaced = [night for night in finding.nights if suite and night.suite == suite]

@@ -16,16 +16,19 @@ CASES_PER_CORE, UNFORKED_CASES_PER_CORE, PATIENCE_S = 5, 2, 1.0
 
 
 class Slots:
-    """Lets `jobs` cases run at once, in the order in which they ask. The first `breadth` of each row go ahead."""
+    """Lets `jobs` cases run at once, in the order in which they ask. The first `breadth` of each row go ahead.
+
+    An `urgent` case goes ahead of those.
+    """
 
     def __init__(self, jobs: int, breadth: float = 1) -> None:
         self.jobs, self._breadth, self._free = jobs, breadth, jobs
         self._started: Counter[str] = Counter()
-        self._waiting: list[tuple[str, asyncio.Event]] = []
+        self._waiting: list[tuple[str, bool, asyncio.Event]] = []
 
     @contextlib.asynccontextmanager
-    async def turn(self, row: str) -> AsyncIterator[None]:
-        self._waiting.append(entry := (row, (granted := asyncio.Event())))
+    async def turn(self, row: str, *, urgent: bool = False) -> AsyncIterator[None]:
+        self._waiting.append(entry := (row, urgent, (granted := asyncio.Event())))
         asyncio.get_running_loop().call_soon(self._grant)  # once the cases that start together have all asked
         try:
             await granted.wait()
@@ -39,7 +42,8 @@ class Slots:
 
     def _grant(self) -> None:
         while self._free and self._waiting:
-            row, granted = entry = min(self._waiting, key=lambda one: min(self._started[one[0]], self._breadth))
+            entry = min(self._waiting, key=lambda one: -1 if one[1] else min(self._started[one[0]], self._breadth))
+            row, _, granted = entry
             self._waiting.remove(entry)
             self._started[row] += 1
             self._free -= 1

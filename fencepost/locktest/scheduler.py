@@ -194,7 +194,8 @@ class Scheduler:
 
     async def _run(self, case: Case) -> Run:
         name, later = case.name, case.then
-        async with self._slots.turn(case.row), contextlib.nullcontext() if case.forks else shared_launcher(fork=False):
+        turn = self._slots.turn(case.row, urgent=case.name in self._subject.spec.first)
+        async with turn, contextlib.nullcontext() if case.forks else shared_launcher(fork=False):
             run = await self._once(case)
             self._agenda.close(name)
             self._seconds += [run.attempt.seconds] * (name not in self._traces)

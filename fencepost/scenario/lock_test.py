@@ -36,6 +36,8 @@ class LockTestSpec:
     only: tuple[str, ...] = ()
     fork: bool = True
     budget_ns: int | None = None
+    #: The cases that go ahead of the others: in a suite, those that showed its open findings.
+    first: tuple[str, ...] = ()
 
     @property
     def usual_ns(self) -> int:

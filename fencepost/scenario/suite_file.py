@@ -13,7 +13,8 @@ planted:                                                       # each suite run 
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
+from collections import defaultdict
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import product
@@ -23,7 +24,7 @@ from typing import Any
 
 from cluster import places
 from cluster.places.networks.selection import NAMES as NETWORKS
-from cluster.quantities import A_DURATION, A_RANGE, parse_duration_ns, parse_numbers
+from cluster.quantities import A_DURATION, A_RANGE, format_duration, parse_duration_ns, parse_numbers
 from fencepost import scenario as scenarios
 from fencepost.scenario import container_fields, release_artefacts, shipped
 from fencepost.scenario.lock_test import LockTestSpec
@@ -81,6 +82,9 @@ class SuiteEntry:
     compose: tuple[str, ...] = ()
     #: Whether each run is drawn from its seed, as by `fencepost fuzz`, instead of being the `test`.
     fuzz: bool = False
+    #: The time that the suite has for a test, and the cases to run first in it.
+    budget_ns: int | None = None
+    first: tuple[str, ...] = ()
 
     def load(self) -> scenarios.Scenario:
         """Load the scenario and apply the overrides. Raises ScenarioError."""
@@ -102,7 +106,37 @@ class SuiteEntry:
             version=self.version,
             server_version=self.server_version,
         )
+        if self.budget_ns is not None and (test := scenario.test) is not None:
+            budget_ns = min(self.budget_ns, test.budget_ns or self.budget_ns)
+            scenario = replace(scenario, test=replace(test, budget_ns=budget_ns, first=self.first))
         return release_artefacts.substituted(scenario, self.subject)
+
+    def overrides(self) -> dict[str, str]:
+        """Describe the overrides, except the seed, by name."""
+        given = {
+            "library": self.library and self.library[0],
+            "compose": "+".join(os.path.relpath(file) for file in self.compose),
+            "place": self.place,
+            "network": self.network,
+            "nodes": self.nodes,
+            "time limit": self.time_limit_ns and format_duration(self.time_limit_ns),
+            "version": self.version,
+            "server": self.server_version,
+        }
+        thorough = {"thorough": "thorough"} if self.test and self.test[1].thorough else {}
+        return {name: f"{name} {value}" for name, value in given.items() if value} | thorough
+
+
+def variants(entries: Sequence[SuiteEntry]) -> dict[int, str]:
+    """Return, by index, the overrides in which each entry differs from others of its file, such as "nodes 5"."""
+    alike: defaultdict[object, dict[int, dict[str, str]]] = defaultdict(dict)
+    for index, one in enumerate(entries):
+        alike[one.file, one.test and one.test[0], one.fuzz][index] = one.overrides()
+    found: dict[int, str] = {}
+    for group in alike.values():
+        common = set.intersection(*(set(one.values()) for one in group.values()))
+        found |= {index: ", ".join(text for text in one.values() if text not in common) for index, one in group.items()}
+    return found
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+import glob
 import json
 import subprocess
 from collections import defaultdict
@@ -16,10 +18,34 @@ from fencepost.findings import accepted, storage
 from fencepost.findings.accepted import Accepted
 from fencepost.findings.finding import Finding, State
 from fencepost.findings.signature import Signature
+from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
+from fencepost.scenario import Scenario, ScenarioError, read
 from fencepost.suites import sanity_checks, tolerance
-from fencepost.suites.summary import Summary, violated
+from fencepost.suites.summary import Summary, commit_of, violated
+
+
+@dataclass(frozen=True, slots=True)
+class Lead:
+    """Where to start on a new finding: the commit and the report of a run that showed it, and the file to repeat."""
+
+    finding: Finding
+    commit: str | None
+    report: Path | None
+    repro: Path
+
+    @staticmethod
+    def of(finding: Finding, stored: RunFolder, runs: Sequence[RunFolder]) -> Lead:
+        """`stored` is the finding's own directory, and `runs` showed it in this suite run."""
+        run = next((one for one in runs if finding.run and one.path.match(glob.escape(finding.run))), runs[0])
+        report = _nearby(run.report) if run.report.exists() else None
+        return Lead(finding, commit_of(run), report, _nearby(stored.repro if stored.repro.exists() else run.repro))
+
+
+def _nearby(path: Path) -> Path:
+    """Return the path relative to the current directory if it lies there, so that it holds in another checkout."""
+    return path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +54,7 @@ class SuiteFindings:
 
     `known` has every finding for which the suite ran a scenario that has shown it, now or earlier. `notes` name the
     narrower IDs of each ID from an earlier release that is still in use, and the findings that were part of one.
+    `leads` are those of the new findings.
     """
 
     known: Sequence[Finding]
@@ -35,6 +62,7 @@ class SuiteFindings:
     #: Why the findings could not be stored.
     problem: str | None = None
     notes: Sequence[str] = ()
+    leads: Sequence[Lead] = ()
 
     def state(self, finding: Finding) -> State:
         return State.ACCEPTED if finding.id in self.accepted else finding.state
@@ -86,6 +114,13 @@ def conclude(
     split = ((name, old) for name, ids in update.once_part_of.items() for old in sorted(ids & decided.keys()))
     notes = (*_notes(known, matched), *(accepted.split_off(name, old) for name, old in split if name not in matched))
     found = SuiteFindings(known, tolerated, update.problem, notes)
+    runs: defaultdict[str, list[RunFolder]] = defaultdict(list)
+    for place, shown in update.shown.items():
+        if (folder := entries[place].folder) is not None:
+            for one in dict(shown):
+                runs[one].append(RunFolder(folder))
+    new = (one for one in found.listed if found.state(one) is State.NEW and runs[one.id])
+    found = replace(found, leads=[Lead.of(one, RunFolder(findings / one.id), runs[one.id]) for one in new])
 
     def is_known(name: str) -> bool:
         state = found.state(update.known[name])
@@ -138,3 +173,16 @@ def recently_failing(findings: Path) -> set[str]:
     """Return the names of scenarios with unresolved findings, which get more of a suite's time."""
     unresolved = (finding for finding in storage.load(findings) if finding.state is not State.RESOLVED)
     return {name for finding in unresolved for name in finding.scenarios}
+
+
+def open_examples(findings: Path, decided: Mapping[str, Accepted]) -> dict[str, list[Scenario]]:
+    """Return the examples of the findings that are neither resolved nor accepted, by the suite's scenario names."""
+    stored, examples = storage.load(findings), defaultdict(list)
+    tolerated = accepted.of(stored, decided, datetime.now(UTC).date())
+    for finding in stored:
+        if finding.state is not State.RESOLVED and finding.id not in tolerated:
+            with contextlib.suppress(ScenarioError):
+                example = read(RunFolder(findings / finding.id).repro)
+                for name in finding.scenarios:
+                    examples[name].append(example)
+    return examples

@@ -21,6 +21,7 @@ from junitparser import Error, Failure, Skipped, TestCase
 
 from checker import Verdict, severity
 from fencepost import command_hints
+from fencepost.findings.lock_tests import FailureRecord
 from fencepost.junit_file import write_suite, xml_safe
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
@@ -50,7 +51,10 @@ def write(path: Path, summary: Summary) -> None:
 
 def _case(suite: str, entry: Entry) -> TestCase:
     seed = entry.run.get("seed")
-    name = entry.name if seed is None else f"{entry.name} (seed {seed})"
+    details = ", ".join(filter(None, (entry.variant, None if seed is None else f"seed {seed}")))
+    name = f"{entry.name} ({details})" if details else entry.name
+    if (failure := FailureRecord.of(entry)) is not None:  # a test has an entry for each of its failures
+        name += f": {failure.signature.claim} {failure.signature.id}"
     # Jenkins treats the text before the last dot as a package.
     classname = f"{_word(suite)}.{_word(entry.file.stem if entry.file.stem != 'repro' else entry.file.parent.name)}"
     case = TestCase(xml_safe(name), classname=xml_safe(classname), time=round(entry.seconds, 3))

@@ -2,15 +2,27 @@
 
 from __future__ import annotations
 
+import re
+import textwrap
+from collections import defaultdict
 from collections.abc import Iterator
 
+from checker.claims.catalog import EXCLUSION
 from checker.severity import severity_of
+from cluster.plurals import counted
+from fencepost import command_hints
 from fencepost.findings.finding import State
 from fencepost.runs.results.bug_report import escaped
 from fencepost.runs.results.outcome import Status
-from fencepost.suites.findings_update import SuiteFindings
+from fencepost.suites.findings_update import Lead, SuiteFindings
 from fencepost.suites.summary import Summary
+from fencepost.terminal_escaping import quoted
 
+CAVEATS_MAX = 5
+CAVEAT_CHARACTERS_MAX = 240
+
+#: A number, and the noun that it counts.
+_NUMBER = re.compile(r"\d[\d,.]*(?: (?:case|time)s?)?")
 _SYMBOLS = {Status.PASSED: "✅", Status.VIOLATION: "❌", Status.NOT_RUN: "⏭️"}
 
 
@@ -22,7 +34,8 @@ def _lines(summary: Summary, found: SuiteFindings) -> Iterator[str]:
     yield f"## {escaped(summary.name)}: {escaped('; '.join(filter(None, (summary.headline, found.news(summary)))))}"
     yield ""
     if summary.subjects:
-        yield from (f"Tested: {escaped('; '.join(summary.subjects))}", "")
+        commits = f"; commit {', '.join(summary.commits)}" if summary.commits else ""
+        yield from (f"Tested: {escaped('; '.join(summary.subjects) + commits)}", "")
     for warning in filter(None, (found.problem, *found.notes)):
         yield from (f"> **Warning**: {escaped(warning)}", "")
     for reason in summary.gaps:
@@ -36,11 +49,47 @@ def _lines(summary: Summary, found: SuiteFindings) -> Iterator[str]:
             words = f"{severity_of(finding.signature.claim)} | {last.seen} of {last.runs} runs"
             yield f"| `{finding.id}` | {found.state(finding)} | {words} | {escaped(finding.what)} |"
         yield ""
+    for lead in found.leads:
+        yield from _lead(lead)
+    yield from ("### Runs", "") if found.leads else ()
     yield "| scenario | | seconds | |"
     yield "|---|---|---:|---|"
     for entry in summary.entries:
         first = entry.message.partition("\n")[0]
         symbol = _SYMBOLS.get(entry.status, "⚠️")
-        yield f"| {escaped(entry.name)} | {symbol} {entry.status} | {entry.seconds:.0f} | {escaped(first)} |"
-    if caveats := [f"- {escaped(entry.name)}: {escaped(line)}" for entry in summary.entries for line in entry.caveats]:
-        yield from ("", "### Caveats", "", *dict.fromkeys(caveats))
+        yield f"| {escaped(entry.title)} | {symbol} {entry.status} | {entry.seconds:.0f} | {escaped(first)} |"
+    if caveats := _caveats(summary):
+        yield from ("", "### Caveats", "", *caveats)
+
+
+def _lead(lead: Lead) -> Iterator[str]:
+    yield from (f"### New: `{lead.finding.id}`", "", escaped(lead.finding.headline), "")
+    facts = {"Commit": lead.commit, "Report": lead.report}
+    yield from (f"- {name}: {escaped(str(value))}" for name, value in facts.items() if value is not None)
+    # The command is for the reader's checkout, where Fencepost is not at the runner's path.
+    repro = f"{command_hints.NAME} repro {quoted(str(lead.repro))}"
+    yield from ("", "To reproduce it, and to find the commit after `git bisect start BAD GOOD`:", "")
+    yield from (f"    {repro}", f"    git bisect run {repro} --bisect", "")
+
+
+def _caveats(summary: Summary) -> list[str]:
+    """Return one line for the caveats that differ only in their numbers, the most important ones first."""
+    alike: defaultdict[str, list[tuple[str, str]]] = defaultdict(list)
+    for entry in summary.entries:
+        for caveat in entry.caveats:
+            alike[_NUMBER.sub("", caveat)].append((entry.name, caveat))
+    groups = sorted(alike.values(), key=lambda group: _rank(group[0][1]))
+    lines = []
+    for (name, caveat), *others in groups[:CAVEATS_MAX]:
+        text = textwrap.shorten(f"{name}: {caveat}", CAVEAT_CHARACTERS_MAX, placeholder=" ...")
+        lines.append(f"- {escaped(text)}" + (f" (and {len(others)} like it)" if others else ""))
+    if rest := groups[CAVEATS_MAX:]:
+        lines.append(f"- and {counted(len(rest), 'more caveat')}, in the runs' reports")
+    return lines
+
+
+def _rank(caveat: str) -> int:
+    """Rank what bears on exclusion first, then what was not tested, and last what is normal under faults."""
+    if "does not promise" in caveat or caveat.startswith(tuple(f"{claim}:" for claim in EXCLUSION)):
+        return 0
+    return 2 if " raised " in caveat or " exempted (" in caveat else 1

@@ -1,22 +1,31 @@
 """Decides which run of a suite comes next, and when the suite ends.
 
-Without a time budget, each entry runs once, in order. With one, each entry runs once, recently failing ones first.
-Entries then repeat with fresh seeds in proportion to their weights, while the next run still fits. A test is not
-repeated if a `fuzz` entry searches its adapter. All choices are drawn from the suite's seed.
+Without a time budget, each entry runs once, in order. With one, the important work comes first:
+
+1. Entries with an open finding. A test starts with the case that showed it. A `fuzz` entry repeats the seed that
+   showed one, if that leaves time for the tests.
+2. Tests. Each gets a share of the time that the other scenarios leave, and runs the most valuable cases that fit.
+3. The other scenarios, once each.
+4. The search: `fuzz` entries, and then repeats with fresh seeds in proportion to the weights, while a run still fits.
+   A test is not repeated if a `fuzz` entry searches its adapter.
+
+A `fuzz` entry is for the time that is left, so the suite is complete without it if a test has run. All choices are
+drawn from the suite's seed.
 """
 
 from __future__ import annotations
 
 import random
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import cache
+from typing import NamedTuple
 
 from fencepost.exits import UserError
 from fencepost.locktest import seeded_runs
-from fencepost.scenario import Scenario, ScenarioError
-from fencepost.scenario.suite_file import SuiteEntry
+from fencepost.scenario import Scenario, ScenarioError, lock_test
+from fencepost.scenario.suite_file import SuiteEntry, variants
 from fencepost.scenario.syntax.value_parsers import SEED_MAX
 
 #: The initial estimate of a run's time beyond its time limit, for starting, stopping and checking.
@@ -52,11 +61,20 @@ class GeneratedEntry(SuiteEntry):
         return self.plan
 
 
+class _Outline(NamedTuple):
+    """What the plan needs of an entry. `usual_s` is 0 for an invalid file, which fails immediately."""
+
+    name: str
+    usual_s: float
+    library: str | None = None
+    is_test: bool = False
+
+
 class Plan:
     """Hands out a suite's runs until none is left or the time budget is spent.
 
-    `red` has the names of recently failing scenarios. `shard` (i, n) selects every n-th entry starting with the i-th,
-    counting from 1.
+    `red` has the names of recently failing scenarios, and `examples` their failing runs or cases. `shard` (i, n)
+    selects every n-th entry starting with the i-th, counting from 1. `width` is the number of parallel runs.
     """
 
     def __init__(
@@ -67,25 +85,30 @@ class Plan:
         budget_s: float | None = None,
         shard: tuple[int, int] = (1, 1),
         red: Collection[str] = (),
+        examples: Mapping[str, Sequence[Scenario]] | None = None,
+        width: int = 1,
     ) -> None:
         number, shards = shard
         self._entries = {place: one for place, one in enumerate(entries) if place % shards == number - 1}
-        self._budget_s = budget_s
+        self._variants = variants(entries)
+        self._budget_s, self._width = budget_s, width
         self._seed = f"{seed}/{number}"
-        outline = cache(_name_and_limit_s)  # read each file once, however many seeds it has
+        outline = cache(_outline)  # read each file once, however many seeds it has
         outlines = {place: outline(replace(one, seed=None)) for place, one in self._entries.items()}
-        self._expected_s = {place: limit_s for place, (_, limit_s) in outlines.items()}
-        self._red = {place for place, (name, _) in outlines.items() if name in red}
+        self._expected_s = {place: one.usual_s for place, one in outlines.items()}
+        self._red = {place for place, one in outlines.items() if one.name in red}
+        self._tests = {place for place, one in outlines.items() if one.is_test}
+        self._searches = {place for place, one in self._entries.items() if one.fuzz}
+        known = examples if examples and budget_s is not None else {}
+        self._examples = {place: known[one.name] for place, one in outlines.items() if known.get(one.name)}
         self._overhead_s = OVERHEAD_S
         self._runs: Counter[int] = Counter()
         self._count = 0
         self._first = list(self._entries)
-        searched = {one.test[0] for one in self._entries.values() if one.fuzz and one.test}
-        self._repeated = [
-            place for place, one in self._entries.items() if one.fuzz or not (one.test and one.test[0] in searched)
-        ]
+        searched = {outlines[place].library for place in self._searches}
+        self._repeated = [place for place, one in outlines.items() if not (one.is_test and one.library in searched)]
         if budget_s is not None:
-            self._first.sort(key=lambda place: place not in self._red)
+            self._first.sort(key=self._rank)
 
     @property
     def size(self) -> int:
@@ -96,6 +119,26 @@ class Plan:
     def left(self) -> Sequence[SuiteEntry]:
         """The entries that have not run yet."""
         return tuple(self._entries[place] for place in self._first)
+
+    def variant(self, place: int) -> str:
+        """Return the overrides that tell an entry from the others of its file."""
+        return self._variants.get(place, "")
+
+    def missed(self) -> Iterator[tuple[int, SuiteEntry, float]]:
+        """Yield each entry without which the suite is incomplete, with its index and the seconds that it needs."""
+        tested = self._budget_s is not None and any(self._runs[place] for place in self._tests)
+        for place in self._first:
+            if not (tested and place in self._searches and self._expected_s[place]):
+                yield place, self._entries[place], self._least_s(place)
+
+    def notes(self) -> list[str]:
+        """Return a note for each search that the tests left no time for."""
+        missed = {place for place, *_ in self.missed()}
+        return [
+            f"no time was left to search {test[0]}; one run needs about {self._needs_s(place):.0f} s more"
+            for place in self._first
+            if place not in missed and (test := self._entries[place].test)
+        ]
 
     def skip(self, number: int, place: int) -> None:
         """Mark run `number`, of the entry at index `place`, as done or started, so that it is not handed out again."""
@@ -110,11 +153,13 @@ class Plan:
         Return None if no job is left, or none fits into the remaining time budget.
         """
         left_s = float("inf") if self._budget_s is None else self._budget_s - spent_s
-        fitting = next((place for place in self._first if self._needs_s(place) <= left_s), None)
+        fitting = next((place for place in self._first if self._fits(place, left_s)), None)
         if fitting is not None:
             entry = self._entries[fitting]
-            fresh = entry.fuzz and entry.seed is None  # or each night would begin with the same run
-            return self._job(fitting, replace(entry, seed=self._draws().randint(0, SEED_MAX)) if fresh else entry)
+            if entry.fuzz and entry.seed is None:  # or each night would begin with the same run
+                draws, failed = self._draws(), self._examples.get(fitting)
+                entry = replace(entry, seed=draws.choice(failed).seed if failed else draws.randint(0, SEED_MAX))
+            return self._job(fitting, entry, left_s)
         if self._budget_s is None or self._first:
             return None
         again = [place for place in self._repeated if self._needs_s(place) <= left_s and self._expected_s[place]]
@@ -122,11 +167,12 @@ class Plan:
             return None
         draws = self._draws()
         place = min(again, key=lambda one: (self._runs[one] / self._weight(one), draws.random()))
-        return self._job(place, replace(self._entries[place], seed=draws.randint(0, SEED_MAX)))
+        return self._job(place, replace(self._entries[place], seed=draws.randint(0, SEED_MAX)), left_s)
 
     def took(self, job: Job, seconds: float) -> None:
         """Update the estimate of a run's start-up and checking time from a finished run, unless it was simulated."""
-        if self._expected_s[job.place] and job.entry.place != "sim":
+        # A test has no fixed length to compare with.
+        if self._expected_s[job.place] and job.entry.place != "sim" and job.place not in self._tests:
             self._overhead_s = 0.7 * self._overhead_s + 0.3 * max(0.0, seconds - self._expected_s[job.place])
 
     def _draws(self) -> random.Random:
@@ -139,7 +185,33 @@ class Plan:
     def _needs_s(self, place: int) -> float:
         return self._expected_s[place] + self._overhead_s
 
-    def _job(self, place: int, entry: SuiteEntry) -> Job:
+    def _least_s(self, place: int) -> float:
+        return lock_test.BUDGET_NS_MIN / 1e9 + self._overhead_s if place in self._tests else self._needs_s(place)
+
+    def _rank(self, place: int) -> tuple[bool, bool, bool]:
+        """Return the sort key of an entry's first run."""
+        has_finding = place in (self._examples if place in self._searches else self._red)
+        return not has_finding, place in self._searches, place not in self._tests
+
+    def _fits(self, place: int, left_s: float) -> bool:
+        """Return whether an entry's first run fits. A search may not take the time that a test needs."""
+        tests = (one for one in self._first if one in self._tests and place in self._searches)
+        return self._least_s(place) + sum(map(self._needs_s, tests)) / self._width <= left_s
+
+    def _share_s(self, place: int, left_s: float) -> float:
+        """Return the time for a test: its part of what the scenarios that have yet to run leave to the tests."""
+        waiting = [one for one in self._first if one != place and one not in self._searches]
+        scenarios_s = sum(self._needs_s(one) for one in waiting if one not in self._tests)
+        tests_s = sum(self._needs_s(one) for one in waiting if one in self._tests)
+        part = min(1.0, self._needs_s(place) * self._width / (self._needs_s(place) + tests_s))
+        # The other scenarios may take at most half of the time from the tests.
+        share_s = max(left_s - scenarios_s / self._width, left_s / 2) * part
+        return max(share_s, self._least_s(place)) - self._overhead_s
+
+    def _job(self, place: int, entry: SuiteEntry, left_s: float) -> Job:
+        if place in self._tests and self._budget_s is not None:
+            first = tuple(case.name for case in self._examples.get(place, ()))
+            entry = replace(entry, budget_ns=round(self._share_s(place, left_s)) * 10**9, first=first)
         self.skip(self._count + 1, place)
         return Job(self._count, place, _drawn(entry) if entry.fuzz else entry)
 
@@ -153,10 +225,10 @@ def _drawn(one: SuiteEntry) -> SuiteEntry:
     return GeneratedEntry(**{field.name: getattr(one, field.name) for field in fields(one)}, plan=plan)
 
 
-def _name_and_limit_s(one: SuiteEntry) -> tuple[str, float]:
-    """Return the scenario's name and time limit. The limit is 0 for an invalid file, which fails immediately."""
+def _outline(one: SuiteEntry) -> _Outline:
     try:
         scenario = one.load()
     except ScenarioError:
-        return one.file.stem, 0.0
-    return scenario.name, (scenario.time_limit_ns if one.fuzz else scenario.usual_ns) / 1e9
+        return _Outline(one.file.stem, 0.0)
+    usual_s = (scenario.time_limit_ns if one.fuzz else scenario.usual_ns) / 1e9
+    return _Outline(scenario.name, usual_s, scenario.library, scenario.test is not None and not one.fuzz)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 from rich.console import Console
@@ -34,7 +35,7 @@ def run(
     The entries include runs that finished before a resume and runs that never started. `jobs` is the number of parallel
     local runs. With an `engine`, each of its workers executes one run at a time.
     """
-    entries = [done.entry for done in journal.done]
+    entries = [replace(done.entry, variant=plan.variant(done.place)) for done in journal.done]
     for done in journal.done:
         plan.skip(done.number, done.place)
     before_s = journal.done[-1].at_s if journal.done else 0.0
@@ -46,7 +47,7 @@ def run(
     def ended(job: Job, entry: Entry) -> None:
         plan.took(job, entry.seconds)
         parts = lock_test_failures.split(entry, store) if split_tests else [entry]
-        entries.extend(parts)
+        entries.extend(replace(part, variant=plan.variant(job.place)) for part in parts)
         cut_short = entry.run.get("interrupted") and entry.status in (Status.UNKNOWN, Status.HARNESS)
         if entry.status is not Status.NOT_RUN and not cut_short:  # --resume repeats the others
             for part in parts:
@@ -64,8 +65,12 @@ def run(
     else:
         interrupted = _run_sequentially(plan, store, console, spent_s, ended)
     journal.interrupted = interrupted
-    why = f"{'the suite was interrupted' if interrupted else 'the time budget ran out'} before this scenario ran"
-    return [*entries, *(Entry(one.file, one.file.stem, Status.NOT_RUN, why) for one in plan.left)]
+    for place, one, needs_s in plan.missed():
+        late = f"the time budget ran out before this scenario ran; it needs at least {needs_s:.0f} s"
+        why = "the suite was interrupted before this scenario ran" if interrupted else late
+        variant = ", ".join(filter(None, (plan.variant(place), None if one.seed is None else f"seed {one.seed}")))
+        entries.append(Entry(one.file, one.file.stem, Status.NOT_RUN, why, variant=variant))
+    return entries
 
 
 def _run_sequentially(

@@ -17,6 +17,7 @@ from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.suites import lock_test_failures
 
+COMMIT_DIGITS = 12
 INTERRUPTED = "the suite was interrupted"
 #: The statuses of runs that did not test what they should, and how to say so.
 _GAPS = {
@@ -78,6 +79,11 @@ class Summary:
         found = (RunFolder(entry.folder).subject() for entry in self.entries if entry.folder is not None)
         return sorted({subject.label for subject in found if subject is not None})
 
+    @property
+    def commits(self) -> list[str]:
+        found = (commit_of(RunFolder(entry.folder)) for entry in self.entries if entry.folder is not None)
+        return sorted({commit for commit in found if commit is not None})
+
     def count(self, status: Status) -> int:
         return sum(entry.status is status for entry in self.entries)
 
@@ -97,6 +103,16 @@ class Summary:
             "seconds": round(self.seconds, 3),
             "runs": [entry.to_dict() for entry in self.entries],
         }
+
+
+def commit_of(run: RunFolder) -> str | None:
+    """Return the commit of a run's subject or, since an image has none, of the adapter in its repository."""
+    shipped = run.section("library").get("shipped")
+    parts = (run.subject(), *(one for one in run.components() if not (shipped and one.kind == "file")))
+    for one in parts:
+        if one is not None and one.commit:
+            return one.commit[:COMMIT_DIGITS] + " with uncommitted changes" * one.modified
+    return None
 
 
 def violated(entry: Entry) -> list[str]:

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
 from checker.severity import severity_of
+from fencepost import command_hints
 from fencepost.exits import Exit
 from fencepost.findings.finding import State
 from fencepost.runs.results.outcome import Status
@@ -38,7 +41,7 @@ def summary_table(summary: Summary, news: str | None = None) -> RenderableType:
     table.add_column("found", overflow="fold")
     for entry in summary.entries:
         table.add_row(
-            Text(escape_controls(entry.name)),
+            Text(escape_controls(entry.title)),
             entry_status(entry),
             f"{entry.seconds:.1f}",
             Text.assemble(
@@ -84,3 +87,11 @@ def findings_table(found: SuiteFindings) -> RenderableType:
         severity, seen = str(severity_of(finding.signature.claim)), f"{last.seen} of {last.runs} runs"
         table.add_row(finding.id, Text(state, style), severity, seen, Text(escape_controls(finding.what)))
     return table
+
+
+def lead_lines(found: SuiteFindings) -> Iterator[Text]:
+    """Yield the report and the command of each new finding."""
+    for lead in found.leads:
+        if lead.report is not None:
+            yield Text(escape_controls(f"{lead.finding.id}    report  {lead.report}"))
+        yield Text(f"{lead.finding.id}    again   {command_hints.command(['repro', str(lead.repro)])}")

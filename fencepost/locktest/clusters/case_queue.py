@@ -10,15 +10,17 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
 from fencepost.locktest.clusters.cases import Planned
 from fencepost.locktest.clusters.faults import ClusterFault
 
 
 class CaseQueue:
-    def __init__(self, planned: Iterable[Planned]) -> None:
+    def __init__(self, planned: Iterable[Planned], first: Collection[str] = ()) -> None:
+        """The cases named in `first` go ahead of all others."""
         self._waiting = list(planned)
+        self._first = first
         self._turns: Counter[ClusterFault] = Counter()
         self.running: list[Planned] = []
 
@@ -61,6 +63,7 @@ class CaseQueue:
 
         if not (ready := self.ready()):
             return None
+        ready = [one for one in ready if one.name in self._first] or ready
         first = min(ready, key=rank)
         targets = (one for one in ready if (one.fault, one.repeat) == (first.fault, first.repeat))
         latest = {node: place for place, node in enumerate(lost)}

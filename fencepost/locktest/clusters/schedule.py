@@ -110,7 +110,7 @@ class _Schedule:
         self._capacity, self._pace, self._agenda = capacity, Pace(), findings.agenda
         selected = (one for one in plan.planned() if plan.subject.spec.selects(one.name))
         self._selected = {one: plan.shared(one, {}).case for one in selected}
-        self._queue = CaseQueue(self._selected)
+        self._queue = CaseQueue(self._selected, plan.subject.spec.first)
         self._confirmations = Confirmations(plan, executor, findings, self._pace)
         self._lanes: list[_Lane] = []
         self._numbers = itertools.count(1)

@@ -30,7 +30,8 @@ class Entry:
 
     `results` is the run's `results.json`. `disturbed` is whether a fault took effect, or None if none was planned.
     `planted` is whether the scenario expects a violation. `known` is set if the run's violations do not fail the suite,
-    because all their findings are accepted or not new; it lists the IDs of those findings.
+    because all their findings are accepted or not new; it lists the IDs of those findings. `variant` has the
+    overrides that tell the run from the suite's other runs of its file, such as "nodes 5".
     """
 
     file: Path
@@ -42,6 +43,11 @@ class Entry:
     disturbed: bool | None = None
     planted: bool = False
     known: str | None = None
+    variant: str = ""
+
+    @property
+    def title(self) -> str:
+        return f"{self.name} ({self.variant})" if self.variant else self.name
 
     @property
     def exit(self) -> Exit:
@@ -67,6 +73,7 @@ class Entry:
         return {
             "file": str(self.file),
             "scenario": self.name,
+            "variant": self.variant,
             "status": str(self.status),
             "message": self.message,
             "caveats": list(self.caveats),

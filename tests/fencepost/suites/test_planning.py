@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+import asyncio
 from concurrent.futures import Executor, Future
 from dataclasses import replace
 
 import pytest
 
 from fencepost.job_dispatch import Dispatcher
+from fencepost.locktest.admission import Slots
+from fencepost.locktest.clusters import faults
+from fencepost.locktest.clusters.case_queue import CaseQueue
+from fencepost.locktest.clusters.cases import Planned
+from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.suites.planning import Job, Plan
 
@@ -100,3 +106,86 @@ def test_runs_on_running_servers_never_overlap(entries):
     dispatcher = Dispatcher(Executor, lambda _: 4, submit, Job.shares_servers)
     list(dispatcher.results(lambda: plan.next(0)))
     assert beside == {1: [], 2: [1], 3: [], 4: []}
+
+
+@pytest.fixture
+def night(entries, tmp_path):
+    """A search, a scenario of 10 s, and a test that usually takes ten minutes, in the least useful order."""
+    (tmp_path / "long.yaml").write_text("library: redis-py\ntest: thorough\n")
+    search = SuiteEntry(tmp_path / "night.yaml", test=("redis-py", LockTestSpec()), fuzz=True)
+    return [search, entries[0], SuiteEntry(tmp_path / "long.yaml")]
+
+
+def budget_s(job):
+    return job.entry.load().test.budget_ns / 1e9
+
+
+def test_a_short_night_shortens_the_test_and_drops_the_search(night):
+    plan = Plan(night, seed=1, budget_s=120)
+    test = plan.next(0)
+    assert test.place == 2
+    assert 80 <= budget_s(test) <= 110
+    assert plan.next(budget_s(test) + 2).place == 1
+    assert plan.next(115) is None
+    assert (list(plan.missed()), len(plan.notes())) == ([], 1)
+
+
+def test_a_night_too_short_for_any_test_is_incomplete(night):
+    plan = Plan(night, seed=1, budget_s=20)
+    assert plan.next(0).place == 1
+    assert plan.next(12) is None
+    needs_s = {place: seconds for place, _, seconds in plan.missed()}
+    assert needs_s.keys() == {0, 2}
+    assert Plan(night, seed=1, budget_s=needs_s[2]).next(0).place == 2
+
+
+@pytest.mark.parametrize(("width", "least_s", "most_s"), [(1, 120, 150), (2, 270, 300)])
+def test_tests_share_the_time(night, width, least_s, most_s):
+    plan = Plan([night[2], night[2]], seed=1, budget_s=300, width=width)
+    assert least_s <= budget_s(plan.next(0)) <= most_s
+
+
+def test_a_long_night_runs_open_findings_then_the_test_once_then_the_search(night):
+    name = night[0].load().name
+    plan = Plan(night, seed=1, budget_s=3000, red={name, "s1"}, examples={name: [replace(night[1].load(), seed=4711)]})
+    jobs = [plan.next(100 * number) for number in range(12)]
+    assert [job.place for job in jobs[:3]] == [1, 0, 2]
+    assert jobs[1].entry.seed == 4711
+    assert {job.place for job in jobs[3:]} == {0, 1}
+    assert 4711 not in [job.entry.seed for job in jobs[3:]]
+
+
+def test_a_finding_of_the_search_does_not_displace_the_test(night):
+    name = night[0].load().name
+    assert (
+        Plan(night, seed=1, budget_s=120, red={name}, examples={name: [replace(night[1].load(), seed=4711)]})
+        .next(0)
+        .place
+        == 2
+    )
+
+
+def test_without_a_budget_a_test_is_whole(night):
+    assert Plan(night[2:], seed=1).next(0).entry.load().test.budget_ns is None
+
+
+def test_a_test_starts_with_the_cases_of_its_open_findings(night):
+    example = replace(night[1].load(), name="release.GET.hold-reply")
+    job = Plan(night, seed=1, budget_s=60, red={"long"}, examples={"long": [example]}).next(0)
+    assert job.entry.load().test.first == (example.name,)
+
+
+async def test_an_urgent_case_gets_the_first_slot():
+    slots, order = Slots(1), []
+
+    async def case(name):
+        async with slots.turn(name, urgent=name == "c"):
+            order.append(name)
+
+    await asyncio.gather(*map(case, "abc"))
+    assert order == ["c", "a", "b"]
+
+
+def test_the_cluster_case_of_an_open_finding_is_taken_first():
+    planned = [Planned(fault, "n1") for fault in faults.FAULTS]
+    assert CaseQueue(planned, [planned[-1].name]).take() == planned[-1]

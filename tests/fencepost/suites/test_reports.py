@@ -1,16 +1,21 @@
 """A suite's reports lead with severity, and none is green unless the suite was complete."""
 
 import json
+import shlex
 from dataclasses import replace
 from pathlib import Path
 
+import msgspec
 import pytest
 from junitparser import JUnitXml
 
 from fencepost.commands import fail_on
 from fencepost.exits import UserError
+from fencepost.locktest.results.result import CaseResult, LockTestResult, State
+from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
+from fencepost.suites import findings_update, markdown
 from fencepost.suites.reports import Reports
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.suites.made_up_runs import Story, night
@@ -125,3 +130,57 @@ def test_an_audit_can_fail_on_safety_only(mutant, code, result, tmp_path):
     predicate = json.loads((tmp_path / "out/statement.json").read_text())["predicate"]
     assert (done.returncode, predicate["result"], predicate["runs"][0]["status"]) == (code, result, "violation")
     assert fencepost("audit", "verify", "out", cwd=tmp_path).returncode == 0
+
+
+def test_junit_names_are_distinct(tmp_path):
+    (tmp_path / "ok.yaml").write_text(CALM)
+    (tmp_path / "night.yaml").write_text(
+        "scenarios:\n- {scenario: ok.yaml, seed: 1, place: sim, matrix: {nodes: [3, 5]}}\n"
+        "- {scenario: ok.yaml, seed: 1, place: sim, nodes: 5}\n"
+    )
+    assert fencepost("suite", "night.yaml", *FILES, cwd=tmp_path).returncode == 0
+    names = [case.name for suite in JUnitXml.fromfile(str(tmp_path / "j.xml")) for case in suite]
+    assert names == ["ok (nodes 3, seed 1)", "ok (nodes 5, seed 1)", "ok (nodes 5, seed 1) #2"]
+
+
+def test_the_summary_leads_from_a_new_finding_to_its_commit_report_and_command(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    store, commit = tmp_path / "my store", "0123456789abcdef" * 2 + "01234567"
+    entry = Story().overlap(1).run(store)
+    run, image = RunFolder(entry.folder), {"kind": "image", "name": "mylock"}
+    components = [{"kind": "file", "name": "client.py", "commit": commit}, image]
+    run.versions.write_text(json.dumps({"system": {"name": "mine"}, "subject": image, "components": components}))
+    run.report.write_text("")
+    run.repro.write_text(CALM + "seed: 4711\n")
+    summary, found = night(store, entry)
+    page = (reported(tmp_path, summary, found) / "m.md").read_text()
+    command, bisect = (shlex.split(line) for line in page.splitlines() if line.startswith("    "))
+    assert command == ["fencepost", "repro", f"my store/findings/{found.new[0].id}/repro.yaml"]
+    assert bisect == ["git", "bisect", "run", *command, "--bisect"]
+    assert Path(command[2]).is_file()
+    assert commit[:12] in page
+    assert f" {run.report.relative_to(tmp_path)}" in page
+    assert [one.seed for one in findings_update.open_examples(store / "findings", {})["load"]] == [4711]
+    assert night(store, entry)[1].leads == []
+
+
+def test_caveats_are_grouped_and_those_on_exclusion_come_first(tmp_path):
+    entry = Story().run(tmp_path)
+    noise = [f"acquire raised Error{letter} ({number} times)" for letter in "ABCDEFGH" for number in (2, 3)]
+    claims = {"mutual-exclusion": {**entry.results["claims"]["mutual-exclusion"], "exempted": {"failover": 1}}}
+    entry = replace(entry, results={**entry.results, "warnings": noise, "claims": claims})
+    page = (reported(tmp_path, *night(tmp_path, *[entry] * 20)) / "m.md").read_text()
+    caveats = page.partition("### Caveats")[2].strip().splitlines()
+    assert len(caveats) == markdown.CAVEATS_MAX + 1
+    assert "failover" in caveats[0]
+
+
+@pytest.mark.parametrize(("ran", "runs"), [("its.case", 1), ("another.case", 0)])
+def test_a_test_that_left_out_the_case_of_a_finding_is_no_clean_run(tmp_path, ran, runs):
+    (finding,) = night(tmp_path, Story().overlap(1).run(tmp_path))[1].new
+    RunFolder(tmp_path / "findings" / finding.id).record.write_text('{"name": "its.case"}')
+    clean = Story().run(tmp_path)
+    cases = [CaseResult(ran, "kill", "", State.HELD, folder="cases/a")]
+    test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], {}, cases, left_out={"kill": ["rest"]})
+    (clean.folder / "test.json").write_bytes(msgspec.json.encode(test))
+    assert night(tmp_path, clean)[1].known[0].nights[-1].runs == runs
