@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Protocol, runtime_checkable
@@ -29,6 +30,13 @@ MOUNTED_BYTES_MAX = 1_000_000
 DIFFERENCES_MAX = 8
 
 
+class _Dumper(yaml.SafeDumper):
+    """Also quotes the strings that only YAML 1.2, and so the Go Compose, reads as numbers, such as 1e3 and 0o7."""
+
+
+_Dumper.add_implicit_resolver("tag:yaml.org,2002:float", re.compile(r"[-+]?\.?\d[\d_.eEoO+-]*$"), "+-.0123456789")
+
+
 @runtime_checkable
 class SupportsConfiguration(Protocol):
     def configuration(self) -> tuple[dict[str, Any], Mapping[str, str]]:
@@ -46,7 +54,7 @@ def store(scenario: Scenario, place: object, folder: RunFolder) -> dict[str, Any
             service[MOUNTED] = digests
     root = Path(scenario.deployment.files[0]).parent if scenario.deployment.files else None
     stored_compose_file(folder).parent.mkdir(parents=True, exist_ok=True)
-    write_text(stored_compose_file(folder), yaml.safe_dump(_relative(project, root), allow_unicode=True))
+    write_text(stored_compose_file(folder), yaml.dump(_relative(project, root), Dumper=_Dumper, allow_unicode=True))
     return None if root is None else {"path": str(root), **replay_code_lookup.location(root)}
 
 

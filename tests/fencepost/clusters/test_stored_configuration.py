@@ -98,6 +98,11 @@ def test_a_replay_names_what_differs(tmp_path):
     assert changed == ["environment.BUG", "image-id", "mounted-files./lock.conf"]
 
 
+def test_a_string_that_yaml_1_2_would_take_for_a_number_is_quoted(tmp_path):
+    run = stored(tmp_path / "run", environment={"SIZE": "1e3", "MODE": "0o7"})[1]
+    assert all(value in stored_compose_file(run).read_text() for value in ("'1e3'", "'0o7'"))
+
+
 def test_a_replay_says_which_recorded_variables_it_used(tmp_path):
     scenario, run = stored(tmp_path / "run")
     scenario = replace(scenario, deployment=replace(scenario.deployment, variables=(("UNSET_HERE", "bug"),)))
