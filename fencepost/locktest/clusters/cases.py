@@ -16,7 +16,7 @@ from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.case_scenario import EVERY_CLAIM, Case, Cause, Waiver
 from fencepost.locktest.cases.requirements import Evidence, Requirement
 from fencepost.locktest.cases.server_cases import CLUSTER_NODES, WALL_CLOCK, is_clustered
-from fencepost.locktest.clusters import failovers, faults, lock_states
+from fencepost.locktest.clusters import failovers, faults, lock_states, other_services
 from fencepost.locktest.clusters.faults import Aim, ClusterFault
 from fencepost.locktest.clusters.pace import Failover, Pace, Timing
 from fencepost.locktest.clusters.rounds import ClusterScript, Placement, Round
@@ -112,6 +112,7 @@ class Plan:
 
     def planned(self) -> list[Planned]:
         wanted = faults.SHORT if self._short else (*faults.FAULTS, *(faults.pairs() if self.subject.thorough else ()))
+        wanted += tuple(other_services.faults(self.base, thorough=self.subject.thorough))
         targets = (self.roles or self.nodes)[: 1 if self._short else None]
         return [
             Planned(fault, target)
@@ -164,7 +165,8 @@ class Plan:
         return STATE_LOSS.unless(not fault.deposes or not {"failover", "minority"}.isdisjoint(promises.survives))
 
     def _case(self, fault: ClusterFault, title: str, script: ClusterScript, scenario: Scenario) -> Case:
-        return Case(fault.row, title, scenario, waiver=self._waiver(fault), cause_of=partial(_cause, fault, script))
+        cause_of = partial(_cause, fault, script)
+        return Case(fault.row, title, scenario, waiver=self._waiver(fault), cause_of=cause_of, optional=fault.optional)
 
     def alone(
         self,

@@ -84,6 +84,8 @@ class ClusterFault:
     #: Whether one case suffices, instead of one for each node.
     untargeted: bool = False
     shifts_clock: bool = False
+    #: Whether its target may not exist, so that a case that misses it leaves no gap.
+    optional: bool = False
 
 
 def _cut(links: Iterable[tuple[str, str]]) -> list[FaultSpec]:

@@ -16,11 +16,13 @@ from cluster.places.docker.compose import compose_cli, images, project
 from fencepost import scenario as scenarios
 from fencepost.commands.adapter_options import adapter_scenario, scenario_or_adapter
 from fencepost.exits import UserError
+from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import analysis
 from fencepost.scenario import ScenarioError, adapters, fault_plan, suite_file
 from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.scenario.rules.validation import rule_violations
 from tests.fencepost.clusters.team import WORKLOAD
 
 SERVICES = ("Lock-a", "lock-b", "lock-c")
@@ -124,6 +126,19 @@ def test_nodes_are_named_by_service_or_by_position():
 def test_other_services_can_be_killed_and_partitioned_by_name(fields, complaint):
     with pytest.raises(ScenarioError, match=complaint) if complaint else contextlib.nullcontext():
         load(fault(fields))
+
+
+def test_every_other_tier_gets_a_kill_and_a_partition_in_the_cluster_cases():
+    others = {"etcd1": {"image": "etcd"}, "etcd2": {"image": "etcd"}, "setup": {"image": "tools"}}
+    Path("deploy/compose.yaml").write_text(yaml.safe_dump({"services": PROJECT["services"] | others}))
+    adapter(f'compose = {{"file": "deploy/compose.yaml", "services": {list(SERVICES)}}}')
+    subject = subject_of(adapter_scenario("own", LockTestSpec(), None, []))
+    plan = Plan(subject, subject.base)
+    planned = {one.name.removeprefix("cluster.service-"): one for one in plan.planned() if ".service-" in one.name}
+    assert list(planned) == ["kill.etcd1-etcd2", "cut.etcd1-etcd2", "kill.etcd1", "kill.front", "cut.front"]
+    for one in planned.values():
+        for case in (plan.shared(one, {}).case, plan.alone(one, plan.placements[0], {})):
+            assert list(rule_violations(case.scenario)) == []
 
 
 def test_a_port_that_cannot_be_inferred_is_a_mistake_in_the_description(monkeypatch):

@@ -60,3 +60,17 @@ def test_a_failed_hook_is_reported_and_leaves_nothing(shop, monkeypatch):
     assert (code, "the migration failed" in output) == (255, True)
     assert engine().containers.list(all=True, filters={"id": re.search(r"hook container (\w+)", output)[1]}) == []
     assert left(shop) == []
+
+
+def test_cluster_cases_show_that_a_store_behind_the_nodes_forgets_its_locks(shop):
+    project = yaml.safe_load((shop / "compose.yaml").read_text())
+    services = {name: project["services"][name] for name in ("keys", "node", "balancer")}
+    services["node"]["environment"]["OWNER"] = "store"
+    services["balancer"]["environment"] = services["node"]["environment"] | {"OWNER": "node", "ROUTE": "/lock"}
+    services["store"] = {key: value for key, value in services["node"].items() if key != "deploy"}
+    (shop / "compose.yaml").write_text(yaml.safe_dump({"services": services}))
+    code, _ = team.fencepost(shop, "test", "toy", "-k", "cluster.service-", "--keep-going")
+    result = team.stored(shop, "test.json")
+    assert code == 1
+    assert {case for failure in result["failures"] for case in failure["cases"]} == {"cluster.service-kill.store"}
+    assert result["guarantees"]["other service cut off"]["mutual-exclusion"] == "held"
