@@ -25,6 +25,7 @@ from fencepost.locktest.admission import Admission
 from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.cases.requirements import Evidence
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
+from fencepost.locktest.servers_used import ServersUsed
 from fencepost.run_folder import RunFolder
 from fencepost.runs import phases
 from fencepost.runs.interrupts import Interrupts
@@ -82,6 +83,7 @@ class Executor:
         self._owner = server if discovers else None
         # A process can hold only one set of network namespaces, and the user's containers may be slow or run only once.
         self._starts_servers = subject.base.deployment is None and not needs_namespaces(subject.base)
+        self._servers_used = ServersUsed()
         self._numbers = itertools.count(1)
         self._tokens_span_keys = server.system.tokens_span_keys
         self._names: Counter[str] = Counter()
@@ -92,7 +94,10 @@ class Executor:
         """Run a case and judge it. `record` runs it elsewhere than in this process."""
         folder = self._new_folder(case.name)
         scenario = case.prefixed(f"c{next(self._numbers)}-").scenario
-        rules = judging.rules_of(scenario, self._tokens_span_keys, adapters.promises(scenario))
+        promises = adapters.promises(scenario)
+        if not scenario.workload.wire:  # otherwise its own requests show which servers were used
+            promises = self._servers_used.added_to(promises)
+        rules = judging.rules_of(scenario, self._tokens_span_keys, promises)
         await asyncio.to_thread(case_directories.prepare_case, scenario, rules, case.title, folder, self.folder)
         began, interrupts = time.monotonic(), Interrupts()
         self._running[folder.path] = case, scenario
@@ -104,6 +109,7 @@ class Executor:
             async with self._turn(shared=shared, alone=case.alone):
                 failure = await self._record(placed, folder, interrupts, shared=shared)
         history = checker.read(folder.history) if folder.history.exists() else None
+        self._servers_used.learn(scenario, folder, history)
         results = None if history is None else StoredRun(folder).judge(history)
         outcome = Outcome(scenario, folder, results, failure, enough=interrupts.enough)
         await asyncio.to_thread(write_json, folder.results, outcome.to_dict())
