@@ -27,6 +27,7 @@ class Tolerance:
         """Return the result with each failure's ID, and with the reason for each one that is tolerated."""
         test = RunFolder(Path(result.folder))
         broad: defaultdict[str, list[Signature]] = defaultdict(list)
+        split: list[str] = []
 
         def judged(failure: Failure) -> Failure:
             violation = result.identify(failure, test)
@@ -35,8 +36,11 @@ class Tolerance:
                 reason = f"accepted: {entry.reason}"
                 if entry.signature != violation.signature.id:
                     broad[entry.signature].append(violation.signature)
+            else:
+                earlier = self.accepted.keys() & set(violation.once_part_of) - set(violation.former_ids)
+                split.extend(accepted.split_off(violation.signature.id, old) for old in sorted(earlier))
             return replace(failure, id=violation.signature.id, tolerated=reason, also=tuple(map(judged, failure.also)))
 
         failures, unconfirmed = (list(map(judged, each)) for each in (result.failures, result.unconfirmed))
-        notes = [*result.notes, *(accepted.narrower_ids(old, causes) for old, causes in broad.items())]
+        notes = [*result.notes, *(accepted.narrower_ids(old, causes) for old, causes in broad.items()), *split]
         return replace(result, failures=failures, unconfirmed=unconfirmed, notes=notes)
