@@ -77,7 +77,8 @@ def entries(findings: Findings, folder: Path, root: Path) -> tuple[list[Failure]
 
 def counts(check: BasicCheck, findings: Findings) -> bool:
     """Return whether a basic check is a violation. Their time limits allow for no busy machine, as cases' do."""
-    return check.confirmed or (check.wrong and is_safety(check.answer.claim) and not findings.disturbed)
+    undisputed = check.confirmed or (check.wrong and check.again is None)
+    return undisputed or (check.wrong and is_safety(check.answer.claim) and not findings.disturbed)
 
 
 def relative(attempt: Attempt, folder: Path) -> str:

@@ -188,6 +188,7 @@ def _gaps(
         yield f"the test ended early, because its cases depend on the promise `{contradiction.promise}`"
         return
     states = (state for case in cases for claim, state in case.guarantees.items() if claim in EXCLUSION)
+    traces = {one.name for one in findings.protocol}
     if findings.unusable is not None:
         yield findings.unusable
         return
@@ -195,6 +196,8 @@ def _gaps(
         yield "an acquire sent nothing to the server address given to the adapter, so no request was tested"
     elif not findings.selected:
         yield "no case matches -k"
+    elif _left_out(findings) and not any(subject.spec.selects(case.name) for case in cases if case.name not in traces):
+        yield "the time was up before any selected case had ended"
     elif not missing and set(states) <= {State.NOT_EXERCISED, State.NOT_PROMISED}:
         yield "no case showed whether the lock excludes other clients"
     yield from missing.values()
