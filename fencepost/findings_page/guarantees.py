@@ -19,7 +19,8 @@ COLUMNS = {
     "Release is truthful": ("answers",),
     "Wait limit is kept": ("timely",),
 }
-_WORDS = {State.BROKEN: "unconfirmed", State.NOT_PROMISED: "-"}
+#: A violation without an entry has no control and no promise behind it, so it is not published.
+_WORDS = {State.BROKEN: "-", State.NOT_PROMISED: "-"}
 
 
 @dataclass(slots=True)

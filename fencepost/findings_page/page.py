@@ -27,9 +27,8 @@ same release and server. In parentheses are the cases that ran short of CPU time
 |---|---|
 | **broken** | the named entries show a bug |
 | limit | the named entries show documented behaviour or a pitfall |
-| unconfirmed | the test reported a violation that has no entry, so no control or promise supports it |
 | held | no case and no entry violates the claim, which is not a proof |
-| - | the claim does not apply, or was not tested |
+| - | the claim does not apply, was not tested, or has no confirmed result |
 """
 
 METHOD = """\

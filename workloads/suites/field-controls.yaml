@@ -77,6 +77,7 @@ scenarios:
   - {scenario: tooz-etcd-threads-control, seeds: 0..19}
   - {scenario: tooz-file-failed-try-control, seeds: 0..19}
   - {scenario: tooz-postgresql-names-control, seeds: 0..19}
+  - {scenario: tooz-redis-acquire-retry-control, seeds: 0..19}
   - {scenario: tooz-redis-release-retry-control, seeds: 0..19}
   - {scenario: tooz-redis-restart-control, seeds: 0..19}
   - {scenario: tooz-second-acquire-control, seeds: 0..19}

@@ -143,6 +143,8 @@ scenarios:
   - tooz-file-failed-try-control
   - tooz-postgresql-names
   - tooz-postgresql-names-control
+  - tooz-redis-acquire-retry
+  - tooz-redis-acquire-retry-control
   - tooz-redis-release-retry
   - tooz-redis-release-retry-control
   - tooz-redis-restart

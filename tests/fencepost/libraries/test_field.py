@@ -126,7 +126,7 @@ def test_the_published_table_contradicts_no_entry():
 
 @pytest.mark.parametrize(
     ("version", "state", "cell"),
-    [("0.4.1", State.HELD, "**broken**: 1"), ("0.5", State.HELD, "held"), ("0.5", State.BROKEN, "unconfirmed")],
+    [("0.4.1", State.HELD, "**broken**: 1"), ("0.5", State.HELD, "held"), ("0.5", State.BROKEN, "-")],
 )
 def test_an_entry_overrides_the_test_of_the_same_release(version, state, cell):
     names = ("sherlock-expire-none", "sherlock-expire-none-control")
