@@ -35,6 +35,9 @@ nemesis:
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(os.geteuid() != 0, reason="namespaces of an engine need root")]
 
+#: A run sees the engine while it ends its containers, or when it is gone.
+STOPPED, GONE = "the engine was stopped, or the containers of", "the Docker engine no longer responds"
+
 
 @pytest.fixture(scope="module")
 def own() -> Iterator[OwnEngine]:
@@ -104,10 +107,12 @@ def test_a_run_whose_engine_restarts_ends_and_says_so(own: OwnEngine, tmp_path: 
     code, stdout, stderr = finish(process, 120)
     document = json.loads(stdout)
     assert (code, document["verdict"]) == (255, "unknown"), stderr
-    assert "the engine was stopped, or the containers of" in document["run"]["failure"]
+    assert document["run"]["failure"].startswith((STOPPED, GONE))
     folder = tmp_path / document["run"]["folder"]
     assert (folder / "history.jsonl").exists()
     assert document["operations"]["ok"] > 0, "what was recorded until then is kept, and looked at"
+    if document["run"]["failure"].startswith(GONE):  # on a busy machine, the run can end before the engine is back
+        assert finish(inside(own, tmp_path, "heal"), 120)[0] == 0
     assert left(own) == []
 
 
@@ -118,9 +123,7 @@ def test_a_run_whose_engine_stays_away_ends_and_says_so(own: OwnEngine, tmp_path
         code, stdout, stderr = finish(process, 120)
         document = json.loads(stdout)
         assert (code, document["verdict"]) == (255, "unknown"), stderr
-        # Whether it is seen while it ends its containers, or when it is gone.
-        said = ("the engine was stopped, or the containers of", "the Docker engine no longer responds")
-        assert document["run"]["failure"].startswith(said)
+        assert document["run"]["failure"].startswith((STOPPED, GONE))
     finally:
         own.start()
     code, stdout, _ = finish(inside(own, tmp_path, "heal", "--json"), 120)
