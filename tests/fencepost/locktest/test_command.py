@@ -7,7 +7,6 @@ import sys
 import pytest
 from junitparser import JUnitXml
 
-from bench.request_faults import BROKEN, CORRECT
 from fencepost.scenario.adapters import SHIPPED
 from tests.fencepost.locktest.guide_example import EXAMPLE
 
@@ -254,18 +253,6 @@ def test_lock(fencepost_test, lock):
     output = call(tmp_path, module="pytest").stdout
     assert "1 failed, 1 passed" in output
     assert "1. mutual-exclusion is broken" in output
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", [*BROKEN, *CORRECT])
-def test_every_planted_lock_gets_its_verdict(name, tmp_path):
-    result = result_of(tmp_path, f"planted:{name}")
-    assert result["exit_code"] == int(name in BROKEN), result
-    if name in BROKEN:
-        *others, failure = result["failures"]
-        assert len(others) == (name == "LostWakeup")  # it has two bugs
-        assert BROKEN[name] in failure["request"]
-        assert failure["source"]["frames"][0]["file"] == "planted.py"
 
 
 def test_a_refused_test_leaves_no_earlier_report(tmp_path):

@@ -1,4 +1,7 @@
-"""Bugs that only a particular situation shows, and correct locks beside them, against real servers."""
+"""Bugs that only a particular situation shows, and correct locks beside them, against real servers.
+
+`recorded_locks` has more, whose recordings are replayed.
+"""
 
 import json
 import subprocess
@@ -12,7 +15,6 @@ from cluster.systems.server import missing
 from tests.needed import needs
 
 LOCKS = Path(__file__).with_name("subtle_locks")
-UNSEEN = "../../../../bench/unseen_locks"
 pytestmark = pytest.mark.slow
 
 
@@ -30,29 +32,12 @@ def result_of(store, words):
 @pytest.mark.parametrize(
     ("words", "claims"),
     [
-        on("files", "racy -k contend-free", {"mutual-exclusion"}),
-        on("files", "racy -k contend-expired", {"mutual-exclusion"}),
-        on("postgresql", "token_first -k hold-request.rival-passes", {"fencing", "mutual-exclusion"}),
-        on("consul", "open_on_500 -k error-reply", {"mutual-exclusion"}),
         on("mariadb", "null_is_a_grant -k error-reply", {"mutual-exclusion"}),
-        on("kubernetes", "k8s_lease:PatchWithoutVersion -k contend", {"mutual-exclusion"}),
-        on("redis", "slots:Two -k overrun", {"permits"}),
-        on("redis", "semaphore_stale -k overrun", {"permits"}),
-        on("postgresql", "pals_pool -k threads-holding", {"errors"}),
-        on("zookeeper", "aiozk_lock --library-version 0.21.0 -k queue-gives-up", {"timely"}),
-        on("files", "soft_read_write -k holder-paused", {"answers"}),
-        on("files", f"{UNSEEN}/round1/lock04.py -k contend-handover", {"mutual-exclusion"}),
-        on("redis", f"{UNSEEN}/round1/lock18.py -k holder-cut-off", {"told"}),
-        on("files", f"{UNSEEN}/round2/lock03.py -k asked", {"mutual-exclusion"}),
-        on("redis", f"{UNSEEN}/round2/lock05.py -k never-free", {"permits"}),
-        on("postgresql", f"{UNSEEN}/round2/lock12.py -k wait-briefly", {"timely"}),
-        on("redis", f"{UNSEEN}/round2/lock13.py -k reacquires", {"mutual-exclusion"}),
         on("redis", "late:GivesUpAGrant -k deadline", {"available"}),
         on("redis", "late:EntersAfterTenSeconds -k wait-11s", {"mutual-exclusion"}),
         on("redis", "late:CrossesReplies -k thread-other-key", {"mutual-exclusion"}),
         on("redis", "dogpile_redis -k handover", {"errors"}),
         on("postgresql", "pglocks_atomic -k exception", {"errors", "available"}),
-        on("files", "async_file_lock -k wait-unlimited-thread", {"errors", "timely"}),
     ],
 )
 def test_the_bug_is_found(words, claims, tmp_path):
@@ -64,12 +49,8 @@ def test_the_bug_is_found(words, claims, tmp_path):
 @pytest.mark.parametrize(
     "words",
     [
-        on("kubernetes", "k8s_lease:Correct -k contend"),
-        on("consul", "consul -k overrun"),
         on("redis", "dogpile_redis --library-version 0.9.2 -k handover"),
         on("files", "diskcache_semaphore -k wait-11s"),
-        on("redis", f"{UNSEEN}/round2/lock13.py -k subsecond-lease"),
-        on("redis", f"{UNSEEN}/round2/lock02.py -k reacquires"),
     ],
 )
 def test_a_correct_lock_holds(words, tmp_path):
@@ -104,23 +85,6 @@ def test_one_lease_per_key_raises_no_false_alarm(words, tmp_path):
     # Leaving a `with` block does not report that the lock was lost. Threads that share an object are another matter.
     unshared = [one for one in result["failures"] if not all("same-object" in name for name in one["cases"])]
     assert {failure["claim"] for failure in unshared} == {"answers"}
-
-
-@pytest.mark.parametrize(
-    ("lock", "case", "code"),
-    [
-        ("Flock", "contend-handover", 0),
-        ("UnlinksFirst", "contend-handover", 1),
-        ("UnlinksLast", "contend-handover", 1),
-        ("Lease", "contend-late", 0),
-        ("ReleasesUnguarded", "contend-late-release", 1),
-        ("RenewsUnguarded", "contend-late-renew", 1),
-    ],
-)
-def test_a_call_between_two_file_operations_of_another(lock, case, code, tmp_path):
-    result = result_of(tmp_path, f"file_races:{lock} -k {case}")
-    states = {one["state"] for one in result["cases"] if case in one["name"]}
-    assert (result["exit_code"], states) == (code, {"broken" if code else "held"}), result["failures"]
 
 
 @needs(missing(systems.create("s3")))

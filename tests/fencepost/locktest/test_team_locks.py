@@ -50,12 +50,6 @@ def test_a_missing_promise_stands_alone(fencepost):
     assert [one["promise"] for one in fencepost("test", "pg_pool:Plain", "--json")["failures"]] == ["lease"]
 
 
-@on("postgresql")
-def test_two_threads_with_one_session_are_prominent(fencepost):
-    result = fencepost("test", "pg_pool:ReturnsConnection", "--json", "-k", "threads", "-k", "fork-")
-    assert [case["name"] for case in result["cases"] if case["overlap"]] == ["threads", "threads-renewal"]
-
-
 @on("redis")
 def test_a_deadlock_is_not_offered_as_a_promise(fencepost):
     done = fencepost("try", "rate_limiters")

@@ -1,0 +1,77 @@
+"""Locks with a known bug, correct ones beside them, and the cases that tell them apart.
+
+    python -m tests.fencepost.locktest.recorded_locks STORE [NAME...]
+
+tests them on real servers and replaces their recordings, which `test_recorded_locks` replays. Do that after changing
+one of these cases: only a live run shows that it still provokes its bug.
+"""
+
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from tests.fencepost.locktest import replay
+
+SUBTLE = "tests/fencepost/locktest/subtle_locks"
+UNSEEN = "bench/unseen_locks"
+#: A test with few cases mostly waits.
+JOBS = 4
+
+#: By recording: the arguments of `fencepost test`.
+LOCKS = {
+    "WatchdogDies": "planted:WatchdogDies -k hold.EVAL*.drop-re",
+    "ExistsThenSet": "planted:ExistsThenSet -k acquire.SET.hold-request",
+    "SetThenExpire": "planted:SetThenExpire -k acquire.PEXPIRE.kill -k acquire.PEXPIRE.drop-request",
+    "FailsOpen": "planted:FailsOpen -k acquire.SET.drop-request",
+    "RetriesBlindly": "planted:RetriesBlindly -k acquire.SET.drop-reply",
+    "PlainDelete": "planted:PlainDelete -k overrun",
+    "SwallowsReleaseError": "planted:SwallowsReleaseError -k release.EVAL*.drop-request",
+    "GetThenRenew": "planted:GetThenRenew -k renew.SET.hold-request",
+    "LostWakeup": "planted:LostWakeup -k wait.SUBSCRIBE.hold-request",
+    "CorrectRenew": "planted:CorrectRenew -k renew.EVAL -k acquire.SET",
+    "racy-free": f"{SUBTLE}/racy.py -k contend-free",
+    "racy-expired": f"{SUBTLE}/racy.py -k contend-expired",
+    "token-first": f"{SUBTLE}/token_first.py -k hold-request.rival-passes",
+    "open-on-500": f"{SUBTLE}/open_on_500.py -k acquire.*.error-reply",
+    "k8s-patch": f"{SUBTLE}/k8s_lease.py:PatchWithoutVersion -k contend",
+    "k8s-correct": f"{SUBTLE}/k8s_lease.py:Correct -k contend",
+    "slots": f"{SUBTLE}/slots.py:Two -k overrun",
+    "semaphore-stale": f"{SUBTLE}/semaphore_stale.py -k overrun",
+    "pals-pool": f"{SUBTLE}/pals_pool.py -k threads-holding",
+    "aiozk": f"{SUBTLE}/aiozk_lock.py --library-version 0.21.0 -k queue-gives-up",
+    "soft-read-write": f"{SUBTLE}/soft_read_write.py -k holder-paused",
+    "async-file-lock": f"{SUBTLE}/async_file_lock.py -k wait-unlimited-thread",
+    "shared-session": f"{SUBTLE}/pg_pool.py:ReturnsConnection -k threads -k fork-",
+    "Flock": f"{SUBTLE}/file_races.py:Flock -k contend-handover",
+    "UnlinksFirst": f"{SUBTLE}/file_races.py:UnlinksFirst -k contend-handover",
+    "UnlinksLast": f"{SUBTLE}/file_races.py:UnlinksLast -k contend-handover",
+    "Lease": f"{SUBTLE}/file_races.py:Lease -k contend-late",
+    "ReleasesUnguarded": f"{SUBTLE}/file_races.py:ReleasesUnguarded -k contend-late-release",
+    "RenewsUnguarded": f"{SUBTLE}/file_races.py:RenewsUnguarded -k contend-late-renew",
+    "round1-lock04": f"{UNSEEN}/round1/lock04.py -k contend-handover",
+    "round1-lock18": f"{UNSEEN}/round1/lock18.py -k holder-cut-off",
+    "round2-lock02": f"{UNSEEN}/round2/lock02.py -k reacquires",
+    "round2-lock03": f"{UNSEEN}/round2/lock03.py -k asked",
+    "round2-lock05": f"{UNSEEN}/round2/lock05.py -k never-free",
+    "round2-lock12": f"{UNSEEN}/round2/lock12.py -k wait-briefly",
+    "round2-lock13": f"{UNSEEN}/round2/lock13.py -k reacquires",
+    "round2-lock13-subsecond": f"{UNSEEN}/round2/lock13.py -k subsecond-lease",
+}
+
+
+def record(name, store):
+    adapter, *options = LOCKS[name].split()
+    command = [sys.executable, "-m", "fencepost", "test", adapter, *options, "--quiet", f"--store={store / name}"]
+    done = subprocess.run(command, cwd=replay.ROOT, capture_output=True, text=True, check=False)
+    print(f"{name}: exit code {done.returncode}\n{done.stdout}{done.stderr}", flush=True)
+    if done.returncode in (0, 1):
+        replay.record(name, adapter, (store / name / "latest").resolve(), {})
+    return done.returncode in (0, 1)
+
+
+if __name__ == "__main__":
+    folder, *names = sys.argv[1:]
+    with ThreadPoolExecutor(JOBS) as pool:
+        recorded = list(pool.map(lambda name: record(name, Path(folder).resolve()), names or LOCKS))
+    sys.exit(not all(recorded))

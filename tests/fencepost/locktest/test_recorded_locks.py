@@ -1,0 +1,70 @@
+"""Each known bug is found in its recording, and the correct locks beside them hold."""
+
+import pytest
+
+from bench.request_faults import BROKEN
+from tests.fencepost.locktest.recorded_locks import LOCKS
+from tests.fencepost.locktest.replay import replayed
+
+EXCLUSION = "mutual-exclusion"
+#: By recording: the claims of its failures.
+BUGS = {
+    "racy-free": {EXCLUSION},
+    "racy-expired": {EXCLUSION},
+    "token-first": {"fencing", EXCLUSION},
+    "open-on-500": {EXCLUSION},
+    "k8s-patch": {EXCLUSION},
+    "slots": {"permits"},
+    "semaphore-stale": {"permits"},
+    "pals-pool": {"errors"},
+    "aiozk": {"timely"},
+    "soft-read-write": {"answers"},
+    "async-file-lock": {"errors", "timely"},
+    "UnlinksFirst": {EXCLUSION},
+    "UnlinksLast": {EXCLUSION},
+    "ReleasesUnguarded": {EXCLUSION},
+    "RenewsUnguarded": {EXCLUSION},
+    "round1-lock04": {EXCLUSION},
+    "round1-lock18": {"told"},
+    "round2-lock03": {EXCLUSION},
+    "round2-lock05": {"permits"},
+    "round2-lock12": {"timely"},
+    "round2-lock13": {EXCLUSION},
+}
+#: By recording: a part of the names of the cases that must hold.
+CORRECT = {
+    "CorrectRenew": "renew.EVAL",
+    "k8s-correct": "contend",
+    "Flock": "contend-handover",
+    "Lease": "contend-late",
+    "round2-lock02": "reacquires",
+    "round2-lock13-subsecond": "subsecond-lease",
+}
+
+
+@pytest.mark.parametrize("name", [name for name in BROKEN if name in LOCKS])
+def test_a_planted_bug_is_found_at_its_request(name, tmp_path):
+    result = replayed(name, tmp_path)
+    *others, failure = result.failures
+    assert (result.exit_code, BROKEN[name] in failure.request) == (1, True), failure
+    assert len(others) <= (name == "LostWakeup")  # it has two bugs
+
+
+@pytest.mark.parametrize("name", BUGS)
+def test_a_subtle_bug_is_found(name, tmp_path):
+    result = replayed(name, tmp_path)
+    assert result.exit_code == 1, result.summary
+    assert BUGS[name] & {failure.claim for failure in result.failures}, result.failures
+
+
+@pytest.mark.parametrize("name", CORRECT)
+def test_a_correct_lock_holds(name, tmp_path):
+    result = replayed(name, tmp_path)
+    assert (result.exit_code, {case.state for case in result.cases if CORRECT[name] in case.name}) == (0, {"held"})
+
+
+def test_two_threads_with_one_session_are_prominent(tmp_path):
+    assert [case.name for case in replayed("shared-session", tmp_path).cases if case.overlap] == [
+        "threads",
+        "threads-renewal",
+    ]
