@@ -7,7 +7,7 @@ import contextlib
 import math
 import os
 from collections import Counter
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterator
 
 #: The machine is busy while timers are later than LAG_S_MAX, and for CALM_S after a process has waited for a CPU.
 LAG_S_MAX, CALM_S = 0.02, 1.5
@@ -58,6 +58,7 @@ class Admission:
         self._starting = asyncio.Semaphore(cores + 1)
         self._running, self._floor = 0, cores * (CASES_PER_CORE if forks else UNFORKED_CASES_PER_CORE)
         self._starved_s = -math.inf
+        self._boots = 0
         #: Limits the servers that are started for single runs.
         self.servers = asyncio.Semaphore(cores * UNFORKED_CASES_PER_CORE)
         self._entrance, self._users, self._unused = asyncio.Lock(), 0, asyncio.Event()
@@ -65,6 +66,15 @@ class Admission:
     def starved(self) -> None:
         """Note that a client, a node or the harness has waited for a CPU."""
         self._starved_s = asyncio.get_running_loop().time()
+
+    @contextlib.contextmanager
+    def booting(self) -> Iterator[None]:
+        """Leave the CPU to a cluster that starts: meanwhile, a busy machine gets only one case per core."""
+        self._boots += 1
+        try:
+            yield
+        finally:
+            self._boots -= 1
 
     @contextlib.asynccontextmanager
     async def admitted(self) -> AsyncIterator[Callable[[], None]]:
@@ -108,7 +118,7 @@ class Admission:
     async def _spare_capacity(self) -> None:
         time = asyncio.get_running_loop().time
         deadline = time() + PATIENCE_S
-        while (before := time()) < deadline or self._running >= self._floor:
+        while (before := time()) < deadline or self._running >= (self._cores if self._boots else self._floor):
             await asyncio.sleep(LAG_S_MAX)
             if time() - before < 2 * LAG_S_MAX and time() - self._starved_s > CALM_S:
                 return

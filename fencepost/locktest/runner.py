@@ -214,16 +214,9 @@ class _Test:
                 subject = self._subject = replace(subject, cannot_try=True)
             scheduler = Scheduler(subject, executor, findings, jobs)
             turn = scheduler.tried if agenda.concurrent else stopped
+            others = cluster_schedule.OtherCases(turn.wait, stopped.wait, executor.admission.booting)
             group.create_task(
-                cluster_schedule.run(
-                    subject,
-                    executor,
-                    findings,
-                    scheduler.wants,
-                    jobs=self._jobs,
-                    turn=turn.wait,
-                    others_done=stopped.wait,
-                )
+                cluster_schedule.run(subject, executor, findings, scheduler.wants, jobs=self._jobs, others=others)
             )
             later = not agenda.concurrent and cluster_of(subject) is not None
             async with _within(agenda.spare_s - min(agenda.spare_s / 2, CLUSTER_SHARE_S) if later else math.inf):

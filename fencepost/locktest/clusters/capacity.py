@@ -122,12 +122,13 @@ class Capacity:
     def has_room(self, running: int, booting: int = 0) -> bool:
         """Return whether a cluster may join the `running` ones, of which `booting` do not hold their memory yet."""
         if not running:
-            return True
+            return self.limit > 0
         machine = self._machine
         spare = IDLE_SHARE * machine.idle_cores()
         fits = running < self.expected or (booting + 1) * self.cores <= spare
         # As much again stays free, for clients and for the rest of the machine.
-        return running < self.limit and fits and machine.free_bytes() >= (booting + 2) * self.memory_bytes
+        fits &= machine.free_bytes() >= (booting + 2) * self.memory_bytes
+        return fits and not self.is_exceeded(running + 1)
 
     def is_exceeded(self, running: int) -> bool:
         """Return whether one of the `running` clusters should stop, because there is less room than there was."""

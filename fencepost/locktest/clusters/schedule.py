@@ -63,6 +63,17 @@ async def _at_once() -> None:
     pass
 
 
+@dataclass(frozen=True, slots=True)
+class OtherCases:
+    """How the cluster cases share the machine with the test's other cases."""
+
+    #: Return once the cluster cases may begin, and once the server of the other cases has stopped.
+    turn: Wait = _at_once
+    done: Wait = _at_once
+    #: Returns a context in which the other cases make room for a cluster that starts.
+    booting: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext
+
+
 async def run(
     subject: LockUnderTest,
     executor: Executor,
@@ -70,17 +81,12 @@ async def run(
     wanted: Callable[[Case], bool],
     *,
     jobs: int | None = None,
-    turn: Wait = _at_once,
-    others_done: Wait = _at_once,
+    others: OtherCases | None = None,
 ) -> None:
-    """List the lock's cluster cases, if it has any, run them once `turn` returns, and add their runs to `findings`.
-
-    At most `jobs` run at once. `others_done` returns once the server of the test's other cases has stopped.
-    """
+    """List the lock's cluster cases, if it has any, run at most `jobs` at once, and add their runs to `findings`."""
     if (base := cluster_of(subject)) is not None:
-        schedule = _Schedule(Plan(subject, base), executor, findings, wanted, Capacity(Machine(), jobs))
-        await turn()
-        await schedule.run(others_done)
+        capacity = Capacity(Machine(), jobs)
+        await _Schedule(Plan(subject, base), executor, findings, wanted, capacity, others or OtherCases()).run()
 
 
 @dataclass(slots=True, eq=False)
@@ -104,8 +110,15 @@ class _Lane:
 
 class _Schedule:
     def __init__(
-        self, plan: Plan, executor: Executor, findings: Findings, wanted: Callable[[Case], bool], capacity: Capacity
+        self,
+        plan: Plan,
+        executor: Executor,
+        findings: Findings,
+        wanted: Callable[[Case], bool],
+        capacity: Capacity,
+        others: OtherCases,
     ) -> None:
+        self._others = others
         self._plan, self._executor, self._findings, self._wanted = plan, executor, findings, wanted
         self._capacity, self._pace, self._agenda = capacity, Pace(), findings.agenda
         selected = (one for one in plan.planned() if plan.subject.spec.selects(one.name))
@@ -113,6 +126,8 @@ class _Schedule:
         self._queue = CaseQueue(self._selected, plan.subject.spec.first)
         self._confirmations = Confirmations(plan, executor, findings, self._pace)
         self._lanes: list[_Lane] = []
+        #: How many former lanes still have their cluster's addresses and memory.
+        self._stopping = 0
         self._numbers = itertools.count(1)
         self._failovers: dict[Planned, Failover] = {}
         self._runs: Counter[Planned] = Counter()
@@ -121,25 +136,33 @@ class _Schedule:
         #: The faults that have been given further passes, and those that lacked evidence again in a repeat.
         self._extended: set[ClusterFault] = set()
         self._unexercised: set[ClusterFault] = set()
-        #: Why the only cluster did not start.
-        self._failure: str | None = None
+        #: Why a cluster did not start; no more are then added to those that run.
+        self._refusal: str | None = None
+        self._limit = capacity.limit
         findings.selected += len(self._selected)
         for case in self._selected.values():
             self._agenda.add(case)
         self._agenda.estimates.append(self._left_s)
 
-    async def run(self, others_done: Wait) -> None:
+    async def run(self) -> None:
+        await self._others.turn()
         self._pace.direct = all(map(_uses_own_nodes, self._findings.runs))
+        alone = asyncio.create_task(self._try_again_alone())
         try:
             await self._run_lanes()
-            # The other cases' server may have had its addresses, or its memory.
-            if self._failure is not None and self._agenda.concurrent:
-                self._failure = None
-                await others_done()
+            if self._queue.ready() and self._agenda.concurrent:
+                await self._try_again_alone()
                 await self._run_lanes()
         finally:
+            alone.cancel()
             self._findings.notes.extend(self._pace.notes(self._plan.subject))
-        if (failure := self._failure) is not None:
+        failure = self._refusal
+        if failure is not None and self._capacity.limit:
+            reason = failure.partition("\n")[0]
+            self._findings.notes.append(
+                f"no more than {counted(self._capacity.limit, 'cluster')} would start: {reason}"
+            )
+        elif self._queue.ready():
 
             async def record(scenario: Scenario, folder: RunFolder) -> str:  # noqa: ARG001
                 return f"the cluster did not start: {failure}"
@@ -148,6 +171,11 @@ class _Schedule:
             self._findings.add(await self._executor.run(self._plan.shared(planned, {}).case, record))
             for planned in self._queue:
                 self._agenda.close(planned.name)
+
+    async def _try_again_alone(self) -> None:
+        """Lift the limit once the other cases are done: their server may have had a cluster's addresses or its CPU."""
+        await self._others.done()
+        self._capacity.limit, self._refusal = self._limit, None
 
     async def _run_lanes(self) -> None:
         async with asyncio.TaskGroup() as group:
@@ -171,7 +199,7 @@ class _Schedule:
     def _needs_lane(self) -> bool:
         """Return whether another cluster has room, and would have started before the others have done its work."""
         lanes, ready, booting = self._lanes, self._queue.ready(), sum(one.booting for one in self._lanes)
-        if not ready or self._failure is not None or booting >= self._capacity.boots_max:
+        if not ready or self._stopping or booting >= self._capacity.boots_max:
             return False
         waits_s = [max(0, one.busy_until_s - time.monotonic()) for one in lanes]
         work_s = sum(waits_s) + sum(map(self._seconds, ready[:-1]))
@@ -203,7 +231,7 @@ class _Schedule:
                     built, run = await self._attempt(planned, lane)
                 except PlaceError as problem:
                     self._queue.put_back(planned, keeps_turn=True)
-                    self._give_up_lane(problem)
+                    self._capacity.limit, self._refusal = len(self._lanes) - 1, str(problem)
                     return
                 self._queue.running.remove(planned)
                 self._follow_up(planned, built, run)
@@ -216,15 +244,9 @@ class _Schedule:
                     await lane.discard()
         finally:
             self._lanes.remove(lane)
+            self._stopping += 1
             await lane.discard()
-
-    def _give_up_lane(self, problem: PlaceError) -> None:
-        if (others := len(self._lanes) - 1) == 0:
-            self._failure = str(problem)
-        elif others < self._capacity.limit:
-            self._capacity.limit = others
-            reason = str(problem).partition("\n")[0]
-            self._findings.notes.append(f"a cluster did not start beside {counted(others, 'other')}: {reason}")
+            self._stopping -= 1
 
     async def _attempt(self, planned: Planned, lane: _Lane) -> tuple[ClusterCase, Run]:
         """Run a case on the lane's cluster, starting one if there is none. Raises PlaceError if that fails."""
@@ -258,7 +280,8 @@ class _Schedule:
         began, base, lane.booting = time.monotonic(), self._plan.base, True
         cluster = await lane.stack.enter_async_context(worker.started(base, folder.log, self._capacity.measured))
         every_fault = tuple(spec for case in self._selected.values() for spec in case.scenario.nemesis)
-        await cluster.start(replace(base, nemesis=every_fault), folder, self._plan.subject.forks)
+        with self._others.booting():
+            await cluster.start(replace(base, nemesis=every_fault), folder, self._plan.subject.forks)
         self._pace.booted(seconds := time.monotonic() - began)
         lane.cluster, lane.booting = cluster, False
         cost = f"{self._capacity.cores:.2f} cores and {self._capacity.memory_bytes >> 20} MiB"

@@ -14,6 +14,7 @@ import socket
 import sys
 import time
 from collections.abc import AsyncIterator, Callable
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from subprocess import DEVNULL
@@ -31,11 +32,13 @@ from fencepost.runs import child_process, event_loop, phases, userns_fork
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.service_under_test import Service
-from fencepost.runs.time_budgets import PhaseError
+from fencepost.runs.time_budgets import PhaseError, ready_budget_s
 from fencepost.scenario import Scenario, fault_plan
 from fencepost.store import layout
 from nemesis import targets
 
+#: The factor by which a cluster may take longer to start than one that runs alone.
+START_PATIENCE = 3
 _HEADER_BYTES = 4
 
 #: Receives what a shared cluster used during a case: CPU seconds, elapsed seconds and bytes of memory.
@@ -144,7 +147,7 @@ class _Cluster:
         self.launcher: Launcher | None = None
 
     async def start(self, scenario: Scenario, folder: RunFolder, forks: bool) -> None:
-        self.service = Service(scenario, folder)
+        self.service = Service(_patient(scenario), folder)
         await self.service.start_nodes()
         self.launcher = Launcher(fork=forks)
         await self.launcher.reaper.start()
@@ -188,10 +191,16 @@ class _Cluster:
         # The lines of a library's lock can explain a confirmed failure. Those of a service's client cannot.
         traced = self.service is None and scenario.deployment is None
         async with shared_launcher(fork=False, trace=True) if traced else contextlib.nullcontext():
+            scenario = _patient(scenario) if self.service is None else scenario
             run = phases.Run(scenario, folder, interrupts, observe, lambda _: None, owner=self.service)
             if self.service is not None:
                 run.service.first_grant_budget_s = self._recovery_s
             await run.run()
+
+
+def _patient(scenario: Scenario) -> Scenario:
+    """Return the scenario with more time for its nodes to start, since they compete with other clusters and cases."""
+    return replace(scenario, ready_timeout_ns=round(START_PATIENCE * ready_budget_s(scenario) * 1e9))
 
 
 async def _serve(base: Scenario, descriptor: int) -> None:

@@ -12,7 +12,7 @@ from rich.console import Console
 
 from fencepost.exits import Exit
 from fencepost.locktest import runner, scheduler
-from fencepost.locktest.admission import Slots
+from fencepost.locktest.admission import Admission, Slots
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.run_folder import RunFolder
 from tests.fencepost.locktest.scripted_lock import SLOW, TWO_HOLDERS, Executor, subject
@@ -52,6 +52,8 @@ def whole_test(tmp_path, monkeypatch):
                     if timed or exit_first:
                         await asyncio.Event().wait()
                 return await super().run(case)
+
+            admission = Admission()
 
             def cut_short(self):
                 return ()

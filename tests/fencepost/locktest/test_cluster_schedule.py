@@ -65,7 +65,7 @@ def run(tmp_path, monkeypatch):
     async def started(*_):
         yield SimpleNamespace(start=start, roles=roles, record=None)
 
-    async def run(only, histories, findings=None, jobs=1, **promises):
+    async def run(only, histories, findings=None, jobs=1, others=None, **promises):
         async def execute(case, _):
             await asyncio.sleep(0.005 * (jobs > 1))
             happened.append(case.name.removeprefix("cluster."))
@@ -78,7 +78,7 @@ def run(tmp_path, monkeypatch):
         )
         subject = replace(subject, promises=replace(subject.promises, **promises))
         executor = SimpleNamespace(folder=RunFolder(tmp_path / str(next(numbers))), run=execute)
-        await schedule.run(subject, executor, findings, lambda _: True, jobs=jobs)
+        await schedule.run(subject, executor, findings, lambda _: True, jobs=jobs, others=others)
         return happened, findings
 
     monkeypatch.setattr(schedule.worker, "started", started)
@@ -184,18 +184,38 @@ async def test_cases_are_spread_over_several_clusters_and_each_runs_once(run):
 
 
 async def test_a_project_that_can_run_only_once_gets_one_cluster_after_the_other_cases(run, monkeypatch):
-    start, findings, refusals = schedule._Schedule._start, Findings(), ["the other cases' server"]
+    start, findings, stopped = schedule._Schedule._start, Findings(), asyncio.Event()
     findings.agenda.concurrent = True
 
     async def once(self, lane):
-        if (refusals and refusals.pop()) or any(one.cluster for one in self._lanes):
+        asyncio.get_running_loop().call_later(0.01, stopped.set)
+        if not stopped.is_set() or any(one.cluster for one in self._lanes):
             raise PlaceError("the subnet is in use")
         return await start(self, lane)
 
     monkeypatch.setattr(schedule._Schedule, "_start", once)
-    happened, _ = await run(("cluster.kill.n", "cluster.pause.n"), {}, findings, jobs=3)
+    happened, _ = await run(
+        ("cluster.kill.n", "cluster.pause.n"), {}, findings, 3, schedule.OtherCases(done=stopped.wait)
+    )
     assert (happened.count("start"), len(findings.latest)) == (1, 6)
     assert not any(one.attempt.outcome.failure for one in findings.runs)
+
+
+async def test_clusters_that_the_other_cases_starved_run_in_parallel_afterwards(run, monkeypatch):
+    start, findings, stopped = schedule._Schedule._start, Findings(), asyncio.Event()
+    findings.agenda.concurrent = True
+
+    async def starved(self, lane):
+        if not stopped.is_set():
+            asyncio.get_running_loop().call_later(0.01, stopped.set)
+            raise PlaceError("the cluster did not become ready")
+        return await start(self, lane)
+
+    monkeypatch.setattr(schedule._Schedule, "_start", starved)
+    happened, _ = await run(
+        ("cluster.kill.n", "cluster.pause.n"), {}, findings, 3, schedule.OtherCases(done=stopped.wait)
+    )
+    assert (happened.count("start") > 1, len(findings.latest), findings.notes) == (True, 6, [])
 
 
 async def test_a_cut_that_a_balancer_could_have_bridged_is_repeated_once_the_failover_is_known(
