@@ -1,6 +1,6 @@
 """`fencepost test` on three nodes of lockd in a Compose project, as a black box: mutants found, time and memory.
 
-python -m bench.clusters [MUTANT...] [-k PATTERN] [--store DIR] [--against REVISION]
+python -m bench.clusters [MUTANT...] [-k PATTERN] [--jobs N] [--store DIR] [--against REVISION]
 
 "Every kind" is when one case of each kind of fault had ended: of each row of the result, and of each cluster fault. The
 long partition counts as a split. Memory is the peak proportional set size of the harness, its clients and the
@@ -72,10 +72,10 @@ def _every_kind_s(result: dict[str, Any], began_s: float) -> float:
     return max(first.values(), default=0)
 
 
-def row(client: docker.DockerClient, mutant: str, only: Sequence[str], store: Path, tree: Path) -> list[str]:
+def row(client: docker.DockerClient, mutant: str, options: Sequence[str], store: Path, tree: Path) -> list[str]:
     """Return the figures of one test, run by the code in `tree`."""
     command = [sys.executable, "-m", "fencepost", "test", "lockd_client", "--json", "--quiet", f"--store={store}"]
-    command += [f"-k{pattern}" for pattern in only]
+    command += options
     with image(client, mutant) as name, tempfile.TemporaryFile("w+") as output:
         began, peak, loads = time.time(), 0, []
         variables = {**os.environ, "LOCKD_IMAGE": name, "PYTHONPATH": str(tree)}
@@ -100,8 +100,10 @@ def compare() -> None:
     parser.add_argument("mutants", nargs="*", default=[CORRECT, *MUTANTS])
     parser.add_argument("-k", action="append", default=[], dest="only", help="run only the cases with this name")
     parser.add_argument("--store", type=Path, help="keep the runs here")
+    parser.add_argument("--jobs", type=int, help="as for the test")
     baseline.add_option(parser)
     options = parser.parse_args()
+    words = [f"-k{pattern}" for pattern in options.only] + [f"--jobs={options.jobs}"] * bool(options.jobs)
     head = ["code", "image", "cases", "exit code", "every kind, s", "whole, s", "MB", "mean load", "failures"]
     print(f"| {' | '.join(head)} |\n{'|---' * len(head)}|")
     with contextlib.closing(engine.connect()) as client, baseline.checkout(options.against) as earlier:
@@ -109,7 +111,7 @@ def compare() -> None:
         for mutant, (code, tree) in itertools.product(options.mutants, trees.items()):
             with tempfile.TemporaryDirectory() as scratch:
                 store = ((options.store or Path(scratch)) / mutant).resolve()
-                print(f"| {code} | {' | '.join(row(client, mutant, options.only, store, tree))} |", flush=True)
+                print(f"| {code} | {' | '.join(row(client, mutant, words, store, tree))} |", flush=True)
 
 
 if __name__ == "__main__":

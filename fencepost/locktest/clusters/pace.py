@@ -4,7 +4,7 @@ Services differ by two orders of magnitude: Raft elects a leader in a second, an
 promoted in a minute. A case that is too short for its service passes without a failover having happened.
 
 1. A fault that must cause a failover waits for it for up to `GIVE_UP_S`. That costs a fast service nothing, and
-   measures a slow one. Once it has waited in vain, it waits only briefly for its other targets.
+   measures a slow one. Once it has waited in vain twice, it waits only briefly.
 2. Leases are fixed when a case begins, so they come from the slowest failover so far. A case whose leases ended before
    its failover is not exercised, and is repeated with the new measurement.
 3. A one-way cut stops some correct services for as long as it lasts. It waits only as long as a failover may take.
@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import math
 import statistics
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
@@ -68,8 +69,8 @@ class Pace:
     boot_s: float = 0
     #: Whether each client has been seen to use only its own node, so that no reply can come from another.
     direct: bool = False
-    #: The faults that have waited for `GIVE_UP_S` without a failover.
-    given_up: set[ClusterFault] = field(default_factory=set)
+    #: How often each fault has waited for `GIVE_UP_S` without a failover.
+    given_up: Counter[ClusterFault] = field(default_factory=Counter)
     #: The seconds that each case took, apart from its failover.
     _cases_s: list[float] = field(default_factory=list)
 
@@ -87,7 +88,11 @@ class Pace:
             if failover.interrupted:
                 self.failover_s = max(self.failover_s or 0, failover.seconds)
         elif failover.lasted_s >= GIVE_UP_S:
-            self.given_up.add(fault)
+            self.given_up[fault] += 1
+
+    def is_hopeless(self, fault: ClusterFault) -> bool:
+        """Return whether waiting for a failover is futile. One wait may fail because a replica was still catching up."""
+        return (self.given_up.total() if self.failover_s is None else self.given_up[fault]) > 1
 
     @property
     def is_slow(self) -> bool:
@@ -115,8 +120,7 @@ class Pace:
         restart_s = (self.recovery_s if deposes or fault.restarts else RECOVERY_S) / 2
         if fault.restarts and fault.for_s:
             failover_s = max(failover_s, restart_s)
-        hopeless = fault in self.given_up or (measured_s is None and len(self.given_up) > 1)
-        patience_s = GIVE_UP_S if fault.fails_over and not hopeless else min(failover_s, GIVE_UP_S)
+        patience_s = GIVE_UP_S if fault.fails_over and not self.is_hopeless(fault) else min(failover_s, GIVE_UP_S)
         doubt_s = 1.25 * (measured_s or 0) if blind and deposes and not (fault.silences or self.direct) else 0
         patience_s = max(patience_s, fault.min_s, doubt_s + FAILOVER_S_MIN / 2)
         seconds = patience_s, max(failover_s, fault.min_s), doubt_s, restart_s, self.recovery_s

@@ -234,13 +234,14 @@ class _Schedule:
                     self._capacity.limit, self._refusal = len(self._lanes) - 1, str(problem)
                     return
                 self._queue.running.remove(planned)
+                failover = self._failovers.get(planned)
                 self._follow_up(planned, built, run)
                 if run.causes and self._wanted(built.case):
                     await lane.discard()
                     lane.booting = False
                     lane.busy_until_s = time.monotonic() + self._pace.boot_s + self._seconds(planned)
                     await self._confirmations.confirm(planned, built, run)
-                elif _may_have_damaged(planned.fault, run):
+                elif _may_have_damaged(planned.fault, run, failover):
                     await lane.discard()
         finally:
             self._lanes.remove(lane)
@@ -307,7 +308,7 @@ class _Schedule:
                 self._repeat(planned, keeps_turn=resized)
         for one, failover in list(self._failovers.items()):
             short = self._pace.was_too_short(failover, self._plan.timing(one.fault, self._pace))
-            if short and self._runs[one] < RUNS_MAX and one.fault not in self._violated | self._pace.given_up:
+            if short and self._runs[one] < RUNS_MAX and one.fault not in {*self._violated, *self._pace.given_up}:
                 self._repeat(one, keeps_turn=True)
         self._add_passes()
 
@@ -317,7 +318,7 @@ class _Schedule:
                 self._unexercised.add(planned.fault)
                 for other in self._queue.drop(lambda one: one.fault is planned.fault and one in self._runs):
                     self._agenda.close(other.name)
-            if planned.fault in self._unexercised | self._pace.given_up:
+            if planned.fault in self._unexercised or self._pace.is_hopeless(planned.fault):
                 return False
         elif state_of(run.attempt)[0] not in (State.UNKNOWN, State.ERROR):
             return False
@@ -361,8 +362,9 @@ def _uses_own_nodes(run: Run) -> bool:
     return all(one.node == own.get(one.client) for one in log.read(run.attempt.outcome.folder.wire))
 
 
-def _may_have_damaged(fault: ClusterFault, run: Run) -> bool:
+def _may_have_damaged(fault: ClusterFault, run: Run, failover: Failover | None) -> bool:
     """Return whether a run without a failure may have left its cluster broken, such as split for good."""
     state, _ = state_of(run.attempt)
     excused = state is State.NOT_PROMISED and (fault.shifts_clock or run.attempt.seconds > faults.LONG_S / 2)
-    return excused or bool(run.attempt.violated) or state in (State.UNKNOWN, State.ERROR, State.NOT_EXERCISED)
+    stuck = state is State.NOT_EXERCISED and (failover is None or math.isinf(failover.seconds))
+    return excused or stuck or bool(run.attempt.violated) or state in (State.UNKNOWN, State.ERROR)

@@ -232,13 +232,13 @@ async def test_a_cut_that_a_balancer_could_have_bridged_is_repeated_once_the_fai
     assert 0 == asked_s[0] < 40 < asked_s[1]
 
 
-async def test_a_node_without_which_the_others_never_serve_is_waited_for_once(run):
+async def test_a_node_without_which_the_others_never_serve_is_essential_and_waited_for_twice(run):
     _, findings = await run(("cluster.kill.n",), {"kill.n1": failover(130, lasted_s=125)}, survives=())
     assert not any(one.attempt.case.essential for one in findings.runs)
-    _, findings = await run(("cluster.kill.n",), {"kill.n1": failover(130, lasted_s=125)}, survives=("failover",))
-    assert [one.attempt.case.essential for one in findings.runs] == [True, False, False]
+    _, findings = await run(("cluster.kill.n",), {"kill.n[12]": failover(130, lasted_s=125)}, survives=("failover",))
+    assert [one.attempt.case.essential for one in findings.runs] == [True, True, False]
     waits_s = [one.attempt.case.scenario.nemesis[-1].for_ns / 1e9 for one in findings.runs]
-    assert waits_s[0] > 120 > 30 > waits_s[1]
+    assert waits_s[0] == waits_s[1] > 120 > 30 > waits_s[2]
 
 
 async def test_a_case_that_cannot_finish_in_time_is_left_out_and_shorter_ones_run(run):
