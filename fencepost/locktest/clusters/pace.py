@@ -91,7 +91,7 @@ class Pace:
             self.given_up[fault] += 1
 
     def is_hopeless(self, fault: ClusterFault) -> bool:
-        """Return whether waiting for a failover is futile. One wait may fail because a replica was still catching up."""
+        """Return whether waiting for a failover is futile. One wait may fail because a replica was catching up."""
         return (self.given_up.total() if self.failover_s is None else self.given_up[fault]) > 1
 
     @property

@@ -145,7 +145,9 @@ class Replay:
         folder = RunFolder(self.folder.cases / f"{case.name}.{number}")
         folder.path.mkdir(parents=True)
         if not runs:
-            return Attempt(replace(case, optional=True), Outcome(case.scenario, folder, checker.check([])), None, 0)
+            return Attempt(
+                replace(case, optional=True), Outcome(case.scenario, folder, checker.Results({}, {}, {}, 0)), None, 0
+            )
         run = runs[min(number, len(runs)) - 1]
         folder.history.write_text(_unpacked(*run["history"]))
         folder.wire.write_text(_unpacked(*run["wire"]))
@@ -197,7 +199,7 @@ def replayed(name, folder, tolerance=None, only=None):
         first = scheduler.Scheduler(lock, executor, findings, jobs=1)
         await first.run()
         if findings.unusable is None:
-            await schedule.run(lock, executor, findings, first.wants)
+            await schedule.run(lock, executor, findings, first.wants, jobs=1)
 
     with contextlib.chdir(ROOT), mock.patch.dict(os.environ, recording["variables"]):
         lock = subject_of(override(for_test(recording["adapter"], LockTestSpec(thorough, lease_ms)), seed=seed))
