@@ -86,7 +86,8 @@ def files(folder: RunFolder) -> dict[str, Path]:
         for file in (folder.node_log(home.name), folder.timed_log(home.name)):
             if file.is_file() and not any(path.is_symlink() for path in (file, home, home.parent)):
                 found[home.name] = file
-    return found
+    # Named nodes also have links n1, n2, ..., which a copy of the run turns into directories.
+    return {node: file for node, file in found.items() if not re.fullmatch(r"n\d+", node)} or found
 
 
 def around(folder: RunFolder, moments: Sequence[int], faults: Sequence[tuple[int, int]]) -> tuple[Excerpt, ...]:

@@ -140,6 +140,13 @@ def test_lines_from_before_the_history_are_shown_only_for_an_early_violation(run
     assert [len(node_logs.around(run, [time], ())[0].entries) for time in (S, 10 * S)] == [1, 0]
 
 
+@pytest.mark.parametrize(("homes", "nodes"), [(["lock1", "n1"], ["lock1"]), (["n1", "n2"], ["n1", "n2"])])
+def test_a_named_node_is_not_shown_again_under_its_number(run, homes, nodes):
+    for home in homes:
+        logged(run, home, [(10, "leads")])
+    assert list(node_logs.files(run)) == nodes
+
+
 def test_a_link_to_another_file_is_not_read(run, tmp_path):
     (tmp_path / "private").write_text("   10.000 private\n")
     run.timed_log("a").parent.mkdir(parents=True)
