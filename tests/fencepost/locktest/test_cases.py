@@ -47,7 +47,7 @@ def test_every_case_can_be_reproduced_from_its_yaml(library, tmp_path):
     }
     assert {name for name, lease_ms in leases if lease_ms % 1000} <= {"fractional-lease", "subsecond-lease"}
     assert not [problem for case in cases for problem in trigger_validation.problems(case.scenario)]
-    for case in cases if library in OTHER_KINDS else {case.row: case for case in cases}.values():
+    for case in cases if library == "redis-py" else {case.row: case for case in cases}.values():
         (tmp_path / "repro.yaml").write_text(dump(case.scenario))
         assert load(tmp_path / "repro.yaml") == case.scenario
 
