@@ -55,11 +55,12 @@ class CaseQueue:
         `lost` has the nodes that faults have taken from that cluster, the latest last. `skewed` is whether one of its
         clocks has been shifted. `measuring` is whether the first failover is being measured.
         """
+        elsewhere = not skewed and any(one.fault.shifts_clock for one in self.running)
 
         def rank(planned: Planned) -> tuple[bool, bool, int, bool]:
             fault, turn = planned.fault, self._turns[planned.fault]
             unsized = measuring and fault.deposes and not fault.min_s and not turn
-            return fault.shifts_clock and turn > 0, unsized, turn, skewed and not fault.shifts_clock
+            return fault.shifts_clock and turn > 0, unsized, turn, elsewhere if fault.shifts_clock else skewed
 
         if not (ready := self.ready()):
             return None

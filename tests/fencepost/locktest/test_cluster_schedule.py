@@ -19,6 +19,7 @@ from fencepost.locktest.cases.baseline_cases import ACQUIRE
 from fencepost.locktest.cases.requirements import Evidence
 from fencepost.locktest.clusters import faults, schedule
 from fencepost.locktest.clusters.capacity import Capacity
+from fencepost.locktest.clusters.case_queue import CaseQueue
 from fencepost.locktest.clusters.cases import Plan, Planned
 from fencepost.locktest.lock_under_test import subject_of, with_nodes
 from fencepost.locktest.run_log import Findings
@@ -175,6 +176,11 @@ async def test_a_cluster_whose_clock_was_shifted_gets_no_other_fault(run):
     happened, _ = await run(("cluster.clock-forward.n", "cluster.cut-inbound.n"), {})
     kinds = [name.partition(".")[0] for name in happened]
     assert kinds == ["start", "clock-forward", "start", *["cut-inbound"] * 3, *["clock-forward"] * 2]
+
+
+def test_clock_jumps_do_not_spoil_a_second_cluster_while_it_has_other_work():
+    queue = CaseQueue(Planned(fault, "n1") for fault in (faults.FORWARD, faults.BACK, faults.MUTE))
+    assert [queue.take().fault for _ in range(3)] == [faults.FORWARD, faults.MUTE, faults.BACK]
 
 
 async def test_cases_are_spread_over_several_clusters_and_each_runs_once(run):
