@@ -179,7 +179,9 @@ def _proper_calls(operations: Sequence[Operation], exemptions: Exemptions) -> It
         lease_end, _ = hold._replace(given_up=NEVER).over(hold.asked)
         for call in holders.uses(hold):
             own = is_handed_over(call) or (call.process == grant.process and thread_of(call) == thread_of(grant))
-            alive = call.last_time + EARLY_NS < lease_end and exemptions.reason(grant, call.last_time) is None
+            # A delay that merely could have ended the grant does not turn a programming error into a report of that.
+            intact = exemptions.reason(grant, call.last_time) is None or _is_programming_error(call)
+            alive = call.last_time + EARLY_NS < lease_end and intact
             if own and call.completion is not None and alive:
                 yield call.index, grant.invoke.time if exemptions.strict.endless else call.invoke.time
             if call.f == "release" or call.reason is Reason.NOT_HELD or (call.f == LOST and call.outcome == "ok"):

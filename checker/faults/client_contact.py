@@ -4,7 +4,8 @@ A fault of the client, of its link to its own server, or of that server interrup
 A fault of other servers does so only while the history shows that its own server could not serve:
 
 - no majority was left, or a faulty server was the last one seen to lead. A prompt grant or renewal through the client's
-  server disproves this. A refusal does not, because a server may refuse from stale state.
+  server disproves this. A refusal does not, because a server may refuse from stale state. If the old leader cannot have
+  taken part in that grant, another one leads from then on, whether or not that was reported.
 - calls to the client's server failed or were slow. Any answer in between disproves this.
 
 A restarted server is out until it answers the monitor again, and then for as long as calls to it keep failing.
@@ -30,6 +31,8 @@ Span = tuple[int, int]
 #: Where contact was lost. These are the reasons of exemptions, as results list them.
 CUT_OFF, SERVER_OUT, NO_QUORUM = "holder paused or cut off", "holder's server down or isolated", "no leader or quorum"
 
+#: The faults that keep their servers from any part in a grant, without a break until they are healed.
+_UNBROKEN = ("kill", "stop", "power-cut", "pause", "partition")
 #: The outcomes that say nothing about a server, because the caller or the testbed ended the call.
 _NOT_THE_SERVERS = (Reason.STAGED, Reason.CANCELLED, Reason.ABANDONED, Reason.ENDED, Reason.STEPPED_DOWN)
 
@@ -53,6 +56,8 @@ class _Service(NamedTuple):
     #: When calls were answered, and when a lock was granted or renewed without delay.
     answered: list[int]
     granted: list[int]
+    #: The history positions at which those prompt calls began, and their ends.
+    grants: list[tuple[int, int]]
 
 
 class Contact:
@@ -103,7 +108,7 @@ class Contact:
         joint = [(part.start, part.end) for part in self._impacts.joint_losses(out, self._outages)]
         end = _failing_until(service, one.end) if joint and one.restarts else one.end + SETTLE_NS
         troubled = _between(_joined(_within(service.troubled, one.start, end), DETECTION_NS), service.answered)
-        unserved = _between(_joined([*joint, *self._leaderless(out), *troubled], -1), service.granted)
+        unserved = _between(_joined([*joint, *self._leaderless(out, service), *troubled], -1), service.granted)
         for start, end in unserved:
             if end - start >= needed_ns:
                 yield Interruption(one._replace(start=start, end=end, closes=False), NO_QUORUM, connected=True)
@@ -141,17 +146,19 @@ class Contact:
     def _outages(self) -> list[Impact]:
         return [self._among_servers(one) for one in self._impacts.all if one.outage]
 
-    def _leaderless(self, outage: Impact) -> Iterator[Span]:
-        """Yield the parts of an outage in which one of its servers was the last one seen to lead."""
+    def _leaderless(self, outage: Impact, service: _Service) -> Iterator[Span]:
+        """Yield the parts of an outage in which one of its servers was the last one seen to lead, and not replaced."""
         leaders = self._timeline.leaders
         changes = [0, *(nanoseconds(one.time_s) for one in leaders[1:]), FOREVER]
         deposed = self._impacts.leaders(outage.start, outage.start) if outage.kind == "transfer" else outage.nodes
         terms = (term for one, term in zip(leaders, pairwise(changes), strict=False) if one.node in deposed)
-        return _within(terms, outage.start, outage.end)
+        later = service.grants[bisect_right(service.grants, (outage.injected_at, FOREVER)) :]
+        replaced = min((time for _, time in later), default=FOREVER) if outage.kind in _UNBROKEN else FOREVER
+        return _within(terms, outage.start, min(outage.end, replaced))
 
     def _service(self, node: str | None, needed_ns: int) -> _Service:
         if (node, needed_ns) not in self._services:
-            found = _Service([], [], [])
+            found = _Service([], [], [], [])
             for one in self._operations:
                 if one.node != node or one.f == LOST:  # a library may answer that question without its server
                     continue
@@ -160,6 +167,7 @@ class Contact:
                     found.answered.append(one.last_time)
                     if one.outcome == "ok" and one.last_time - one.invoke.time < needed_ns:
                         found.granted.append(one.last_time)
+                        found.grants.append((one.index, one.last_time))
                 elif (_failed(one) or one.last_time - due >= needed_ns) and not self._own_fault(one):
                     found.troubled.append((one.invoke.time if _failed(one) else due, one.last_time))
             self._services[node, needed_ns] = _Service(*map(sorted, found))  # type: ignore[arg-type]

@@ -8,11 +8,12 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
 from typing import Any, NamedTuple
 
 from checker.faults import affected_clients
 from checker.faults.traits import Effect, kinds_with, traits
-from checker.operations import Operation
+from checker.operations import OPEN, Operation
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import Fault
 
@@ -64,6 +65,8 @@ class Impact(NamedTuple):
     cuts: tuple[tuple[str, str], ...] = ()
     #: Whether `end` follows from when the restarted servers answered the monitor again, to within `PROBE_NS`.
     probed: bool = False
+    #: The history position from which it was known to be in effect.
+    injected_at: int = OPEN
 
     @property
     def delivered(self) -> int:
@@ -124,9 +127,12 @@ class Impacts:
         back = [until - PROBE_NS for node, since, until in gaps if node in nodes and since <= end and until >= heals]
         end, closes = max([end, *back]), restarts or bool(closes)
         vital = detail.get("outage") is True  # the nodes lost another service, which they may all need
-        return Impact(
-            kind, start, heals, end, touched, nodes, outage, vital, lag, closes, restarts, fault.cuts, bool(back)
-        )
+        impact = Impact(kind, start, heals, end, touched, nodes, outage, vital, lag, closes, restarts, fault.cuts)
+        return impact._replace(probed=bool(back), injected_at=self._injected.get(fault.id, OPEN))
+
+    @cached_property
+    def _injected(self) -> dict[str, int]:
+        return {one.id: one.injected_at for one in self._timeline.logged if one.injected_at is not None}
 
     def isolated(self, cuts: Iterable[tuple[str, str]], leaders: Collection[str]) -> frozenset[str]:
         """Return the servers that are cut off from a majority, or from a leader that has one."""

@@ -64,6 +64,12 @@ def beside_recordings(paths: Sequence[Path]) -> list[Path]:
     return [file for folder in paths if folder.is_dir() for file in _candidates(folder) if _SURE_NAME.search(file.name)]
 
 
+def _is_odd_history(name: str) -> bool:
+    """Return whether a file is probably a history, although it is hidden, rotated or without an extension."""
+    unread = name.startswith(".") or not _HISTORY_NAME.search(name)
+    return unread and not name.startswith("._") and bool(_SURE_NAME.search(name.lstrip(".")))  # macOS adds ._ files
+
+
 def _candidates(folder: Path) -> list[Path]:
     """Return the files of a folder that are named like histories, except for recordings."""
     files = (one for one in folder.glob("[!.]*") if _HISTORY_NAME.search(one.name) and one.is_file())
@@ -118,12 +124,13 @@ def _below(top: Path) -> Histories:
                 # Below a history, only further histories are worth a mention: the rest are its nodes' files.
                 below = not holding.isdisjoint(folder.parents)
                 files += [folder / one for one in names if one[0] != "." and (not below or _SURE_NAME.search(one))]
+                beside.ignored.extend(folder / one for one in names if one[0] == "." and _is_odd_history(one))
             else:
                 runs.append(run)
                 holding.add(folder)
                 further, unsure = _beside(folder)
                 beside.paths.extend(further)
-                beside.ignored.extend(unsure)
+                beside.ignored.extend((*unsure, *(folder / one for one in names if _is_odd_history(one))))
             folders[:] = [] if run and _is_run(folder) else sorted(one for one in folders if not one.startswith("."))
             links += [folder / one for one in folders if (folder / one).is_symlink()]
     # Between runs, a store keeps summaries and journals with the same suffixes as histories.

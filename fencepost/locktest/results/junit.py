@@ -29,20 +29,24 @@ def write(path: Path, result: LockTestResult) -> None:
 
     Each reason why the test is incomplete becomes an error case. A tolerated failure is skipped.
     """
-    gaps = [CaseResult("complete", "test", "the test is complete", State.ERROR, one) for one in result.problems]
-    failures: dict[str, lock_test.Failure] = {}
-    for failure in sorted((*result.parts, *result.unconfirmed), key=lambda one: one.tolerated is not None):
-        failures |= {name: failure for name in failure.cases if name not in failures}
+    gaps = [CaseResult("complete", "test", "the test is incomplete", State.ERROR, one) for one in result.problems]
+    failures = sorted((*result.parts, *result.unconfirmed), key=lambda one: one.tolerated is not None)
+    order = {name: place for place, name in enumerate(dict.fromkeys(name for one in failures for name in one.cases))}
+
+    def failure_of(case: CaseResult) -> lock_test.Failure | None:
+        """Return the failure that a run shows, an untolerated one first. Another run of its case may show others."""
+        claims = (*case.claims_in(State.BROKEN), *case.unconfirmed, case.fault)
+        return next((one for one in failures if case.name in one.cases and one.claim in claims), None)
+
     # A tolerated failure hides no missing verdict.
-    unclear = (gap for gap in decide(result, tolerant=True).gaps if gap.case and gap.case.name in failures)
+    unclear = (gap for gap in decide(result, tolerant=True).gaps if gap.case and gap.case.name in order)
     gaps += [
         replace(gap.case, name=f"{gap.case.name}.verdict", state=State.UNKNOWN, reason=gap.reason)
         for gap in unclear
         if gap.case is not None and gap.reason != gap.case.reason
     ]
-    order = {name: position for position, name in enumerate(failures)}
     cases = sorted((*result.cases, *gaps), key=lambda case: order.get(case.name, len(order)))
-    elements = [_element(case, failures.get(case.name), result) for case in cases]
+    elements = [_element(case, failure_of(case), result) for case in cases]
     names: Counter[str] = Counter()
     for case, element in zip(cases, elements, strict=True):  # a rerun can have shown another violation
         names[case.name] += 1

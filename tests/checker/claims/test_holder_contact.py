@@ -63,6 +63,14 @@ CASES = {
     "lost long after it": (RENEWED, LEADER_OUT + elected(6), 25, "late-loss"),
     "alive long after it": (RENEWED, LEADER_OUT + elected(6) + calls([20], "fail held", "n3", "a"), 25, "invalid"),
     "its node grants": (RENEWED, LEADER_OUT + calls(range(4, 12), "ok"), 12, "invalid"),
+    "its node grants once": (RENEWED, LEADER_OUT + calls([3.5], "ok"), 12, "invalid"),
+    "it renews every second": (
+        RENEWED,
+        [*LEADER_OUT, *((at + 0.5, "1 renew a\n1 ok") for at in range(3, 11)), *elected(11.9)],
+        12,
+        "invalid",
+    ),
+    "its node grants only after a while": (RENEWED, LEADER_OUT + calls([10], "ok"), 12, NO_QUORUM),
     "its node only refuses": (RENEWED, LEADER_OUT + calls(range(4, 12), "fail held"), 12, NO_QUORUM),
     "its node keeps failing": (RENEWED, LEADER_OUT + elected(4) + calls(range(4, 9), RAISES, took=0.5), 12, NO_QUORUM),
     "another node fails": (

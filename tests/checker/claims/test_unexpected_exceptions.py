@@ -101,3 +101,8 @@ def test_an_exception_of_several_lines_adds_none_to_the_message():
 def test_an_adapter_that_never_works_gets_no_verdict():
     events = script.events(f"0 acquire a\n0 {RAISES}")
     assert checker.check(events, ["errors"], Options(promises=Promises())).claims["errors"].verdict == "unknown"
+
+
+def test_a_delay_that_could_have_ended_a_renewed_lease_explains_no_programming_error():
+    events = script.events(f"{HELD}{delayed(1)}0 release a\n0 {BUG}")
+    assert checker.check(events, ["errors"], Options(promises=Promises(lease="renewed"))).violated == ("errors",)

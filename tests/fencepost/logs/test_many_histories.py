@@ -112,6 +112,7 @@ def test_the_runs_of_a_jepsen_store_are_found_once(tmp_path):
         ("more/history.jsonl", ["more"], []),
         ("run.json results.json wire.jsonl harness.log nodes/n1/applied.jsonl", [], []),
         ("run.json history-2.jsonl other.jsonl", ["history-2.jsonl"], ["other.jsonl"]),
+        ("history history.jsonl.1 .b.jsonl ._history.jsonl", [], [".b.jsonl", "history", "history.jsonl.1"]),
     ],
 )
 @pytest.mark.parametrize("above", [False, True])
