@@ -33,7 +33,7 @@ from fencepost.runs import event_loop, loopback_fallback, phases, plan_display, 
 from fencepost.runs.event_loop_stalls import StallDetector
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable, watchdog
 from fencepost.runs.live_check import InProcessMonitor, SubprocessMonitor
-from fencepost.runs.provenance.tested_code import Provenance, differences, withheld
+from fencepost.runs.provenance.tested_code import Provenance, differences, lacking, withheld
 from fencepost.runs.provenance.versions import versions
 from fencepost.runs.results import analysis, bug_report, judging, node_evidence, record, tables
 from fencepost.runs.results.outcome import Outcome
@@ -159,7 +159,8 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
             write_text(folder.repro, dump_repro(repro))
         outcome = Outcome(scenario, folder, None, end.failure, end.interrupted, end.enough)
         if end.hurried or not folder.history.exists():
-            return outcome
+            # There are no results to carry this warning, and a missing file is a likely reason for the failure.
+            return replace(outcome, failure=end.failure and "; ".join((end.failure, *lacking(scenario))))
         progress.enter("checking")
         try:
             history = checker.read(folder.history)

@@ -213,10 +213,18 @@ def differences(scenario: Scenario, folder: RunFolder) -> Iterator[str]:
     for name in sorted(old.keys() & new.keys()):
         if old[name] != new[name] and (False, name) not in recorded:
             yield f"the environment differs from what was recorded: {name} {new[name]} ran instead of {old[name]}"
-    if adapters.uses_stored_code(scenario) and (missing := code_copy.left_out(earlier, "secrets")) is not None:
-        yield f"the stored code lacks these files; supply any that it needs: {missing}"
+    yield from lacking(scenario)
     if adapters.uses_stored_code(scenario) and not Path.cwd().is_relative_to(earlier.path.resolve()):
         yield f"this run tested the code stored in {earlier.code}, not a working copy"
+
+
+def lacking(scenario: Scenario) -> tuple[str, ...]:
+    """Return a warning if the scenario runs stored code from which files with secrets were left out."""
+    earlier = adapters.replayed_directory(scenario)
+    if earlier is None or not adapters.uses_stored_code(scenario):
+        return ()
+    files = code_copy.left_out(earlier, "secrets")
+    return () if files is None else (f"the stored code lacks these files; supply any that it needs: {files}",)
 
 
 def withheld(folder: RunFolder) -> tuple[str, ...]:
