@@ -10,7 +10,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING
 
 from checker import run_warnings
-from checker.claims import coverage, coverage_floor, fencing, unexpected_exceptions
+from checker.claims import coverage, coverage_floor, fencing, node_exits, unexpected_exceptions
 from checker.claims.catalog import BY_TOKENS, CATALOG, EXCLUSION, of_family
 from checker.claims.claim import GRAPH_OPERATIONS_MAX as GRAPH_OPERATIONS_MAX
 from checker.claims.claim import Case, Family
@@ -61,6 +61,8 @@ def check(
             history = History.of(history)
         if claims is DEFAULT_CLAIMS and any(one.f == LOST for one in history.operations):
             wanted.append("told")
+        if node_exits.CLAIM not in wanted and node_exits.exits(history.events):
+            wanted.append(node_exits.CLAIM)
         exemptions = exemptions_of(history.operations, Timeline.of(history.events), options)
         timeline, promises = exemptions.timeline, exemptions.promises
         found = coverage.measure(history, timeline)
@@ -86,6 +88,8 @@ def check(
             results["linearizable"] = replace(judged, numbers={**judged.numbers, **settled.numbers()})
         warnings = (*history.warnings, *_exempted_overlaps(results, promises))
         warnings += (*unexpected_exceptions.warnings(results.get(unexpected_exceptions.CLAIM)),)
+        if node_exits.CLAIM in wanted:
+            warnings += (*node_exits.notes(history.events, timeline),)
         if options.plan is not None:
             warnings += (*run_warnings.skipped(history.events), *run_warnings.exceptions(history.operations))
             warnings += (*run_warnings.hangs(history.operations), *run_warnings.overload(timeline))

@@ -28,6 +28,7 @@ PHRASES: Mapping[str, tuple[str, ...]] = {
     "ghosts": ("{judged key} after healing",),
     "agreement": ("{entries log record} on {nodes node}",),
     "recovery": ("served again within {seconds} s of healing, of {seconds_max} s allowed", "{leader_changes election}"),
+    "crashes": ("{judged exit}", "{expected} of them expected"),
     "progress": ("{judged call} in {judged_s} s with a connected majority",),
     "order": ("{judged waiter}",),
     "beliefs": ("{judged grant}", "{overlaps overlap} of beliefs, for {seconds} s in all"),

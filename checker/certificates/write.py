@@ -33,6 +33,7 @@ class NoProofError(ValueError):
 UNPROVABLE = {
     "agreement": "the claim depends on the nodes' logs, which are not part of the history",
     "recovery": "the claim depends on a recovery time that the runner measured",
+    "crashes": "the claim depends on the state of processes, which the runner observed",
     "beliefs": "the claim only counts overlaps, and is never violated",
     "coverage": "the claim only counts what the run exercised",
 }

@@ -13,7 +13,16 @@ from functools import partial
 import numpy as np
 
 from checker import run_warnings
-from checker.claims import coverage, coverage_floor, fencing, guarded_resource, linearizable, mutual_exclusion, recovery
+from checker.claims import (
+    coverage,
+    coverage_floor,
+    fencing,
+    guarded_resource,
+    linearizable,
+    mutual_exclusion,
+    node_exits,
+    recovery,
+)
 from checker.columns import sweep as column_sweep
 from checker.columns.cross_key_tokens import Locks
 from checker.columns.key_batches import SHORT, suspects
@@ -51,6 +60,8 @@ TASKS_PER_PROCESS = 4
 def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int = 1) -> Results:
     """Check the `wanted` claims, which must be in `COLUMN_CLAIMS`, using `jobs` processes."""
     timeline = Timeline.of(columns.others)
+    if node_exits.exits(columns.others):
+        raise UnsupportedHistoryError("a node exited by itself")
     if recovery.CLAIM in wanted and timeline.final is not None:
         unserved = (columns.index > timeline.final) & (columns.f == ACQUIRE) & (columns.outcome != OK)
         if unserved.any():

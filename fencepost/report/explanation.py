@@ -242,6 +242,8 @@ def _explain_calls(
         scene.add_step(cause.time, cause.what, cause.more, cause.call.invoke.index)
     if claim == "available":
         _add_last_holder(scene)
+    if "exited_s" in data:
+        scene.add_step(round(data["exited_s"] * 1e9), f"{data['node']} is found dead", ".")
     start, end = _frame(scene, both)
     faults = _nearest(plot_data.faults(view.timeline), start, end, end if both is None else both[0])
     reigns = [reign for reign in leaders(view.timeline, last) if reign.time <= end and reign.end >= start]

@@ -32,6 +32,7 @@ from fencepost.runs.time_budgets import (
 from fencepost.scenario import Scenario, adapters, fault_plan
 from fencepost.scenario.model import RECOVER_QUORUM
 from nemesis.cluster_monitor import Monitor
+from nemesis.exit_watcher import ExitWatcher
 from nemesis.fault_ledger import Ledger
 from nemesis.faults.client_processes import ClientClocks, ClientKills
 from nemesis.faults.clients import ClientPauses
@@ -106,6 +107,9 @@ class RecordedPhases:
         )
         interval_s, on_leader = service.clients.monitor_interval_s, self._nemesis.replacement.see
         self._monitor = Monitor(place, record=record, interval_s=interval_s, on_leader=on_leader)
+        # A simulated node cannot exit unnoticed, and polls would change the order of its events.
+        active, shared = lambda: self._nemesis.active, not service.owns_nodes
+        self._exits = ExitWatcher(place, place.nodes if real else (), record, active, shared=shared)
         self._problems: list[str] = []
         self._lost = asyncio.Event()
         #: The nodes that were serving after the faults were healed.
@@ -121,6 +125,8 @@ class RecordedPhases:
             place.tell_to(lambda message: self._record(NEMESIS, "info", "place", value={"says": message}))
         watches = [asyncio.create_task(self._watch(), name="monitor")]
         watches.append(asyncio.create_task(self._provider.watch_cpu(self._busy), name="busy"))
+        if self._exits.nodes:
+            watches.append(asyncio.create_task(self._exits.run(), name="exits"))
         # A `starve` fault must not count as a busy machine.
         if self._scenario.system != "lockd" and Capability.STARVE_CPU not in fault_plan.needs(self._scenario):
             watches.append(asyncio.create_task(self._starvation.watch(self._starved), name="starved"))
@@ -133,6 +139,8 @@ class RecordedPhases:
                 await self._recovery()
             if self._continuing:
                 await self._final()
+            if self._continuing:
+                await self._exits.look()
             if self._continuing and (lost := await place_health.check(self._place)) is not None:
                 self._problems.append(lost)
         finally:
@@ -260,12 +268,16 @@ class RecordedPhases:
     async def _recovery(self) -> None:
         if self._scenario.recovery == RECOVER_QUORUM:
             nodes = quorum_recovery.pick(self._place.nodes, self._scenario.seed)
-            async with quorum_recovery.others_killed(self._place, nodes):
-                await self._served_by(nodes)
+            with self._exits.suspended():
+                async with quorum_recovery.others_killed(self._place, nodes):
+                    await self._served_by(nodes)
         await self._served_by(self._place.nodes)
 
     async def _served_by(self, nodes: Sequence[str]) -> None:
+        await self._exits.look()
         ready = await readiness(self._place, nodes, recovery_budget_s(self._scenario))
+        if not ready.complete:
+            await self._exits.look()
         logger.info("%s", ready.describe())
         value: dict[str, Any] = {"seconds": round(ready.seconds, 3)}
         if len(nodes) < len(self._place.nodes):

@@ -1,0 +1,89 @@
+"""Records nodes that are dead although no fault holds them down, and applies their restart policies.
+
+`checker.claims.node_exits` judges these events.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Sequence
+
+from checker.claims.node_exits import EXIT
+from checker.faults.traits import traits
+from checker.history import NEMESIS
+from cluster.errors import PlaceError
+from cluster.places.base import Place, ProcessState, SupportsRestartPolicies
+from nemesis.nemesis import ActiveFault, Recorder
+
+#: Each poll of a container is a request to its engine.
+POLL_S = 1.0
+#: A node that keeps exiting is left dead.
+RESTARTS_MAX = 3
+
+
+class ExitWatcher:
+    """Watches some `nodes`. `active` returns the faults in effect. A `shared` cluster had earlier faults."""
+
+    def __init__(
+        self,
+        place: Place,
+        nodes: Sequence[str],
+        record: Recorder,
+        active: Callable[[], Collection[ActiveFault]],
+        *,
+        shared: bool = False,
+    ) -> None:
+        self._place, self._record, self._active, self._shared = place, record, active, shared
+        self.nodes = nodes
+        self._reported: set[str] = set()
+        self._restarts: Counter[str] = Counter()
+        self._suspended = False
+        self._lock = asyncio.Lock()
+
+    async def run(self) -> None:
+        while True:
+            await asyncio.sleep(POLL_S)
+            await self.look()
+
+    @contextlib.contextmanager
+    def suspended(self) -> Iterator[None]:
+        """Ignore dead nodes while the runner itself kills some."""
+        self._suspended = True
+        try:
+            yield
+        finally:
+            self._suspended = False
+
+    async def look(self) -> None:
+        """Check every node now. A place that does not answer is left to its health check."""
+        async with self._lock:
+            for node in self.nodes:
+                with contextlib.suppress(PlaceError):
+                    # Twice, because a fault may have ended, and restarted the node, during the first request.
+                    if not (await self._exited(node) and await self._exited(node)):
+                        self._reported.discard(node)
+                    elif node not in self._reported:
+                        await self._report(node)
+
+    async def _exited(self, node: str) -> bool:
+        return not self._held(node) and await self._place.state(node) is ProcessState.DEAD and not self._held(node)
+
+    def _held(self, node: str) -> bool:
+        faults = (one.fault for one in self._active())
+        return self._suspended or any(node in one.targets and traits(one.kind).may_end_process for one in faults)
+
+    async def _report(self, node: str) -> None:
+        value: dict[str, object] = {"node": node, "says": await self._place.account(node)}
+        restarts = False
+        if isinstance(self._place, SupportsRestartPolicies):
+            ended = await self._place.exit_of(node)
+            restarts = ended.restarts and self._restarts[node] < RESTARTS_MAX
+            value |= {"clean": ended.clean, "restarted": restarts, "earlier_faults": self._shared}
+        self._record(NEMESIS, "info", EXIT, value=value)
+        self._reported.add(node)
+        if restarts and not self._held(node):
+            self._restarts[node] += 1
+            await self._place.start_node(node)
+            self._reported.discard(node)

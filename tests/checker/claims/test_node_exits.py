@@ -1,0 +1,67 @@
+from __future__ import annotations
+
+import pytest
+
+from checker import Verdict, check
+from checker.events import NEMESIS, Event
+
+
+def history(*entries):
+    return [
+        Event(index, round(at_s * 1e9), NEMESIS, "info", f, value=value)
+        for index, (at_s, f, value) in enumerate(entry for group in entries for entry in group)
+    ]
+
+
+def fault(kind, node):
+    value = {"fault": "f1", "targets": [node], "evidence": "seen"}
+    return [
+        (at_s, kind, value | {"action": action}) for at_s, action in ((1, "inject"), (1, "injected"), (2, "healed"))
+    ]
+
+
+def exited(at_s=3, **more):
+    says = "n1 exited with code 101; its log ends:\n  the log is corrupt"
+    return [(at_s, "exit", {"node": "n1", "says": says, **more})]
+
+
+CLEAN = {"clean": True, "restarted": True}
+
+
+@pytest.mark.parametrize(
+    ("events", "kind"),
+    [
+        (history(exited()), "exit"),
+        (history(exited(**CLEAN)), "exit"),
+        (history(fault("power-cut", "n1"), exited()), "restart"),
+        (history(fault("kill", "n2"), exited()), "exit"),
+        (history(fault("partition", "n1"), exited(clean=False, restarted=True)), "exit"),
+        (history(fault("partition", "n1"), exited(clean=True, restarted=False)), "exit"),
+        (history(fault("disk-wipe", "n2"), exited()), "exit"),
+        (history(fault("disk-error", "n1"), exited(60)), "restart"),
+    ],
+)
+def test_an_exit_is_a_violation_whichever_claims_were_asked_for(events, kind):
+    results = check(events, ["mutual-exclusion"])
+    (finding,) = results.claims["crashes"].findings
+    assert (results.verdict, finding.data["kind"]) == (Verdict.INVALID, kind)
+    assert "the log is corrupt" in finding.message
+
+
+@pytest.mark.parametrize(
+    "events",
+    [
+        history(fault("partition", "n2"), exited(**CLEAN)),
+        history(exited(**CLEAN, earlier_faults=True)),
+        history(fault("disk-wipe", "n1"), exited(60)),
+        history(fault("disk-error", "n1"), exited()),
+    ],
+)
+def test_an_expected_exit_is_noted(events):
+    results = check(events, ["mutual-exclusion"])
+    assert results.claims["crashes"].verdict is Verdict.VALID
+    assert sum("n1" in warning for warning in results.warnings) == 1
+
+
+def test_without_an_exit_the_results_are_as_before():
+    assert "crashes" not in check(history(fault("kill", "n1"))).claims

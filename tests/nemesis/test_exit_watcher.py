@@ -1,0 +1,49 @@
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+from cluster.places.base import Exit, ProcessState
+from nemesis.exit_watcher import RESTARTS_MAX, ExitWatcher
+
+
+class Dead:
+    """A place whose only node never stays up."""
+
+    nodes = ("n1",)
+    starts = 0
+
+    async def state(self, node):
+        return ProcessState.DEAD
+
+    async def account(self, node):
+        return "n1 exited with code 0; it logged nothing"
+
+    async def start_node(self, node):
+        self.starts += 1
+
+
+class WithPolicy(Dead):
+    async def exit_of(self, node):
+        return Exit(clean=True, restarts=True)
+
+
+async def exits(place, *kinds, looks=RESTARTS_MAX + 3):
+    seen = []
+    active = [SimpleNamespace(fault=SimpleNamespace(kind=kind, targets=("n1",))) for kind in kinds]
+    watcher = ExitWatcher(place, place.nodes, lambda *_, value: seen.append(value), lambda: active)
+    with watcher.suspended():
+        await watcher.look()
+    assert not seen
+    for _ in range(looks):
+        await watcher.look()
+    return seen
+
+
+async def test_a_dead_node_is_reported_once_unless_a_fault_holds_it_down():
+    assert [len(await exits(Dead(), kind)) for kind in ("partition", "kill", "power-cut")] == [1, 0, 0]
+
+
+async def test_a_restart_policy_is_applied_a_few_times():
+    place = WithPolicy()
+    assert [one["restarted"] for one in await exits(place)] == [True] * RESTARTS_MAX + [False]
+    assert place.starts == RESTARTS_MAX
