@@ -12,6 +12,7 @@ from checker.operations import Operation, is_shared
 Tokens = Literal["none", "per-key", "all-keys"]
 Lease = Literal["ends", "renewed", "session", "never"]
 Clock = Literal["monotonic", "wall"]
+Fsync = Literal["always", "deferred"]
 ConnectsTo = Literal["assigned", "any"]
 Event = Literal["restart", "failover", "minority"]
 
@@ -50,6 +51,8 @@ class Promises:
     - `clock`: the clock on which the servers measure leases. A lock on the "wall" clock does not survive its jumps.
     - `declared_by`: who set `survives`, such as "the system redis". It only explains exemptions.
     - `connects_to`: a client uses only its "assigned" server, or may use "any". None: not known.
+    - `fsync`: servers sync a write before they confirm it ("always"), or later ("deferred"). Only with the second may a
+      lock that survives a restart be lost in a power failure. None: not declared.
     """
 
     tokens: Tokens = "none"
@@ -63,6 +66,7 @@ class Promises:
     clock: Clock | None = None
     declared_by: str | None = field(default=None, compare=False)
     connects_to: ConnectsTo | None = None
+    fsync: Fsync | None = None
 
     def __post_init__(self) -> None:
         _one_of("tokens", self.tokens, get_args(Tokens))
@@ -88,6 +92,8 @@ class Promises:
             _one_of("clock", self.clock, get_args(Clock))
         if self.connects_to is not None:
             _one_of("connects_to", self.connects_to, get_args(ConnectsTo))
+        if self.fsync is not None:
+            _one_of("fsync", self.fsync, get_args(Fsync))
         if self.shared and self.permits > 1:
             raise PromiseError("a lock is either a semaphore (permits) or a read-write lock (shared); found both")
 

@@ -370,7 +370,7 @@ def promises_of(system: System) -> Mapping[str, Any] | None:
 
 
 def limits_of(system: System) -> Mapping[str, Any]:
-    """Return the documented limits of the server: the `survives`, `clock` and `expiry_factor` of locks built on it."""
+    """Return the documented limits of the server: the promises, such as `survives`, of locks built on it."""
     found: Mapping[str, Any] = getattr(system, "limits", {})
     return found
 

@@ -13,8 +13,9 @@ ASKS_JETSTREAM = b'CONNECT {"verbose":false}\r\nSUB answer 1\r\nPUB $JS.API.INFO
 
 class Nats(Server):
     name = "nats"
-    #: A key's age is measured from its wall-clock timestamp.
-    limits = MappingProxyType({"clock": "wall"})
+    #: A key's age is measured from its wall-clock timestamp. JetStream syncs every `sync_interval`, two minutes by
+    #: default (https://docs.nats.io/reference/config/jetstream/sync_interval).
+    limits = MappingProxyType({"clock": "wall", "fsync": "deferred"})
     node_counts = NodeCounts(3)
     tells_addresses = redirects_clients = True
     features = frozenset({Feature.PORTS, Feature.DATA})

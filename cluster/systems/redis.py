@@ -24,8 +24,8 @@ class Redis(Server):
     """
 
     name = "redis"
-    #: Replication is asynchronous, and keys expire by the wall clock.
-    limits = MappingProxyType({"survives": ("restart",), "clock": "wall"})
+    #: Replication is asynchronous, and keys expire by the wall clock. By default, writes are synced later.
+    limits = MappingProxyType({"survives": ("restart",), "clock": "wall", "fsync": "deferred"})
     node_counts = NodeCounts(1, 1, 1)
     features = frozenset({Feature.DATA})
     program = "redis-server"
@@ -74,7 +74,7 @@ class RedisIndependent(Redis):
 
     name = "redis-independent"
     #: Redlock tolerates the loss of a minority, but assumes that clocks do not jump.
-    limits = MappingProxyType({"survives": ("restart", "minority"), "clock": "wall"})
+    limits = MappingProxyType({"survives": ("restart", "minority"), "clock": "wall", "fsync": "deferred"})
     node_counts = NodeCounts(5, 3)
     #: No server ever takes over from another.
     fails_over = False

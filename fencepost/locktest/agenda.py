@@ -1,6 +1,7 @@
 """What a `fencepost test` still has to run, and how much time it has for that.
 
 A case is listed once, however often it is repeated, so the total stays the same from the moment that it is known.
+Only the cuts before a cluster's disk calls join it later, because a case has to record those calls first.
 Cases that are still open when the test ends were left out.
 """
 

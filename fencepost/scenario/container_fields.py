@@ -117,7 +117,7 @@ def _compose(item: Item, folder: Path) -> Deployment:
     files = partial(compose_files, folder=folder)
     if not item.is_mapping():
         return Deployment(files(item))
-    fields = item.fields(("file", "services", "port", "substitute", "variables"))
+    fields = item.fields(("file", "services", "port", "substitute", "variables", "data"))
     services: tuple[str, ...] = fields.get("services", lambda names: names.each("services", _service), ())
     return Deployment(fields.need("file", files, (), "the path of a Compose file"), services, **_common(fields))
 
@@ -125,7 +125,7 @@ def _compose(item: Item, folder: Path) -> Deployment:
 def _image(item: Item) -> Deployment:
     if not item.is_mapping():
         return Deployment(image=_reference(item))
-    fields = item.fields(("name", "command", "environment", "port", "substitute", "variables"))
+    fields = item.fields(("name", "command", "environment", "port", "substitute", "variables", "data"))
     return Deployment(
         image=fields.need("name", _reference, "", _AN_IMAGE),
         command=fields.get("command", _command, ()),
@@ -171,7 +171,25 @@ def _pattern(item: Item) -> str:
 def _common(fields: Fields) -> dict[str, Any]:
     port = fields.get("port", lambda item: item.integer(1, 65535), None)
     variables: tuple[tuple[str, str], ...] = fields.get("variables", _variables, ())
-    return {"port": port, "substitute": fields.get("substitute", _reference, None), "variables": variables}
+    data: tuple[str, ...] = fields.get("data", _directories, ())
+    return {
+        "port": port,
+        "substitute": fields.get("substitute", _reference, None),
+        "variables": variables,
+        "data": data,
+    }
+
+
+def _directories(item: Item) -> tuple[str, ...]:
+    return item.each("directories", _directory) if item.is_list() else (_directory(item),)
+
+
+def _directory(item: Item) -> str:
+    expected = "the absolute path of a directory in the container, other than /"
+    path = item.text(expected)
+    if not path.startswith("/") or not os.path.normpath(path).strip("/") or "\0" in path:
+        raise InvalidValueError(item.found(), expected)
+    return "/" + os.path.normpath(path).lstrip("/")
 
 
 def _variables(item: Item) -> tuple[tuple[str, str], ...]:
@@ -301,7 +319,7 @@ def to_dict(scenario: Scenario) -> dict[str, Any]:
     fields = _given(auth=_given(**asdict(scenario.auth)), tls=tls, ready_timeout=timeout)
     if (one := for_scenario(scenario)) is None:
         return fields
-    common = _given(port=one.port, substitute=one.substitute, variables=dict(one.variables))
+    common = _given(port=one.port, substitute=one.substitute, variables=dict(one.variables), data=list(one.data))
     if one.leader is not None:
         fields["leader"] = _given(**asdict(one.leader) | {"command": list(one.leader.command)})
     if one.image is None:

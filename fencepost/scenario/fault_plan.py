@@ -95,9 +95,14 @@ def faults(scenario: Scenario) -> tuple[FaultSpec, ...]:
 
 
 def _draws_disk_faults(scenario: Scenario) -> bool:
-    """Return whether `random` may draw disk faults. The user's containers may have no volume that can get them."""
+    """Return whether `random` may draw disk faults.
+
+    The user's containers may have no volume that can get them, and a lock may declare that it loses unsynced writes.
+    """
+    promises = adapters.promises(scenario)
+    suitable = scenario.deployment is None and (promises is None or promises.fsync != "deferred")
     named = {kinds.needs(name, {}) for spec in scenario.nemesis for name in spec.named_kinds if name in kinds.KINDS}
-    return scenario.deployment is None or not DISK_FAULTS.isdisjoint(named)
+    return suitable or not DISK_FAULTS.isdisjoint(named)
 
 
 def _outlasts_pause(scenario: Scenario) -> bool:

@@ -220,6 +220,7 @@ def _promises(item: Item) -> dict[str, Any]:
         "expiry_factor": lambda one: one.number() or one.text("a factor"),
         "clock": one_of(get_args(promises.Clock)),
         "connects_to": one_of(get_args(promises.ConnectsTo)),
+        "fsync": one_of(get_args(promises.Fsync)),
         "fair": Item.boolean,
         "shared": Item.boolean,
     }

@@ -17,7 +17,7 @@ from cluster.systems.base import Feature, features, limits_of, promises_of, redi
 from fencepost.scenario.model import Scenario
 
 #: The promises that depend on the servers, rather than on the client.
-INHERITED = ("survives", "clock", "expiry_factor", "connects_to")
+INHERITED = ("survives", "clock", "expiry_factor", "connects_to", "fsync")
 _SINGLE_SERVER = "the default for a single server"
 
 Declaration = tuple[str, Mapping[str, Any]]

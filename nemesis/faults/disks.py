@@ -16,6 +16,7 @@ from cluster.concurrency import all_of
 from cluster.faulty.control import DiskMode
 from cluster.places.base import DiskReport, Place, ProcessState, SupportsDiskFaults
 from cluster.plurals import counted
+from nemesis import step_signals
 from nemesis.faults.processes import ProcessFaults, ProcessOwners
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import DISK_ERROR, DISK_FULL, DISK_LOSE_UNSYNCED, DISK_SLOW, DISK_STALL
@@ -132,6 +133,7 @@ class Disks(ProcessFaults):
 
     async def _break(self, fault: Fault, node: str) -> str:
         await _capable(self._place).break_disk(node, MODES[self.kind])
+        step_signals.applied()  # a script may have to cause the write that is the evidence
         report = await self._await_report(node, lambda report: report.hits > 0)
         if self.kind == DISK_STALL:
             return f"a disk write on {node} is stalled"

@@ -59,6 +59,7 @@ class CaseQueue:
 
         def rank(planned: Planned) -> tuple[bool, bool, int, bool]:
             fault, turn = planned.fault, self._turns[planned.fault]
+            turn += fault.outage is not None and fault.outage.call is not None  # one of many like it
             unsized = measuring and fault.deposes and not fault.min_s and not turn
             return fault.shifts_clock and turn > 0, unsized, turn, elsewhere if fault.shifts_clock else skewed
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cached_property, partial
 
 from checker.claims import fencing
 from checker.claims.catalog import EXCLUSION
@@ -12,13 +12,15 @@ from checker.claims.unexpected_exceptions import CLAIM as ERRORS
 from cluster import systems
 from cluster.places.base import Capability
 from cluster.places.networks import privileges
+from cluster.systems.base import client_nodes
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.case_scenario import EVERY_CLAIM, Case, Cause, Waiver
 from fencepost.locktest.cases.requirements import Evidence, Requirement
 from fencepost.locktest.cases.server_cases import CLUSTER_NODES, WALL_CLOCK, is_clustered
-from fencepost.locktest.clusters import failovers, faults, lock_states, other_services
+from fencepost.locktest.clusters import disk_faults, failovers, faults, lock_states, other_services
 from fencepost.locktest.clusters.faults import Aim, ClusterFault
 from fencepost.locktest.clusters.pace import Failover, Pace, Timing
+from fencepost.locktest.clusters.power_rounds import PowerRound
 from fencepost.locktest.clusters.rounds import ClusterScript, Placement, Round
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces, with_nodes
 from fencepost.scenario import Scenario, fault_plan
@@ -109,6 +111,19 @@ class Plan:
         #: The roles that faults are aimed at, the most important first. If there are none, each node gets its turn.
         self.roles = tuple(fault_plan.roles(base)) or ((LEADER, FOLLOWER) if fault_plan.has_leader(base) else ())
         self.placements = lock_states.placements(subject, short=self._short, sharded=_is_sharded(base))
+        #: The faults whose disk calls get cases of their own.
+        self.recording = () if self._short else (disk_faults.CATCH_UP, disk_faults.ONE)
+
+    @cached_property
+    def no_disks(self) -> str | None:
+        """Why the nodes cannot get faulty disks; None if they can."""
+        return disk_faults.unsupported(self.base)
+
+    def selects(self, planned: Planned) -> bool:
+        """Return whether `-k` selects the case, or names one that follows from the calls that it records."""
+        spec, prefixes = self.subject.spec, (f"{planned.fault.name}.{word}" for word in ("before", "failed"))
+        named = any(prefix in pattern for prefix in prefixes for pattern in spec.only)
+        return spec.selects(planned.name) or (named and planned.fault in self.recording)
 
     def planned(self) -> list[Planned]:
         wanted = faults.SHORT if self._short else (*faults.FAULTS, *(faults.pairs() if self.subject.thorough else ()))
@@ -118,19 +133,51 @@ class Plan:
             Planned(fault, target)
             for fault in usable(wanted, self.base)
             for target in ([None] if fault.untargeted else targets)
-        ]
+        ] + list(self.on_disks() if Capability.CUT_POWER in fault_plan.capabilities(self.base) else ())
+
+    def on_disks(self) -> Iterator[Planned]:
+        """Yield the disk cases, whether or not this machine can run them. Most need only one target."""
+        serving = client_nodes(systems.create(self.base.system), self.nodes)
+        equals = len(serving) == len(self.nodes) >= CLUSTER_NODES and not fault_plan.roles(self.base)
+        targets = self.roles or self.nodes
+        by_majority = equals and not _is_sharded(self.base)
+        for fault in disk_faults.wanted(self.subject.promises, by_majority=by_majority, short=self._short):
+            if fault.untargeted:
+                yield Planned(fault, None)
+            elif fault is disk_faults.STALL:
+                yield from (Planned(fault, target) for target in targets[: 1 if self.roles or self._short else None])
+            elif fault is disk_faults.ONE and not self._short:
+                yield from (Planned(fault, target) for target in targets[:2])
+            else:
+                yield Planned(fault, targets[0 if fault is disk_faults.ONE else -1])
 
     def aim(self, target: str | None, roles: Roles) -> Aim:
         """Return the aim at the node `target`, or at the first with that role. The default is the leader."""
         wanted = target or next(iter(self.roles), None)
         node = next((one for one in self.nodes if wanted in (one, roles.get(one))), self.nodes[0])
         replicas = [one for one in self.nodes if roles.get(one) == REPLICA and roles.get(node) == PRIMARY]
-        return faults.aim_at(node, self.nodes, replicas)._replace(follows=roles.get(node) == FOLLOWER)
+        leader = next((one for one in self.nodes if roles.get(one) == LEADER), None)
+        return faults.aim_at(node, self.nodes, replicas)._replace(follows=roles.get(node) == FOLLOWER, leader=leader)
 
     def _placements(self, fault: ClusterFault) -> list[Placement]:
-        own = {faults.NONE: lock_states.RACED, faults.LONG_SPLIT: lock_states.HEALED}.get(fault)
+        if fault.outage is not None:  # one lock from before the other writes, and one from after them
+            late = fault.outage.call is None and fault.outage.phase is faults.Phase.SERVING
+            return [Placement(lock_states.HELD, inside=True)] * (1 + late)
+        if fault is disk_faults.STALL:  # its victims may be the clients of the other nodes
+            kept = (one for one in self.placements if one.state is lock_states.HELD or not self.subject.kept_alive)
+            return list(dict.fromkeys([*kept, Placement(lock_states.HELD, inside=False)]))
+        own = {
+            faults.NONE: lock_states.RACED,
+            faults.LONG_SPLIT: lock_states.HEALED,
+            disk_faults.ALL: lock_states.LATEST,
+        }.get(fault)
         usual = [one for one in self.placements if not fault.min_s or one.state in lock_states.LASTING]
         return [*usual, Placement(own, inside=True)] if own is not None and own.applies(self.subject) else usual
+
+    def _lock(self, fault: ClusterFault, pace: Pace | None) -> LockUnderTest:
+        if fault is not disk_faults.STALL:
+            return self.subject
+        return disk_faults.outlasting_election(self.subject, pace.failover_s if pace else None)
 
     def timing(self, fault: ClusterFault, pace: Pace | None, *, follows: bool = False) -> Timing:
         # A shard's failover shows only in the calls that start with the fault.
@@ -139,11 +186,15 @@ class Plan:
         blind &= fault.row != faults.CLIENTS_SPLIT or self.base.deployment is not None
         return (pace or Pace()).timing(fault, spares_leader=follows, blind=blind)
 
-    def shared(self, planned: Planned, roles: Roles, pace: Pace | None = None) -> ClusterCase:
+    def shared(self, planned: Planned, roles: Roles, pace: Pace | None = None, *, fresh: bool = True) -> ClusterCase:
         """Return the case with all lock states, for a cluster whose nodes now have these `roles`."""
         fault, aim = planned.fault, self.aim(planned.target, roles)
-        script = ClusterScript(self.subject, self.base, self.timing(fault, pace, follows=aim.follows))
-        requires = list(self._requirements(script.add_round(fault, aim, self._placements(fault)), roles.get(aim.node)))
+        script = ClusterScript(
+            self._lock(fault, pace), self.base, self.timing(fault, pace, follows=aim.follows), fresh=fresh
+        )
+        round = script.add_round(fault, aim, self._placements(fault), kind=_kind(fault))
+        own = round.requirements() if isinstance(round, PowerRound) else self._requirements(round, roles.get(aim.node))
+        requires = list(own)
         if planned.target in self.roles and roles.get(aim.node) != planned.target:
             requires.insert(0, lambda _: f"no node reported the role {planned.target}")
         title = fault.title.format(f"the {roles[aim.node]} {aim.node}" if aim.node in roles else aim.node)
@@ -162,6 +213,8 @@ class Plan:
         promises = self.subject.promises
         if fault.shifts_clock and promises.clock == "wall":
             return WALL_CLOCK
+        if fault.row == disk_faults.POWER_FAILURE and promises.fsync == "deferred":
+            return disk_faults.DEFERRED
         return STATE_LOSS.unless(not fault.deposes or not {"failover", "minority"}.isdisjoint(promises.survives))
 
     def _case(self, fault: ClusterFault, title: str, script: ClusterScript, scenario: Scenario) -> Case:
@@ -184,7 +237,7 @@ class Plan:
         """
         fault = planned.fault
         placements = self._placements(fault)
-        if placement is not None:  # a sharded service has several copies already
+        if placement is not None and fault.outage is None:  # a sharded service has several copies already
             placements = [placement] * max(self.placements.count(placement), 1 if placement.state.symmetric else copies)
         if fault.untargeted:
             aims, who = [self.aim(None, roles)], ""
@@ -192,9 +245,9 @@ class Plan:
             aims, who = [self.aim(planned.target, roles)], f"the {planned.target}"
         else:
             aims, who = [self.aim(node, {}) for node in order or self.nodes], "each node in turn"
-        script = ClusterScript(self.subject, self.base, self.timing(fault, pace))
+        script = ClusterScript(self._lock(fault, pace), self.base, self.timing(fault, pace))
         for aim in aims:
-            script.add_round(fault, aim, placements)
+            script.add_round(fault, aim, placements, kind=_kind(fault))
         state = "locks are in use" if placement is None else placement.state.title
         name = f"{PREFIX}.{fault.name}.{'all' if placement is None else placement.state.name}.alone"
         return self._case(fault, f"{state}, and {fault.title.format(who)}", script, script.scenario(name))
@@ -230,6 +283,10 @@ class Plan:
         # The fault may rightly end a lock that its client must keep alive.
         ended = requirements.answered if self.subject.kept_alive else requirements.refused
         yield ended(held[0].id(lock_states.ASK_AFTER), "after the fault, the competing client")
+
+
+def _kind(fault: ClusterFault) -> type[Round]:
+    return Round if fault.outage is None else PowerRound
 
 
 def _placement(script: ClusterScript, key: str | None) -> Placement | None:

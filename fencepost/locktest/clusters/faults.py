@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from enum import Enum, auto
 from typing import NamedTuple
 
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
@@ -36,6 +37,8 @@ class Aim(NamedTuple):
     clients: tuple[tuple[str, str], ...] = ()
     inside: tuple[str, ...] = ()
     follows: bool = False
+    #: The node that leads, if that is known.
+    leader: str | None = None
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -53,6 +56,26 @@ def aim_at(node: str, nodes: Sequence[str], replicas: Sequence[str] = ()) -> Aim
 
 
 Specs = Callable[[Aim], list[FaultSpec]]
+
+
+class Phase(Enum):
+    SERVING = auto()
+    CATCHING_UP = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Outage:
+    """A power cut of the target, or of a `majority` with it, in one of its phases. See `power_rounds`.
+
+    With a `call`, it comes just before the `nth` such disk call, or after that call `fails`, if it occurs `within_ms`.
+    """
+
+    phase: Phase
+    majority: bool = False
+    call: str | None = None
+    nth: int = 1
+    fails: bool = False
+    within_ms: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +109,11 @@ class ClusterFault:
     shifts_clock: bool = False
     #: Whether its target may not exist, so that a case that misses it leaves no gap.
     optional: bool = False
+    #: Whether the nodes need faulty disks.
+    on_disk: bool = False
+    outage: Outage | None = None
+    #: If not 0, the locks are questioned this many seconds after the target serves again, so that its backlog is done.
+    aftermath_s: float = 0
 
 
 def _cut(links: Iterable[tuple[str, str]]) -> list[FaultSpec]:
@@ -96,6 +124,11 @@ def _cut(links: Iterable[tuple[str, str]]) -> list[FaultSpec]:
 def _links(aim: Aim, group: Sequence[str]) -> list[tuple[str, str]]:
     outward = [(node, other) for node in group for other in aim.nodes if other not in group]
     return [*outward, *((other, node) for node, other in outward)]
+
+
+def isolation(aim: Aim, group: Sequence[str]) -> FaultSpec:
+    """Return the partition between some of the nodes and the others."""
+    return _cut(_links(aim, group))[0]
 
 
 def _split(aim: Aim) -> list[FaultSpec]:

@@ -75,10 +75,13 @@ class LockState:
 class ClusterScript:
     """The steps and faults of a scenario with one or more rounds.
 
-    `base` has the cluster's fields.
+    `base` has the cluster's fields. The cluster is `fresh` unless it is known to have served an earlier case.
     """
 
-    def __init__(self, subject: LockUnderTest, base: Scenario, timing: Timing | None = None) -> None:
+    def __init__(
+        self, subject: LockUnderTest, base: Scenario, timing: Timing | None = None, *, fresh: bool = True
+    ) -> None:
+        self.fresh = fresh
         self.subject = subject
         self.base = base
         self.timing = timing or Timing()
@@ -97,9 +100,16 @@ class ClusterScript:
         #: The most that one round's fault lasts.
         self.fault_s = self.timing.patience_s + self.expiry_s + 2
 
-    def add_round(self, fault: ClusterFault, aim: Aim, placements: Sequence[Placement], delay_s: float = 0) -> Round:
+    def add_round(
+        self,
+        fault: ClusterFault,
+        aim: Aim,
+        placements: Sequence[Placement],
+        delay_s: float = 0,
+        kind: type[Round] | None = None,
+    ) -> Round:
         """Add a round after the previous one. Its fault starts `delay_s` seconds after the locks are set up."""
-        added = Round(self, fault, aim, self.rounds[-1].ends() if self.rounds else ())
+        added = (kind or Round)(self, fault, aim, self.rounds[-1].ends() if self.rounds else ())
         added.write(placements, delay_s)
         self.rounds.append(added)
         return added
@@ -229,6 +239,8 @@ class Round:
         self.struck = tuple(id + STARTED for id in self.fault_ids[-1:]) or (begin,)
         self.replaced = (self.fault_ids[-1] + REPLACED,) if self.awaits_leader else self.struck
         self.healed = (self.over, *(id + HEALED for id in (*early, *self.fault_ids)))
+        healed = self.healed
+        self.healed += (f"aftermath{self.suffix}",) * bool(fault.aftermath_s)
         for key in self.keys:
             assert key.placement is not None
             key.placement.state.script(key)
@@ -239,7 +251,10 @@ class Round:
         last, inside = self._outlast(spare), self.lane(0)
         overdue_s = script.timing.failover_s + script.expiry_s
         spare.turns("overdue", inside, (self.settled,), at_s=overdue_s, until=(self.over,))
-        spare.turns("recovered", inside, (*self.healed, last), retry_s=script.recovery_s)
+        if fault.aftermath_s:
+            last = spare.turns("resumed", inside, (*healed, last), retry_s=script.recovery_s)
+            last = spare.turns("aftermath", inside, (last,), at_s=fault.aftermath_s)
+        spare.turns("recovered", inside, (*healed, last), retry_s=script.recovery_s)
         self._strike(prepared, delay_s)
 
     def _outlast(self, spare: Key) -> str:

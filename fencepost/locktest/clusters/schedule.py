@@ -30,7 +30,7 @@ from cluster.wire import log
 from fencepost.locktest.case_executor import Executor
 from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.cases.requirements import Evidence
-from fencepost.locktest.clusters import faults, worker
+from fencepost.locktest.clusters import disk_follow_ups, faults, worker
 from fencepost.locktest.clusters.capacity import Capacity, Machine
 from fencepost.locktest.clusters.case_queue import CaseQueue
 from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned, cluster_of
@@ -100,6 +100,8 @@ class _Lane:
     lost: list[str] = field(default_factory=list)
     used: bool = False
     skewed: bool = False
+    #: Whether its nodes have faulty disks, which are slower. They get them for the first case that needs them.
+    on_disk: bool = False
     #: When its current work is expected to end.
     busy_until_s: float = 0
 
@@ -121,7 +123,11 @@ class _Schedule:
         self._others = others
         self._plan, self._executor, self._findings, self._wanted = plan, executor, findings, wanted
         self._capacity, self._pace, self._agenda = capacity, Pace(), findings.agenda
-        selected = (one for one in plan.planned() if plan.subject.spec.selects(one.name))
+        selected = list(filter(plan.selects, plan.planned()))
+        self._disks = disk_follow_ups.DiskFollowUps(plan, findings.notes)
+        if any(map(plan.selects, plan.on_disks())) and plan.no_disks is not None:
+            self._disks.untested(plan.no_disks)
+            selected = [one for one in selected if not one.fault.on_disk]
         self._selected = {one: plan.shared(one, {}).case for one in selected}
         self._queue = CaseQueue(self._selected, plan.subject.spec.first)
         self._confirmations = Confirmations(plan, executor, findings, self._pace)
@@ -231,7 +237,10 @@ class _Schedule:
                     built, run = await self._attempt(planned, lane)
                 except PlaceError as problem:
                     self._queue.put_back(planned, keeps_turn=True)
-                    self._capacity.limit, self._refusal = len(self._lanes) - 1, str(problem)
+                    if planned.fault.on_disk and self._pace.boot_s and not self._disks.work and len(self._lanes) == 1:
+                        self._drop_disk_cases(f"the cluster did not start on the faulty disk: {problem}")
+                    else:
+                        self._capacity.limit, self._refusal = len(self._lanes) - 1, str(problem)
                     return
                 self._queue.running.remove(planned)
                 failover = self._failovers.get(planned)
@@ -249,20 +258,30 @@ class _Schedule:
             await lane.discard()
             self._stopping -= 1
 
+    def _drop_disk_cases(self, reason: str) -> None:
+        self._disks.untested(reason)
+        for planned in self._queue.drop(lambda one: one.fault.on_disk):
+            self._agenda.close(planned.name)
+
     async def _attempt(self, planned: Planned, lane: _Lane) -> tuple[ClusterCase, Run]:
         """Run a case on the lane's cluster, starting one if there is none. Raises PlaceError if that fails."""
         fault, pace = planned.fault, self._pace
         if (lane.skewed and not fault.shifts_clock) or (lane.used and fault is faults.NONE):
             await lane.discard()
+        if fault.on_disk and not lane.on_disk:
+            await lane.discard()
+        lane.on_disk = fault.on_disk or (lane.on_disk and lane.cluster is not None)
         lane.busy_until_s = time.monotonic() + self._seconds(planned) + pace.boot_s * (lane.cluster is None)
         cluster = lane.cluster or await self._start(lane)
         roles = await cluster.roles()
         self._confirmations.fresh_roles = self._confirmations.fresh_roles or roles
-        built = self._plan.shared(planned, roles, pace)
+        built = self._plan.shared(planned, roles, pace, fresh=not lane.used)
         attempt = await self._executor.run(built.case, cluster.record)
         lane.used |= fault is not faults.NONE
         lane.skewed |= fault.shifts_clock
         lane.lost += [built.script.rounds[0].aim.node] * fault.deposes
+        if disk_follow_ups.is_unused(planned, attempt):
+            attempt = replace(attempt, case=replace(attempt.case, optional=True))
         failover = None
         if attempt.history is not None and attempt.outcome.results is not None:
             failover = built.failover(Evidence(attempt.history, attempt.outcome.results, attempt.outcome.folder.wire))
@@ -280,7 +299,8 @@ class _Schedule:
         folder.path.mkdir(parents=True)
         began, base, lane.booting = time.monotonic(), self._plan.base, True
         cluster = await lane.stack.enter_async_context(worker.started(base, folder.log, self._capacity.measured))
-        every_fault = tuple(spec for case in self._selected.values() for spec in case.scenario.nemesis)
+        cases = (case for one, case in self._selected.items() if lane.on_disk or not one.fault.on_disk)
+        every_fault = tuple(spec for case in cases for spec in case.scenario.nemesis)
         with self._others.booting():
             await cluster.start(replace(base, nemesis=every_fault), folder, self._plan.subject.forks)
         self._pace.booted(seconds := time.monotonic() - began)
@@ -299,8 +319,11 @@ class _Schedule:
     def _follow_up(self, planned: Planned, built: ClusterCase, run: Run) -> None:
         """Queue the repeats and the further passes that the runs so far call for."""
         self._runs[planned] += 1
+        self._disks.saw(planned, run)
         if run.causes:
             self._violated.add(planned.fault)
+        elif planned.fault.untargeted and disk_follow_ups.is_unused(planned, run.attempt):
+            self._drop_disk_cases(disk_follow_ups.UNUSED)
         elif self._runs[planned] < RUNS_MAX:
             timing = self._plan.timing(planned.fault, self._pace, follows=built.script.rounds[0].aim.follows)
             resized = run.attempt.unmet is not None and timing.failover_s > built.script.timing.failover_s
@@ -311,6 +334,11 @@ class _Schedule:
             if short and self._runs[one] < RUNS_MAX and one.fault not in {*self._violated, *self._pace.given_up}:
                 self._repeat(one, keeps_turn=True)
         self._add_passes()
+        for added in self._disks.cases([*self._queue, *self._queue.running], slow=self._pace.is_slow):
+            self._selected[added] = case = self._plan.shared(added, {}).case
+            self._findings.selected += 1
+            self._agenda.add(case)
+            self._queue.add(added)
 
     def _is_worth_repeating(self, planned: Planned, run: Run) -> bool:
         if run.attempt.unmet is not None:

@@ -27,6 +27,8 @@ from cluster.places.docker.compose.compose_cli import Document
 from cluster.places.fuse_mount import Mount
 from cluster.places.processes.control_files import DISK_NAME, ControlFiles
 
+#: The prefix of the volumes that get their names here.
+_ADDED = "fencepost-disk-"
 _OF_CONTAINERS = engine.NODE_LABEL, engine.ROLE_LABEL
 _NAME_DATA = "name its data directory, as in `compose: {file: FILE, data: /var/lib/service}`"
 
@@ -67,7 +69,8 @@ class NodeDisks:
             for name, target in targets.items():
                 folder = home / "data" / urllib.parse.quote(target.replace("$$", "$"), safe="")
                 folder.mkdir(parents=True)
-                folder.chmod(0o755)
+                # If the image lacks the directory, the node would have created one that it can write to.
+                folder.chmod(0o777 if self._data and name.startswith(_ADDED) else 0o755)
                 device = str(folder).replace("$", "$$")
                 derived["volumes"][name]["driver_opts"] = {"type": "none", "o": "bind", "device": device}
             self.controls.lay_out_files(node, home, [DISK_NAME])
@@ -138,7 +141,7 @@ def choose(
             if not mount:
                 service["volumes"].append(mount := {"type": "volume", "target": str(path)})
             if not mount.get("source"):
-                mount["source"] = f"fencepost-disk-{name}-{number}"
+                mount["source"] = f"{_ADDED}{name}-{number}"
                 labels = {key: value for key, value in service["labels"].items() if key not in _OF_CONTAINERS}
                 derived["volumes"][mount["source"]] = {"labels": labels}
             chosen[node][mount["source"]] = str(path)

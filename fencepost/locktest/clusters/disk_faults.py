@@ -1,0 +1,183 @@
+"""The cluster faults that need a faulty disk: power cuts, and a stalled disk.
+
+A crash bug usually needs the crash between two particular disk calls. So two of the cases also record their target's
+calls: `power-catch-up` while it restarts and receives what it has missed, and `power-one` while it leads or follows and
+takes a snapshot. If such a case holds, it is repeated with the cut just before each kind of call on each kind of file.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
+
+from checker.faults.exemptions import RENEWED_WITH_LEFT
+from checker.promises import EVERYTHING, Promises
+from checker.timeline import NANOSECONDS, Timeline
+from cluster.faulty.power import SYNC, WRITE, Keeps
+from cluster.places import fuse_mount
+from cluster.places.base import Capability
+from fencepost.locktest.cases.case_scenario import EVERY_CLAIM, Waiver
+from fencepost.locktest.clusters.faults import Aim, ClusterFault, Outage, Phase
+from fencepost.locktest.lock_under_test import LockUnderTest
+from fencepost.scenario import Scenario, container_fields, fault_plan
+from nemesis.kinds import DISK_STALL, PARTITION, POWER_CUT, Value
+from nemesis.spec import FaultSpec
+
+#: The rows that these faults add to the table of guarantees.
+POWER_FAILURE, STALLED = "power failure", "disk stalled"
+DEFERRED = Waiver(EVERY_CLAIM, "a power failure, since it declares fsync: deferred")
+ADVICE = (
+    "a lock that survives a restart must survive a power failure too. If the service is meant to confirm writes before"
+    " it syncs them, declare the promise `fsync: deferred`"
+)
+#: The most kinds of call of one phase that a default test cuts before. A database has hundreds of files.
+CALLS_MAX = 20
+#: `--thorough` cuts before each of this many occurrences of a call.
+OCCURRENCES_MAX = 3
+#: How long a node may react to a failed call before it loses power.
+ERROR_MS = 500
+#: A quarter of the shortest covers the usual election of one or two seconds. The stall lasts for the whole lease.
+STALL_LEASE_S_MIN, STALL_LEASE_S_MAX = 12, 24
+
+
+def power_spec(nodes: tuple[str, ...], outage: Outage | None = None) -> FaultSpec:
+    """Return the power cut of these nodes.
+
+    What a container's scripts write at its first start is kept, as the kernel would long have written it back. A cut
+    before a call also keeps the directory changes so far, so that each call gives a different state, unless the call
+    is the one that would have made them durable.
+    """
+    options: dict[str, Value] = {"keeps": Keeps.SETUP.value}
+    if outage is not None and outage.call is not None:
+        options |= {"before": outage.call, "nth": outage.nth, "within": (outage.within_ms, outage.within_ms)}
+        options |= {} if outage.call.endswith("/") else {"keeps": Keeps.NAMES.value}
+        options |= {"error": (ERROR_MS, ERROR_MS)} if outage.fails else {}
+    return FaultSpec(POWER_CUT, nodes, options=tuple(sorted(options.items())))
+
+
+def _with_partitions(aim: Aim) -> list[FaultSpec]:
+    return [power_spec((aim.node,)), FaultSpec(PARTITION)]
+
+
+ALL = ClusterFault(
+    "power-all",
+    POWER_FAILURE,
+    "all nodes lose power",
+    lambda aim: [power_spec(aim.nodes)],
+    for_s=0.5,
+    restarts=True,
+    untargeted=True,
+    on_disk=True,
+)
+ONE = ClusterFault(
+    "power-one",
+    POWER_FAILURE,
+    "{} loses power, and the majority then depends on it",
+    _with_partitions,
+    restarts=True,
+    on_disk=True,
+    outage=Outage(Phase.SERVING),
+)
+MAJORITY = replace(
+    ONE,
+    name="power-majority",
+    title="a majority with {} loses power, and must then serve alone",
+    outage=Outage(Phase.SERVING, majority=True),
+)
+CATCH_UP = replace(
+    ONE,
+    name="power-catch-up",
+    title="{} loses power after it has caught up, and the majority then depends on it",
+    outage=Outage(Phase.CATCHING_UP),
+)
+STALL = ClusterFault(
+    "disk-stall",
+    STALLED,
+    "the disk of {} stalls for longer than a lease",
+    lambda aim: [FaultSpec(DISK_STALL, (aim.node,))],
+    deposes=True,
+    on_disk=True,
+    aftermath_s=1,
+)
+
+
+def wanted(promises: Promises, *, by_majority: bool, short: bool) -> list[ClusterFault]:
+    """Return the faults for a lock. `by_majority` is whether any majority of its three or more nodes may serve."""
+    if "restart" not in promises.survives:
+        return [STALL]
+    if promises.fsync == "deferred" or not by_majority or set(promises.survives) != set(EVERYTHING):
+        return [ALL, STALL]
+    return [ALL, STALL, ONE, MAJORITY, *([] if short else [CATCH_UP])]
+
+
+def outlasting_election(subject: LockUnderTest, failover_s: float | None) -> LockUnderTest:
+    """Return the lock with a lease that it can keep alive through an election of `failover_s`, if that is possible.
+
+    With the test's short lease, the election alone would excuse every lock that the stalled leader ends later.
+    """
+    lease_s = max(STALL_LEASE_S_MIN, math.ceil((failover_s or 0) / RENEWED_WITH_LEFT))
+    if not subject.kept_alive or subject.promises.session_timeout_s or lease_s <= subject.lease_s:
+        return subject
+    return replace(subject, spec=replace(subject.spec, lease_ms=1000 * min(lease_s, STALL_LEASE_S_MAX)))
+
+
+def unsupported(base: Scenario) -> str | None:
+    """Return why the cluster's nodes cannot get faulty disks; None if they can."""
+    if (deployment := container_fields.for_scenario(base)) is not None:
+        from cluster.places.docker.compose import node_disks  # the Docker SDK is slow to import
+
+        return node_disks.unsupported(deployment, base.system)
+    if Capability.CUT_POWER in fault_plan.capabilities(base):
+        return None
+    if base.place not in ("local", "docker"):
+        return f"the place {base.place} cannot cut the power of nodes"
+    problem = fuse_mount.unsupported(hosts=base.place == "local")
+    return problem or f"the system {base.system} does not declare where its data is (Feature.DATA)"
+
+
+def is_unused(timeline: Timeline) -> bool:
+    """Return whether a disk fault was skipped because its nodes do not write to the faulty disk."""
+    return any(one.skipped and "wrote nothing" in one.evidence for one in timeline.logged)
+
+
+def recorded(timeline: Timeline) -> tuple[dict[str, int], int]:
+    """Return the calls that the target of a case's power cut made, and the milliseconds to wait for one of them."""
+    cut = next(one for one in timeline.logged if one.kind == POWER_CUT)
+    (calls,) = timeline.details[cut.id]["calls"].values()
+    # The phase began when the latest fault before the cut started or, if it has ended, when it did.
+    edges = (edge for one in timeline.logged for edge in (one.start_ns, one.end_ns or 0) if edge < cut.start_ns)
+    return calls, 1000 * min(60, math.ceil(3 + 2 * (cut.start_ns - max(edges, default=0)) / NANOSECONDS))
+
+
+def chosen(calls: Mapping[str, int], covered: Collection[str], *, thorough: bool) -> list[str]:
+    """Return the calls to cut before. A default test leaves out those that another phase has `covered`.
+
+    It keeps the most frequent sync, which is that of the log. It also leaves out the writes to a file that is synced:
+    a cut before that sync loses them too, and leaves the node more time to confirm them.
+    """
+    if thorough:
+        return list(calls)
+    log = max((call for call in calls if call.startswith(SYNC)), key=lambda call: calls[call], default=None)
+    new = (call for call in calls if call not in covered or call == log)
+    return [call for call in new if not call.startswith(WRITE) or call.replace(WRITE, SYNC, 1) not in calls]
+
+
+def cuts_before(
+    parent: ClusterFault, call: str, count: int, within_ms: int, *, thorough: bool
+) -> Iterator[ClusterFault]:
+    """Yield the variants of a recording fault that strike at a call, which it has seen `count` times."""
+    assert parent.outage is not None
+    doing = "catching up" if parent.outage.phase is Phase.CATCHING_UP else "serving"
+    variants = [(nth, False) for nth in range(1, min(count, OCCURRENCES_MAX) + 1)] + [(1, True)]
+    for nth, fails in variants if thorough else variants[:1]:
+        quoted = f"`{call}`".replace("{", "{{").replace("}", "}}") + f" (number {nth})" * (nth > 1)
+        moment = f"after {quoted} has failed" if fails else f"just before {quoted}"
+        words = re.sub(r"[^\w.]+", "-", call.replace(" ./", " dir/"), flags=re.ASCII).strip("-.")
+        yield replace(
+            parent,
+            name=f"{parent.name}.{'failed' if fails else 'before'}-{words}" + f"-{nth}" * (nth > 1),
+            title=f"{{}} loses power {moment} while {doing}, and the majority then depends on it",
+            outage=replace(parent.outage, call=call, nth=nth, fails=fails, within_ms=within_ms),
+        )

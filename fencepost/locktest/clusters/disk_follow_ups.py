@@ -1,0 +1,81 @@
+"""Decides what the runs of disk cases lead to: cuts before the calls that they recorded, and notes for the user."""
+
+from __future__ import annotations
+
+from checker.timeline import Timeline
+from cluster.plurals import counted
+from fencepost.locktest.case_executor import Attempt
+from fencepost.locktest.clusters import disk_faults
+from fencepost.locktest.clusters.cases import Plan, Planned
+from fencepost.locktest.guarantee_states import state_of
+from fencepost.locktest.results.result import State
+from fencepost.locktest.run_log import Run
+
+UNUSED = "the nodes write nothing to their volumes or data directories; `data` names a container's data directory"
+
+
+def is_unused(planned: Planned, attempt: Attempt) -> bool:
+    """Return whether a run shows that the service keeps nothing on the faulty disk."""
+    history = attempt.history
+    return planned.fault.on_disk and history is not None and disk_faults.is_unused(Timeline.of(history.events))
+
+
+class DiskFollowUps:
+    """The follow-ups of one test. Its notes are appended to `notes`."""
+
+    def __init__(self, plan: Plan, notes: list[str]) -> None:
+        self._plan, self._notes = plan, notes
+        #: Whether a cluster has run on the faulty disks.
+        self.work = False
+        #: The calls that have a case, and the recording cases whose calls have not been given theirs yet.
+        self._covered: set[str] = set()
+        self._recordings: dict[Planned, tuple[dict[str, int], int]] = {}
+
+    def untested(self, reason: str) -> None:
+        self._note(f"disks were not tested (no power failure, no stall): {reason}")
+
+    def saw(self, planned: Planned, run: Run) -> None:
+        fault, attempt = planned.fault, run.attempt
+        self.work |= fault.on_disk
+        if fault.row != disk_faults.POWER_FAILURE or (fault.outage is not None and fault.outage.call is not None):
+            return
+        if run.causes:
+            self._note(disk_faults.ADVICE)
+        if fault in self._plan.recording and attempt.history is not None:
+            if state_of(attempt)[0] is State.HELD:
+                self._recordings[planned] = disk_faults.recorded(Timeline.of(attempt.history.events))
+            elif run.causes:
+                self._note("no power cut before single disk calls was tried where a plain one had already failed")
+
+    def cases(self, pending: list[Planned], *, slow: bool) -> list[Planned]:
+        """Return the cases that the recordings call for. `pending` are the cases that have yet to finish.
+
+        A node that catches up makes the most kinds of call, and is harmed by them most easily. So that phase is first.
+        A service that is `slow` to fail over would need a minute or more for each call.
+        """
+        if any(one.fault is disk_faults.CATCH_UP for one in pending):
+            return []
+        spec, found = self._plan.subject.spec, list[Planned]()
+        for planned in sorted(self._recordings, key=lambda one: one.fault is not disk_faults.CATCH_UP):
+            calls, within_ms = self._recordings.pop(planned)
+            chosen = disk_faults.chosen(calls, self._covered, thorough=spec.thorough)
+            cases = [
+                case
+                for call in chosen
+                for fault in disk_faults.cuts_before(
+                    planned.fault, call, calls[call], within_ms, thorough=spec.thorough
+                )
+                if spec.selects((case := Planned(fault, planned.target)).name)
+            ]
+            most = 0 if slow and not spec.only else disk_faults.CALLS_MAX
+            if not spec.thorough and (extra := len(cases) - most) > 0:
+                untried = f"{counted(extra, 'kind')} of disk call in {planned.name}"
+                self._note(f"the power was not cut before {untried}; --thorough tries them all")
+                del cases[most:]
+            self._covered.update(str(case.fault.outage.call) for case in cases if case.fault.outage)
+            found += {case.name: case for case in cases}.values()
+        return found
+
+    def _note(self, note: str) -> None:
+        if note not in self._notes:
+            self._notes.append(note)

@@ -1,0 +1,147 @@
+"""Builds a round in which some nodes lose power, and then have to answer for the locks.
+
+A damaged follower does no harm, and the leader's next snapshot repairs it. So the round makes the majority depend on
+the target. The other nodes are split into *partners*, which form a majority with it, and the *rest*:
+
+1. The rest is cut off, so the latest writes are only on the target and its partners.
+2. The partners are cut off instead. If the target has kept those writes, it has the longest log and must lead. If it
+   has lost them, the new majority lacks them.
+3. Rivals ask for every held lock, and the tokens of a spare key are compared.
+
+A target that is *serving* loses power between 1 and 2. One that is *catching up* is down during the writes, loses power
+after its restart, and gets only one more grant in 1: more writes would cause the snapshot that repairs it. If a
+*majority* loses power, it consists of the target and the rest, and no node lags.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from fencepost.locktest.cases import requirements
+from fencepost.locktest.cases.requirements import Requirement
+from fencepost.locktest.clusters import disk_faults, faults
+from fencepost.locktest.clusters.faults import Phase
+from fencepost.locktest.clusters.lock_states import ASK_AFTER
+from fencepost.locktest.clusters.rounds import SNAPSHOT_TURNS, Key, Lane, Placement, Round
+from nemesis.kinds import KILL
+from nemesis.partition_shapes import majority
+from nemesis.spec import FOR_NS_MIN, FaultSpec
+from nemesis.step_signals import HEALED, STARTED
+
+#: Many services decide on a timer whether to take a snapshot, and a restarted node is not contacted at once.
+SETTLE_S = 1.2
+#: The writes that wait for a call of the target end with its power cut, not with this count.
+TURNS_MAX = 2000
+
+
+class PowerRound(Round):
+    """A round of a fault with an `outage`. Each placement is a held lock."""
+
+    def write(self, placements: Sequence[Placement], delay_s: float) -> None:
+        aim, script, outage = self.aim, self.script, self.fault.outage
+        assert outage is not None
+        others = sorted(aim.others, key=lambda node: node != aim.leader)
+        quorum = majority(len(aim.nodes))
+        self._partners, self._rest = tuple(others[: quorum - 1]), tuple(others[quorum - 1 :])
+        self._lost_nodes = self._partners[: len(aim.nodes) - quorum]
+        self.keys = [Key(self, placement, copy) for copy, placement in enumerate(placements, 1)]
+        self._spare = spare = Key(self, None, 1)
+        self._writer, self._own = self._lane_at(self._partners[0]), self.lane(0)
+        spare.holder, spare.rival, spare.witness = self._writer, self._own, self._lane_at(self._rest[0])
+        for key in self.keys:  # the key's own three callers are on the target and the two nodes after it
+            key.holder, key.rival = self._lane_at(self._partners[0]), key.holder
+            key.witness = key.rival
+        self.warm = tuple(key.warm_up(self._previous) for key in (*self.keys, spare))
+        self._isolation = self._id("isolation")
+        self.struck = self._catch_up() if outage.phase is Phase.CATCHING_UP else self._serve()
+        served = spare.turns("served", spare.witness, self.struck, retry_s=script.recovery_s)
+        self.healed = (self.over, self._isolation + HEALED)
+        for key in self.keys:
+            self._ask(key)
+            key.release_fillers()
+        last = spare.turns("over", spare.witness, (served, *self.awaited), at_s=1 if self._blocks else 0)
+        spare.turns("recovered", self._writer, (*self.healed, last), retry_s=script.recovery_s)
+
+    def requirements(self) -> Iterator[Requirement]:
+        yield requirements.all_faults_took_effect
+        for key in self.keys:
+            yield requirements.granted(key.id("own"), "the holder")
+            if self._blocks:
+                yield requirements.blocked(key.id("rival"), "the competing client")
+            else:
+                ended = requirements.answered if self.script.subject.kept_alive else requirements.refused
+                yield ended(key.id(ASK_AFTER), "after the power cut, the competing client")
+        yield requirements.granted(self.served, "after the power cut, a client of the new majority")
+
+    def _serve(self) -> tuple[str, ...]:
+        """Add the steps up to the isolation of the partners, and return the signals that the new majority exists."""
+        outage, power, early, late = self.fault.outage, self._id("power"), self.keys[:1], self.keys[1:]
+        assert outage is not None
+        lag = () if outage.majority else (self._cut("lag", self._rest, self.warm, until=self._isolation),)
+        victims = (self.aim.node, *self._rest) if outage.majority else (self.aim.node,)
+        if outage.call is None:
+            writes = self._write("writes", self._hold(early, lag or self.warm))
+            ready = self._hold(late, (writes,), at_s=SETTLE_S) or (writes,)
+        else:
+            ready = self._hold(self.keys, lag)
+            self._write("writes", (power + STARTED,), TURNS_MAX, until=(power,))
+        self._add("power", disk_faults.power_spec(victims, outage), ready, until=self._isolation)
+        self._cut("isolation", self._lost_nodes, (power,), until=self.over)
+        return tuple(id + HEALED for id in (power, *lag))
+
+    def _catch_up(self) -> tuple[str, ...]:
+        """Do the same for a target that has to catch up."""
+        outage, spare, power, recovery_s = self.fault.outage, self._spare, self._id("power"), self.script.recovery_s
+        assert outage is not None
+        # The target needs a state of its own to fall back to.
+        aged = (self._write("ageing", self.warm),) if self.script.fresh and not self._previous else ()
+        back = (power if outage.call else self._id("back")) + STARTED
+        kill = FaultSpec(KILL, (self.aim.node,))
+        down = self._add("down", kill, aged or self.warm, at_s=SETTLE_S * len(aged), until=back)
+        writes = self._write("writes", self._hold(self.keys, (down,)))
+        if outage.call is None:
+            spare.turns("back", self._writer, (writes,), at_s=SETTLE_S)
+            writes = spare.turns("rejoined", self._own, (down + HEALED, self._id("back")), retry_s=recovery_s)
+        self._add("power", disk_faults.power_spec((self.aim.node,), outage), (writes,), at_s=SETTLE_S)
+        lag = self._cut("lag", self._rest, (power + HEALED,), until=self._isolation)
+        ahead = spare.turns("ahead", self._own, (lag,), retry_s=recovery_s)
+        self._cut("isolation", self._lost_nodes, (ahead,), until=self.over)
+        return (lag + HEALED,)
+
+    def _hold(self, keys: Sequence[Key], after: tuple[str, ...], at_s: float = 0) -> tuple[str, ...]:
+        return tuple(key.acquire("own", key.holder, after, at_s=at_s, retry_s=key.recovery_s) for key in keys)
+
+    def _write(self, name: str, after: Sequence[str], turns: int = SNAPSHOT_TURNS, until: tuple[str, ...] = ()) -> str:
+        return self._spare.turns(name, self._writer, after, turns, retry_s=self.script.recovery_s, until=until)
+
+    def _ask(self, key: Key) -> None:
+        own = key.id("own")
+        if self._blocks:
+            rival = key.acquire("rival", key.rival, self.struck, retry_s=key.recovery_s, until=(self.over,))
+            key.release(own, self.healed, at_s=1)
+            key.release(rival, ())
+        else:
+            self.awaited.append(key.ask(ASK_AFTER, key.rival, self.struck))
+            key.release(own, self.healed)
+
+    @property
+    def _blocks(self) -> bool:
+        """Whether a rival's acquire waits until the lock is released."""
+        return self.script.subject.blocks
+
+    def _id(self, name: str) -> str:
+        return name + self.suffix
+
+    def _lane_at(self, node: str) -> Lane:
+        return self.lane(self.script.seats.index(node) - self.seat)
+
+    def _cut(self, name: str, nodes: Sequence[str], after: tuple[str, ...], until: str) -> str:
+        return self._add(name, faults.isolation(self.aim, nodes), after, until=until)
+
+    def _add(self, name: str, spec: FaultSpec, after: tuple[str, ...], at_s: float = 0, until: str = "") -> str:
+        """Add a fault, and return its id. Without `until`, it is as short as a fault can be."""
+        id, at_ns = self._id(name), round(at_s * 1000) * 10**6
+        ends, for_ns = ((until,), round(2 * self.script.recovery_s) * 10**9) if until else ((), FOR_NS_MIN)
+        self.script.faults.append(replace(spec, id=id, after=after, at_ns=at_ns, until=ends, for_ns=for_ns))
+        return id
