@@ -125,7 +125,8 @@ class Blame:
     def foreign_release(self) -> Record | None:
         """Another client's release request that reached the server during a grant, which then proved to be lost.
 
-        The proof is an overlapping grant, or the answer to its holder's own release.
+        The proof is an overlapping grant, or the answer to its holder's own release. Of several requests it is the
+        last one, but a release that reported that it freed nothing is the least likely.
         """
         answered = self.finding.claim == release_answers.CLAIM and len(self.grants) == 1
         if (len(self.grants) < 2 and not answered) or self.stale_token:
@@ -133,7 +134,7 @@ class Blame:
         holders = set(map(self.client, self.cited if answered else self.grants))
         first, last = end_of(self.grants[0]), end_of(self.cited[-1] if answered else self.grants[-1])
         between = [
-            (arrival, request.index, request)
+            (call.outcome != "fail", arrival, request.index, request)
             for call in self.history.by_key[self.grants[0].key]
             if call.f == "release" and self.client(call) not in holders
             for request in self.requests(call)
