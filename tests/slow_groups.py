@@ -6,7 +6,7 @@ from fnmatch import fnmatchcase
 GROUPS = {
     "smoke": (
         "fencepost/locktest/test_command.py::test_a_whole_test_",
-        "fencepost/clusters/test_cluster_cases_in_compose.py::test_a_failure_on_the_shared_cluster_",
+        "compatibility/test_cluster_tests_and_records.py::test_a_cluster_failure_",
     ),
     "ssh": ("cluster/places/ssh/", "fencepost/places/test_ssh_runs.py", "*[[-]ssh]"),
     "servers-in-docker": ("cluster/systems/*-docker]", "cluster/systems/*::test_containers_"),

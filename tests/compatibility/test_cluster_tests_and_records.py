@@ -69,15 +69,24 @@ def test_stored_findings_are_listed_when_a_suite_resumes(project):
     assert [finding for finding in FINDINGS if finding not in done.stdout] == []
 
 
-@pytest.mark.slow
-@needs_program("redis-server")
-@needs(privileges.unsupported())
-@pytest.mark.parametrize(
-    ("adapter", "case"), [("racy", "release.DEL.hold-request"), ("forgetful", "cluster.restart-all")]
-)
-def test_a_new_test_keeps_its_keys_and_its_accepted_failure(project, adapter, case):
+def assert_still_accepted(project, adapter, case):
     [stored] = project.glob(f"store/{adapter}/*/test.json")
     done = fencepost("test", adapter, "-k", case, "--accepted=accepted.yaml", "--json", cwd=project)
     now = json.loads(done.stdout)
-    assert (done.returncode, [one["claim"] for one in now["failures"]]) == (0, ["mutual-exclusion"]), done.stderr
+    assert (done.returncode, [one["claim"] for one in now["failures"]]) == (0, ["mutual-exclusion"]), done.stdout
     assert interface.keys(json.loads(stored.read_text())) <= interface.keys(now)
+    return now
+
+
+@needs_program("redis-server")
+@pytest.mark.slow
+def test_a_race_is_found_again_and_still_accepted(project):
+    assert_still_accepted(project, "racy", "release.DEL.hold-request")
+
+
+@needs_program("redis-server")
+@needs(privileges.unsupported())
+@pytest.mark.slow
+def test_a_cluster_failure_is_confirmed_alone_and_still_accepted(project):
+    (failure,) = assert_still_accepted(project, "forgetful", "cluster.restart-all")["failures"]
+    assert (failure["cases"], failure["folder"].endswith(".alone")) == (["cluster.restart-all"], True)

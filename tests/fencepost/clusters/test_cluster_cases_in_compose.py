@@ -54,7 +54,9 @@ def test_a_failure_on_the_shared_cluster_is_confirmed_alone(tmp_path):
     assert codes == [0, 1]
     assert correct["guarantees"]["server restart"]["fencing"] == "held"
     (failure,) = broken["failures"]
-    assert (failure["claim"], failure["cases"]) == ("fencing", ["cluster.restart-all"])
+    # A token that is granted twice can also release another client's lock, which is then the worst symptom.
+    assert "fencing" in {one["claim"] for one in (failure, *failure["also"])}
+    assert failure["cases"] == ["cluster.restart-all"]
     assert failure["folder"].endswith(".alone")
 
 
