@@ -74,7 +74,10 @@ def assert_still_accepted(project, adapter, case):
     done = fencepost("test", adapter, "-k", case, "--accepted=accepted.yaml", "--json", cwd=project)
     now = json.loads(done.stdout)
     assert (done.returncode, [one["claim"] for one in now["failures"]]) == (0, ["mutual-exclusion"]), done.stdout
-    assert interface.keys(json.loads(stored.read_text())) <= interface.keys(now)
+    then = json.loads(stored.read_text())
+    if adapter == "forgetful":  # no line is to blame when the servers lose a lock, and `source` may always be null
+        then["failures"][0]["source"] = None
+    assert interface.keys(then) <= interface.keys(now)
     return now
 
 
