@@ -108,6 +108,13 @@ def _healed(key: Key) -> None:
     key.release(own, (key.ask("witness", key.witness, (rival,)),))
 
 
+def _latest(key: Key) -> None:
+    round = key.round
+    own = key.acquire("own", key.holder, tuple(round.prepared) or round.warm, retry_s=key.recovery_s)
+    round.prepared.append(own)
+    key.release(own, (key.ask(ASK_AFTER, key.rival, round.healed),))
+
+
 def _end(key: Key, *grants: str, after: Sequence[str] = ()) -> None:
     """Add the steps in which a third client asks for the lock after the fault, and its holder then releases it."""
     witness = key.ask("witness", key.witness, (*key.round.healed, *grants, *after))
@@ -152,9 +159,11 @@ CONTENDED = LockState("contended", "clients contend for a lock", _contended, sym
 RACED = LockState("raced", "clients ask for a free lock at the same moment", _raced, _can_refuse, symmetric=True)
 #: Only the long partition has it. Nodes that have given up on one another may stay apart after healing.
 HEALED = LockState("healed", "a lock is acquired after the fault", _healed, _can_refuse, symmetric=True)
+#: Only the power cut of all nodes has it, as its last key. A snapshot may have synced the earlier grants by chance.
+LATEST = LockState("latest", "a lock has just been granted", _latest, _can_refuse, True, _past_recovery_s)
 
 #: The simplest first: a failure is attributed to the first state that shows it.
-STATES = (HELD, GRANTED, RENEWED, EXPIRING, LATE, RELEASED, WAITED_FOR, GONE, HEALED, RACED, CONTENDED)
+STATES = (HELD, LATEST, GRANTED, RENEWED, EXPIRING, LATE, RELEASED, WAITED_FOR, GONE, HEALED, RACED, CONTENDED)
 #: The states that are still there when a long fault ends.
 LASTING = (HELD, RENEWED, CONTENDED)
 
@@ -165,7 +174,7 @@ def placements(subject: LockUnderTest, *, short: bool = False, sharded: bool = F
     Without threads each key takes three processes, and a semaphore's takes a caller per permit, so those get fewer.
     So does a `short` test.
     """
-    states = [state for state in STATES if state.applies(subject) and state not in (RACED, HEALED)]
+    states = [state for state in STATES if state.applies(subject) and state not in (RACED, HEALED, LATEST)]
     threads = "thread" in subject.adapter.usages()
     if subject.promises.permits > 1 or (short and not threads):
         states = [state for state in states if state in (HELD, GRANTED)]
