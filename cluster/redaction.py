@@ -6,6 +6,7 @@ exception, in Compose's error output.
 
 from __future__ import annotations
 
+import html
 import json
 import logging
 import os
@@ -41,7 +42,7 @@ def is_secret(name: str, value: str) -> bool:
 
 
 def register(secret: str, *, suspected: bool = False) -> None:
-    """Mask `secret` from now on, also where it is escaped for a URL, JSON or Python.
+    """Mask `secret` from now on, also where it is escaped for a URL, JSON, XML or Python.
 
     A short value that is only `suspected` is masked where it is a whole word, so that logs stay readable.
     """
@@ -51,6 +52,8 @@ def register(secret: str, *, suspected: bool = False) -> None:
     raw, in_json = secret.encode(errors="surrogateescape"), json.dumps(secret, ensure_ascii=False)[1:-1]
     in_go = re.sub("[<>&]", lambda found: f"\\u{ord(found[0]):04x}", in_json)
     forms = {secret, in_json, in_go, json.dumps(secret)[1:-1], repr(secret)[1:-1], repr(raw)[2:-1]}
+    forms |= {in_json.replace("/", "\\/"), json.dumps(in_json, ensure_ascii=False)[1:-1]}  # PHP; JSON inside JSON
+    forms |= {html.escape(secret), html.escape(secret, quote=False)}
     forms |= {quote(raw, safe=""), quote(raw), quote_plus(raw)}
     as_word = suspected and len(secret) < SUBSTRING_LENGTH_MIN
     added = {_Spelling(form, form.encode(errors="surrogateescape"), as_word) for form in forms}

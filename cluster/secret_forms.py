@@ -7,6 +7,7 @@ are full of keys and tokens that are no secrets, in a lock service above all, so
 
 from __future__ import annotations
 
+import html
 import re
 from collections.abc import Iterator, Mapping
 from urllib.parse import unquote
@@ -43,6 +44,7 @@ _PAIRS = (
     re.compile(rf"""(?<![\w.-])(?=([\w.-]{{1,80}})\\?["']?(?:: ?| ?= ?){_VALUE})"""),
     re.compile(rf"""(?<![\w.-])(?=(--?[\w.-]{{2,80}}|requirepass|masterauth|auth-pass \S+)(?:\\?["'],)? +{_VALUE})"""),
 )
+_ELEMENT = re.compile(r"<([\w.-]{1,80})>([^<]{1,500})</\1>")
 _LOGINS = (
     re.compile(r"""://[^/\s:@"']{0,200}:(?!\d+[/,;?])([^\s"]{1,500}?)@(?![^\s/,;"']*@)"""),
     re.compile(r"""(?<![\w.-])[\w.-]{1,80}:(?!//)([^\s"']{1,500}?)@(?:tcp[46]?|unix)\("""),  # Go's MySQL driver
@@ -103,6 +105,7 @@ def in_settings(text: str) -> Iterator[str]:
     """Yield the clear secrets in a configuration file."""
     yield from _in_logins(text)
     yield from (value for name, value, _ in _pairs(text) if is_clear(name, value))
+    yield from (html.unescape(value.strip()) for name, value in _ELEMENT.findall(text) if is_clear(name, value.strip()))
 
 
 def in_output(text: str) -> Iterator[str]:
