@@ -172,7 +172,8 @@ def finding(
         roles.append((last, f"got the smaller token; if this grant came first, it was {until}, and both held the lock"))
         roles.append((second, "held the lock before that acquire returned"))
     else:
-        roles.append((last, f"{until} ({_why(clash, last, terms)})"))
+        renewed = ", and renewed since" * (last.index == first.index == seen.get("holder") and "renewals" in seen)
+        roles.append((last, f"{until} ({_why(clash, last, terms)}{renewed})"))
         roles.append((second, "acquired the lock meanwhile" if second.f == "acquire" else "shows another holder"))
     data: dict[str, Any] = {
         "kind": ASSUMPTION_BROKEN if broken else "overlap",
