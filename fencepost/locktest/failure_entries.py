@@ -157,6 +157,7 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
     # Another run may show the mistake more plainly.
     others = (root_causes.blame_of(run.attempt, run.causes[cause]) for run in runs)
     title = attempt.case.title + " (this fault did not take effect)" * root_causes.missed_fault(attempt)
+    title += " (before this fault)" * (cause.origin == NO_FAULT and root_causes.precedes_faults(attempt, finding))
     failure = Failure(
         cause.claim,
         f"{requests} in {cause.origin}" if requests else root_causes.dropped_request(attempt),

@@ -8,13 +8,14 @@ from __future__ import annotations
 from checker import Finding, Verdict
 from checker.explain.finding_messages import FINDINGS_MAX
 from checker.severity import is_safety, worst_first
+from checker.timeline import Timeline
 from cluster.wire import log
 from fencepost.locktest.blame import Blame
 from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases.baseline_cases import NO_FAULT, PAUSED
 from fencepost.locktest.cases.case_scenario import Cause, Suspect
 from fencepost.locktest.cases.contention_cases import CONTENTION
-from fencepost.locktest.cases.standard_cases import CLOCK_JUMP, DISCONNECTED
+from fencepost.locktest.cases.standard_cases import CLOCK_JUMP, DISCONNECTED, USAGE
 
 #: The cases of these rows are variations of one event.
 _ALIKE = {PAUSED: DISCONNECTED, DISCONNECTED: DISCONNECTED, CLOCK_JUMP: CLOCK_JUMP}
@@ -84,6 +85,13 @@ def missed_fault(attempt: Attempt) -> bool:
     return bool(attempt.case.scenario.nemesis) and not attempt.outcome.results.coverage.get("faults")
 
 
+def precedes_faults(attempt: Attempt, finding: Finding) -> bool:
+    """Return whether a violation was complete before the first fault of its run began."""
+    assert attempt.history is not None
+    first = min((one.start for one in Timeline.of(attempt.history.events).faults), default=0)
+    return bool(finding.operations) and all(one.end is not None and one.end < first for one in finding.operations)
+
+
 def is_faultless(attempt: Attempt) -> bool:
     """Return whether a run needed neither a fault nor an unusual way to use the lock."""
     return NO_FAULT in (attempt.case.row, attempt.case.event) or missed_fault(attempt)
@@ -93,6 +101,8 @@ def _cause(attempt: Attempt, finding: Finding) -> Cause:
     case = attempt.case
     if case.cause_of is not None:
         return case.cause_of(finding.claim, finding.key)
+    if case.event != CONTENTION and case.row != USAGE and precedes_faults(attempt, finding):
+        return Cause(finding.claim, NO_FAULT, faultless=True)
     # In free contention any request may have raced, so none is blamed.
     if case.event != CONTENTION and (request := suspect(attempt, finding)) is not None:
         return Cause(finding.claim, request.call, request.late)

@@ -86,3 +86,11 @@ def test_every_waived_overlap_is_counted_and_an_uncommon_one_is_notable(history,
 def test_the_cause_of_a_violation(row, history, suspect, cause, tmp_path):
     run = attempt(case(row, None if row == "no fault" else DROP_REQUEST, request=suspect), history, tmp_path / "run")
     assert list(root_causes.causes_of(run)) == [Cause(*cause)]
+
+
+@pytest.mark.parametrize(("before", "cause"), [(True, ("no fault", None, True)), (False, ("acquire", False))])
+def test_a_fault_is_not_blamed_for_what_came_before_it(before, cause, tmp_path):
+    fault = 'nemesis drop-request {"fault": "f1", "action": "injected", "targets": ["client-0"], "evidence": "seen"}'
+    history = f"{TWO_HOLDERS}\n{fault}" if before else f"{fault}\n{TWO_HOLDERS}"
+    run = attempt(case(fault=DROP_REQUEST, request=Suspect("SET", "acquire", False)), history, tmp_path / "run")
+    assert list(root_causes.causes_of(run)) == [Cause("mutual-exclusion", *cause)]
