@@ -214,7 +214,8 @@ class _Test:
                 subject = self._subject = replace(subject, cannot_try=True)
             scheduler = Scheduler(subject, executor, findings, jobs)
             turn = scheduler.tried if agenda.concurrent else stopped
-            others = cluster_schedule.OtherCases(turn.wait, stopped.wait, executor.admission.booting)
+            boot_s = time.monotonic() - self._began if agenda.concurrent else 0
+            others = cluster_schedule.OtherCases(turn.wait, stopped.wait, executor.admission.booting, boot_s)
             group.create_task(
                 cluster_schedule.run(subject, executor, findings, scheduler.wants, jobs=self._jobs, others=others)
             )

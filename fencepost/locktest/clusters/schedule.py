@@ -72,6 +72,8 @@ class OtherCases:
     done: Wait = _at_once
     #: Returns a context in which the other cases make room for a cluster that starts.
     booting: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext
+    #: How long their server took to start, if it is such a cluster too; else 0.
+    boot_s: float = 0
 
 
 async def run(
@@ -122,7 +124,7 @@ class _Schedule:
     ) -> None:
         self._others = others
         self._plan, self._executor, self._findings, self._wanted = plan, executor, findings, wanted
-        self._capacity, self._pace, self._agenda = capacity, Pace(), findings.agenda
+        self._capacity, self._pace, self._agenda = capacity, Pace(boot_s=others.boot_s), findings.agenda
         selected = list(filter(plan.selects, plan.planned()))
         self._disks = disk_follow_ups.DiskFollowUps(plan, findings.notes)
         if any(map(plan.selects, plan.on_disks())) and plan.no_disks is not None:
