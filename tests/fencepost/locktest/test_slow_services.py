@@ -11,3 +11,9 @@ def test_patroni_loses_a_grant_of_its_isolated_primary(tmp_path):
     assert (failure.trigger.fault, failure.trigger.situation) == ("isolate", "a lock is being granted")
     kills = [run.state for run in (*result.reruns, *result.cases) if run.name == "cluster.kill.leader"]
     assert kills == ["not exercised", "held"], "the first failover outlasted the leases, and only measured it"
+
+
+def test_rabbitmq_splits_in_the_long_partition(tmp_path):
+    result = replayed("rabbitmq", tmp_path, only=("cluster.long-split",))
+    assert result.exit_code == Exit.VIOLATED
+    assert {(one.claim, one.trigger.fault) for one in result.parts} == {("mutual-exclusion", "long-split")}
