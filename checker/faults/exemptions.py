@@ -49,7 +49,10 @@ CLOSED, CLIENT_CLOCK, SERVER_CLOCK = "closed connection", "clock fault", "server
 #: The kinds of doubt, as `data["kind"]` of a finding.
 STARVATION, LATE_LOSS, SHORT_SESSION, OTHER_SERVER = "cpu-starvation", "late-loss", "session-timeout", "other-server"
 SLOW_REQUESTS, UNSEEN_FAILOVER = "slow-requests", "unseen-failover"
+HONOURED = "honoured"
 UNCERTAIN_CAUSES = {
+    HONOURED: "the first holder's server later confirmed its grant, so either both held the lock or that answer was"
+    " wrong; if a release succeeds even without the lock, list `answers` as unpromised",
     STARVATION: "only CPU starvation could explain this result; repeat the run on a less busy machine",
     LATE_LOSS: "an earlier fault may have ended the grant, but the history does not show that it did",
     SHORT_SESSION: "a fault explains the lost lock only if the session timeout is shorter than the lease; declare the"
@@ -241,11 +244,8 @@ class Exemptions:
                 released = key.released(grant)
                 bounded = (self._bounded(one, grant) for one in threats if one.end >= granted and one.start <= released)
                 threats = [one for one in bounded if one is not None]
-            if threats and self._connected and (honoured := self._honoured_until(grant)):
-                threats = [
-                    one if one.reason in STATE_LOSSES else one._replace(start=max(one.start, honoured))
-                    for one in threats
-                ]
+            if threats and self._connected:
+                threats = list(self._after_honours(threats, grant))
             self._by_grant[grant.index] = threats
         return self._by_grant[grant.index]
 
@@ -346,20 +346,35 @@ class Exemptions:
     def _hits_leader(self, one: Impact) -> bool:
         return bool(one.nodes & self.impacts.leaders(one.start, one.end))
 
-    def _honoured_until(self, grant: Operation) -> int:
-        """Return the last time (ns) at which the holder's server is known to have honoured the grant; 0 if never.
+    def _after_honours(self, threats: Iterable[Threat], grant: Operation) -> Iterator[Threat]:
+        """Yield the threats, none of which can have ended the grant while its server still honoured it."""
+        surely, perhaps = self._honoured_until(grant)
+        for one in threats:
+            if one.reason in STATE_LOSSES:
+                yield one
+                continue
+            if max(one.start, surely) < perhaps:
+                yield one._replace(start=max(one.start, surely), doubt=one.doubt or HONOURED)
+            yield one._replace(start=max(one.start, surely, perhaps))
+
+    def _honoured_until(self, grant: Operation) -> tuple[int, int]:
+        """Return the last times (ns) at which the holder's server surely, and perhaps, honoured the grant; 0 if never.
 
         Many libraries release a lock successfully although its session is over. So except for a renewal, an answer
-        counts only if the holder never lost its own server, and that server could not yet have heard from the others.
+        counts only if the holder never lost its own server, and is sure only if that server could not yet have heard
+        from the others.
         """
-        interruptions, until = self._interruptions(grant, grant), 0
+        interruptions, surely, perhaps = self._interruptions(grant, grant), 0, 0
         for call in self._keys[grant.key].confirmations(grant):
             end = completed(call)
             met = [one for one in interruptions if one.impact.start <= end and one.impact.end >= completed(grant)]
             apart = any(one.impact.start <= call.invoke.time and end <= one.impact.heals for one in met)
-            if call.f == "renew" or (apart and all(one.connected for one in met)):
-                until = call.invoke.time
-        return until
+            connected = bool(met) and all(one.connected for one in met)
+            if call.f == "renew" or (apart and connected):
+                surely = call.invoke.time
+            elif connected:
+                perhaps = call.invoke.time
+        return surely, perhaps
 
     def _granted_from(self, grant: Operation) -> int:
         """Return the earliest time (ns) of the grant: shortly before its reply, unless a fault delayed the reply."""

@@ -105,7 +105,8 @@ CASES = {
     "it is told that it holds": (SESSION, [*ISOLATED, (18, "1 lost a\n1 fail held")], 12, "invalid"),
     "its release says nothing": (SESSION, ISOLATED + release(18, 1, "ok unconfirmed=true"), 12, SERVER_OUT),
     "it knew before it released": (SESSION, [*ISOLATED, (17, "1 lost a\n1 ok"), *release(18, 1)], 12, SERVER_OUT),
-    "it releases after healing": (SESSION, ISOLATED + release(31, 1), 12, SERVER_OUT),
+    "it releases after healing": (SESSION, ISOLATED + release(31, 1), 12, "honoured"),
+    "it says nothing after healing": (SESSION, ISOLATED + release(31, 1, "ok unconfirmed=true"), 12, SERVER_OUT),
     "it renews after a pause": (
         RENEWED,
         [*fault("client-pause", "client-1", 3, 14), (15, "1 renew a\n1 ok")],
