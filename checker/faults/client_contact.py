@@ -53,6 +53,8 @@ class _Service(NamedTuple):
 
     #: The calls that got no answer, or a late one.
     troubled: list[Span]
+    #: Those that got none.
+    failed: list[Span]
     #: When calls were answered, and when a lock was granted or renewed without delay.
     answered: list[int]
     granted: list[int]
@@ -102,11 +104,11 @@ class Contact:
         service = self._service(node, needed_ns)
         host = node.rpartition(":")[0] if node is not None and node in self._timeline.entries else node
         if self._impacts.servers == 1 or host in out.nodes or not (out.nodes or one.cuts):
-            end = _failing_until(service, one.end) if one.restarts else one.end
+            end = _failing_until(service, one) if one.restarts else one.end
             yield Interruption(one._replace(end=end), SERVER_OUT, bool(one.cuts) and self._impacts.servers > 1)
             return
         joint = [(part.start, part.end) for part in self._impacts.joint_losses(out, self._outages)]
-        end = _failing_until(service, one.end) if joint and one.restarts else one.end + SETTLE_NS
+        end = _failing_until(service, one) if joint and one.restarts else one.end + SETTLE_NS
         troubled = _between(_joined(_within(service.troubled, one.start, end), DETECTION_NS), service.answered)
         unserved = _between(_joined([*joint, *self._leaderless(out, service), *troubled], -1), service.granted)
         for start, end in unserved:
@@ -158,7 +160,7 @@ class Contact:
 
     def _service(self, node: str | None, needed_ns: int) -> _Service:
         if (node, needed_ns) not in self._services:
-            found = _Service([], [], [], [])
+            found = _Service([], [], [], [], [])
             for one in self._operations:
                 if one.node != node or one.f == LOST:  # a library may answer that question without its server
                     continue
@@ -169,9 +171,15 @@ class Contact:
                         found.granted.append(one.last_time)
                         found.grants.append((one.index, one.last_time))
                 elif (_failed(one) or one.last_time - due >= needed_ns) and not self._own_fault(one):
-                    found.troubled.append((one.invoke.time if _failed(one) else due, one.last_time))
+                    found.troubled.append((self._failing_since(one) if _failed(one) else due, one.last_time))
+                    found.failed.extend(found.troubled[-1:] * _failed(one))
             self._services[node, needed_ns] = _Service(*map(sorted, found))  # type: ignore[arg-type]
         return self._services[node, needed_ns]
+
+    def _failing_since(self, call: Operation) -> int:
+        """Return since when (ns) a failed call shows trouble. One that a kill ended may have been waiting its turn."""
+        kills = (one.start for one in self._outages if one.closes and 0 <= call.last_time - one.start <= DETECTION_NS)
+        return max(call.invoke.time, *kills, 0)
 
     def _own_fault(self, call: Operation) -> bool:
         faults = (one for one in self._impacts.affecting(call) if one.clients is not None)
@@ -188,13 +196,15 @@ def _failed(call: Operation) -> bool:
     return call.completion is not None and not definite and call.reason not in _NOT_THE_SERVERS
 
 
-def _failing_until(service: _Service, since: int) -> int:
-    """Return the end of the unbroken series of failed calls that goes on at the time `since`.
+def _failing_until(service: _Service, restart: Impact) -> int:
+    """Return the end of the unbroken series of failed calls that goes on when a restart ends.
 
-    A short series does not count: after a restart, each pooled connection fails once.
+    A short series does not count: after a restart, each pooled connection fails once. Nor does a late answer of a
+    server that has answered the monitor again: some libraries overrun their wait for a held lock.
     """
+    since, calls = restart.end, service.failed if restart.probed else service.troubled
     answered = service.answered[bisect_left(service.answered, since) :][:1]
-    later = _within(service.troubled, since, min(answered, default=FOREVER))
+    later = _within(calls, since, min(answered, default=FOREVER))
     _, end = _joined([(since, since), *later], DETECTION_NS)[0]
     return end if end - since >= SETTLE_NS else since
 

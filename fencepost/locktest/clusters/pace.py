@@ -4,7 +4,7 @@ Services differ by two orders of magnitude: Raft elects a leader in a second, an
 promoted in a minute. A case that is too short for its service passes without a failover having happened.
 
 1. A fault that must cause a failover waits for it for up to `GIVE_UP_S`. That costs a fast service nothing, and
-   measures a slow one. Once it has waited in vain twice, it waits only briefly.
+   measures a slow one. After two such waits without a failover, it waits only briefly.
 2. Leases are fixed when a case begins, so they come from the slowest failover so far. A case whose leases ended before
    its failover is not exercised, and is repeated with the new measurement.
 3. A one-way cut stops some correct services for as long as it lasts. It waits only as long as a failover may take.

@@ -57,6 +57,17 @@ ALL_KILLED = fault("kill", "n1 n2 n3", 3, 4)
 JUMP = {"clock": "wall", "jump": 60 * 10**9}
 
 CASES = {
+    "a waiter fails at the next kill": (
+        RENEWED,
+        [
+            *fault("kill", "n1", 3, 3.3),
+            (3.4, '4 acquire b wait_ms=100 node="n1"'),
+            *fault("kill", "n1", 8, 8.3),
+            (8.01, "4 info raised ConnectionError"),
+        ],
+        10,
+        "invalid",
+    ),
     "no new leader": (RENEWED, LEADER_OUT, 12, NO_QUORUM),
     "a quick election": (RENEWED, LEADER_OUT + elected(4), 12, "invalid"),
     "a slow election": (RENEWED, LEADER_OUT + elected(6), 12, NO_QUORUM),

@@ -7,7 +7,7 @@ import pika
 
 
 class QueueLock:
-    """Whoever has declared the exclusive queue holds the lock, until its connection ends."""
+    """The client that declared the exclusive queue holds the lock, until its connection ends."""
 
     compose = "compose.yaml"
     packages = ["pika==1.3.2"]
