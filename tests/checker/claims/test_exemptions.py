@@ -1,7 +1,5 @@
 """Which faults exempt an overlap, what ends a hold, and when a lock counts as recovered."""
 
-import json
-
 import pytest
 
 import checker
@@ -10,50 +8,8 @@ from checker.check import Engine
 from checker.faults.client_contact import CUT_OFF, NO_QUORUM, SERVER_OUT
 from checker.promises import EVERYTHING
 from tests.checker import script
+from tests.checker.claims.timed_lines import LEADER, RENEWED, SESSION, acquire, check, fault, final, outcome, release
 from tests.checker.proofs import write
-
-LEADER = (0, 'nemesis leader {"node": "n2", "term": 1}')
-SESSION = {"lease": "session", "survives": EVERYTHING}
-RENEWED = {"lease": "renewed", "survives": EVERYTHING}
-
-
-def fault(kind, targets, start, end, **detail):
-    value = {"fault": f"{kind}{targets}{start}", "targets": targets.split(), "detail": detail, "evidence": "seen"}
-    return [
-        (at, f"nemesis {kind} {json.dumps({**value, 'action': action})}")
-        for at, action in ((start, "injected"), (end, "healed"))
-    ]
-
-
-def acquire(at, process, answer="ok", lease_s=8, took=0.01, wait_s=0):
-    return [
-        (at, f"{process} acquire a lease_ms={lease_s * 1000} wait_ms={wait_s * 1000}"),
-        (at + took, f"{process} {answer}"),
-    ]
-
-
-def release(at, process, answer="ok"):
-    return [(at, f"{process} release a"), (at + 0.01, f"{process} {answer}")]
-
-
-def final(at):
-    return [(at, 'nemesis ready {"seconds": 0}'), (at, 'nemesis phase {"name": "final"}')]
-
-
-def check(claim, lines, nodes=1, **promises):
-    """Process 1 is client-1 and uses n1."""
-    lines = sorted([(0, 'nemesis phase {"name": "main", "clients": 4}'), *lines], key=lambda line: line[0])
-    events = script.events("".join(f"@ {at}\n{line}\n" for at, line in lines))
-    return checker.check(events, [claim], Options(promises=Promises(**promises), nodes=nodes))
-
-
-def outcome(results):
-    """Return "invalid", the kind of doubt, the reason of the exemption, or "valid"."""
-    (result,) = results.claims.values()
-    if result.verdict == "unknown":
-        return result.findings[0].data["kind"]
-    return next(iter(result.exempted), "valid") if result.verdict == "valid" else result.verdict
-
 
 OWN_LINK = [["client-1", "n1"]]
 OVERLAPS = {

@@ -18,16 +18,12 @@ from fencepost.runs.results import judging
 from fencepost.runs.results.record import Rules
 from fencepost.runs.results.stored_run import StoredRun
 from tests.checker import script
-from tests.checker.claims.test_exemptions import LEADER, RENEWED, acquire, check, fault, outcome, release
+from tests.checker.claims.timed_lines import LEADER, RENEWED, acquire, apart, check, fault, outcome, release
 from tests.fencepost.typed import written
 
 SESSION = {**RENEWED, "lease": "session", "session_timeout_s": 8}
 PINNED = {**SESSION, "connects_to": "assigned"}
 REDLOCK = {"survives": ("restart", "minority")}
-
-
-def apart(node, others):
-    return [link for other in others.split() for link in ([node, other], [other, node])]
 
 
 def elected(at, node="n3"):

@@ -7,10 +7,10 @@ from checker.faults.exemptions import CLOSED
 from cluster.container_spec import Role, Tier
 from cluster.places.base import Link
 from nemesis import other_services
-from tests.checker.claims.test_exemptions import LEADER, acquire, check, fault, outcome
-from tests.checker.claims.test_holder_contact import SESSION, apart
-from tests.checker.claims.test_progress import silent
+from tests.checker.claims.node_calls import silent
+from tests.checker.claims.timed_lines import LEADER, RENEWED, acquire, apart, check, fault, outcome
 
+SESSION = {**RENEWED, "lease": "session", "session_timeout_s": 8}
 NODES = ("n1", "n2", "n3")
 THROUGH_BALANCER = [
     (1, 'nemesis entry {"address": "lb:80"}'),

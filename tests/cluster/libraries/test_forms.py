@@ -100,7 +100,7 @@ async def test_elections(start, name, released):
     assert (await client.lost("k", grant)).error == "held"
     outcome = await client.release("k", grant)
     assert outcome.type == released
-    assert outcome.error == STEPPED_DOWN or outcome.value == {RESIGNED: True}
+    assert outcome.error == STEPPED_DOWN or outcome.value[RESIGNED] is True
     assert len(clients.pids()) == 1
     grant = (await client.acquire("deposed", 1000, 60_000)).value["grant"]
     await eventually(lambda: lost == [grant], "the notice")
