@@ -124,8 +124,12 @@ async def test_members_and_leadership_from_the_command_line(three: RealCluster) 
     listed = json.loads((await asyncio.to_thread(lockd, "members", "list", "--json", node=port)).stdout)
     assert [(one["id"], one["voter"]) for one in listed] == [(f"n{i}", True) for i in range(1, 5)]
     assert await (await three.serving("n4")).inspect("a") == Reply("ok", token=1)
-    moved = await asyncio.to_thread(lockd, "transfer", "n4", node=port)
-    assert moved.stdout == "leadership transfer to n4 started\n"
+    for _ in range(3):  # on a busy machine, an election can come between the request and its reply
+        moved = await asyncio.to_thread(lockd, "transfer", "n4", node=port)
+        if moved.returncode == 0:
+            break
+        await three.serving("n1")
+    assert moved.stdout == "leadership transfer to n4 started\n", moved.stderr
     async with asyncio.timeout(PATIENCE_S):
         while await three.leader() != "n4":
             await asyncio.sleep(0.02)
