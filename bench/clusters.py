@@ -32,7 +32,8 @@ from cluster.places.docker import engine, image_build
 PROJECT = Path(__file__).with_name("black_box")
 CORRECT = "correct"
 MUTANTS = ("expire-ignores-token", "no-ghost-clean-up", "counter-not-in-snapshot", "lease-on-wall-clock")
-SAMPLE_S = 3
+#: A sample takes a fifth of a second of CPU, which the test then lacks.
+SAMPLE_S = 15
 
 
 @contextlib.contextmanager

@@ -14,10 +14,10 @@ from checker.claims.node_exits import EXIT
 from checker.faults.traits import traits
 from checker.history import NEMESIS
 from cluster.errors import PlaceError
-from cluster.places.base import Place, ProcessState, SupportsRestartPolicies
+from cluster.places.base import Place, ProcessState, SupportsProcessIds, SupportsRestartPolicies
 from nemesis.nemesis import ActiveFault, Recorder
 
-#: Each poll of a container is a request to its engine.
+#: A poll of a container may be a request to its engine.
 POLL_S = 1.0
 #: A node that keeps exiting is left dead.
 RESTARTS_MAX = 3
@@ -36,6 +36,7 @@ class ExitWatcher:
         shared: bool = False,
     ) -> None:
         self._place, self._record, self._active, self._shared = place, record, active, shared
+        self._processes = place if isinstance(place, SupportsProcessIds) else None
         self.nodes = nodes
         self._reported: set[str] = set()
         self._restarts: Counter[str] = Counter()
@@ -68,7 +69,10 @@ class ExitWatcher:
                         await self._report(node)
 
     async def _exited(self, node: str) -> bool:
-        return not self._held(node) and await self._place.state(node) is ProcessState.DEAD and not self._held(node)
+        # Many runs may share the nodes, and a process that is visible here needs no request to a container engine.
+        if self._held(node) or (self._processes and await self._processes.process_id(node) is not None):
+            return False
+        return await self._place.state(node) is ProcessState.DEAD and not self._held(node)
 
     def _held(self, node: str) -> bool:
         faults = (one.fault for one in self._active())

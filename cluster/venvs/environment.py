@@ -7,6 +7,7 @@ built.
 
 from __future__ import annotations
 
+import functools
 import json
 import shutil
 import sys
@@ -86,9 +87,7 @@ def build(
     package of the same name. It is ignored if that package is not required, directly or indirectly.
     """
     if tuple(packages) == (INSTALLED,):
-        own = Path(sys.executable)
-        frozen = sorted(f"{name}=={version}" for name, version in installed(own).items() if name != "fencepost")
-        return Environment(own, interpreters.find(None).version, tuple(frozen))
+        return _own()
     root = (cache or cache_folder()).absolute()
     interpreter = interpreters.find(python)
     # Before 3.12 every environment had setuptools, and some libraries import it without declaring it.
@@ -147,6 +146,13 @@ def build(
     built = {one.subject.name for one in local.values()}
     published = tuple(line for line in resolved if normalized_name(line) not in built)
     return Environment(folder / "bin" / "python", interpreter.version, published, local)
+
+
+@functools.cache  # each case of a test asks, and reading every package's metadata would block its event loop
+def _own() -> Environment:
+    own = Path(sys.executable)
+    frozen = sorted(f"{name}=={version}" for name, version in installed(own).items() if name != "fencepost")
+    return Environment(own, interpreters.find(None).version, tuple(frozen))
 
 
 def installed(python: Path) -> dict[str, str]:

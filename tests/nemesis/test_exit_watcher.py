@@ -47,3 +47,16 @@ async def test_a_restart_policy_is_applied_a_few_times():
     place = WithPolicy()
     assert [one["restarted"] for one in await exits(place)] == [True] * RESTARTS_MAX + [False]
     assert place.starts == RESTARTS_MAX
+
+
+async def test_the_engine_is_asked_only_about_a_node_without_a_visible_process():
+    class Visible(Dead):
+        pid = 1
+
+        async def process_id(self, node):
+            return self.pid
+
+    place = Visible()
+    assert not await exits(place)
+    place.pid = None
+    assert len(await exits(place)) == 1
