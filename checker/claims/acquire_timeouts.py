@@ -11,7 +11,7 @@ from collections import Counter
 
 from checker.bounds import MIDDLE_NS, OVERRUN_NS
 from checker.error_reasons import Reason
-from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.explain.finding_messages import FindingBuilder, make_room
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.faults_during_calls import DISTURBED
 from checker.history import History, Operation
@@ -55,7 +55,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
         longest_ns = max(longest_ns, overrun_ns - stalled_ns)
         if untimely:
             violations += 1
-            if len(findings) < FINDINGS_MAX:
+            if make_room(findings, one.key):
                 findings.append(_finding(one, narrator))
     numbers = {"acquires": judged, "violations": violations, "latest_s": round(longest_ns / NANOSECONDS, 3)}
     verdict = Verdict.INVALID if violations else Verdict.VALID

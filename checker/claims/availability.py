@@ -24,7 +24,7 @@ from checker.bounds import FREE_NS, ISOLATED_NS, LONG_NS, REFUSALS_MIN, RELEASED
 from checker.claims import reacquire_after_heal
 from checker.claims.possible_holds import Span, possible_spans
 from checker.error_reasons import Reason
-from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.explain.finding_messages import FindingBuilder, make_room
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.fault_scope import FOREVER
 from checker.faults.faults_during_calls import DISTURBED
@@ -72,8 +72,9 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, optio
                 found += _free([one], [span for span in held if span.by is not one.by], (), permits, time)
         found = found or list(_repeated(refusals, held, _isolated(operations, 0), time))
         violations += len(found)
-        for asked, free, last in found[: FINDINGS_MAX - len(findings)]:
-            findings.append(_finding(asked, free, last, narrator, permits))
+        for asked, free, last in found:
+            if make_room(findings, operations[0].key):
+                findings.append(_finding(asked, free, last, narrator, permits))
     numbers = {"in_vain": unserved, "violations": violations}
     verdict = Verdict.INVALID if violations else Verdict.VALID
     result = ClaimResult(

@@ -15,7 +15,7 @@ which the old leader was able to run.
 from __future__ import annotations
 
 from checker.claims.holder_lookup import Holders
-from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.explain.finding_messages import FindingBuilder, make_room
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import lifetime_ns
 from checker.history import History, Operation
@@ -48,7 +48,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, terms
                     continue
                 asked += 1
                 violations += other is not None
-                if other is not None and len(findings) < FINDINGS_MAX:
+                if other is not None and make_room(findings, question.key):
                     findings.append(_finding(question, holders.grant(hold), other, narrator))
     numbers = {"answers": asked, "violations": violations}
     return ClaimResult(

@@ -17,7 +17,7 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 
 from checker.explain import renewals, two_op_cycles
-from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.explain.finding_messages import FindingBuilder, make_room
 from checker.faults.exemptions import CLOCK_ERROR, Exemptions, broken_assumption
 from checker.history import History, Operation
 from checker.lock import precedence
@@ -117,7 +117,7 @@ class Tally:
             broken = broken_assumption(self._timeline, min(hold.asked[1] for hold in holds), clash.second.shown[1])
             self._exempt += broken is not None
             self._violations += broken is None
-            if len(self._findings) < FINDINGS_MAX:
+            if make_room(self._findings, key):
                 found_by = _Cited(operations, whole or operations.__getitem__)
                 self._findings.append(finding(found_by, clash, broken, self._narrator, self._terms, self._claim))
 

@@ -18,7 +18,7 @@ from collections.abc import Sequence
 
 from checker.bounds import EARLY_NS
 from checker.claims.holder_lookup import Holders
-from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.explain.finding_messages import FindingBuilder, make_room
 from checker.faults.exemptions import Exemptions
 from checker.faults.fault_scope import CLOCKS, DELAYING_FAULTS
 from checker.faults.faults_during_calls import FaultWindows
@@ -57,7 +57,7 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, te
             judged += 1
             found = _wrong_answer(hold, answer, holders, terms, narrator)
             violations += found is not None
-            if found is not None and len(findings) < FINDINGS_MAX:
+            if found is not None and make_room(findings, grant.key):
                 headline, roles = found
                 data = {"kind": "untrue-answer"}
                 findings.append(narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=grant.key, data=data))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -15,6 +16,18 @@ FINDINGS_MAX = 10
 
 #: Faults and leader changes named in one message; the data holds every fault.
 CIRCUMSTANCES_MAX = 5
+
+
+def make_room(findings: list[Finding], key: str | None) -> bool:
+    """Return whether a finding on `key` may be appended. A key's first one displaces the last of the key with most."""
+    if len(findings) < FINDINGS_MAX:
+        return True
+    counts = Counter(one.key for one in findings)
+    ((crowded, count),) = counts.most_common(1)
+    if key in counts or count == 1:
+        return False
+    del findings[max(place for place, one in enumerate(findings) if one.key == crowded)]
+    return True
 
 
 class FindingBuilder:

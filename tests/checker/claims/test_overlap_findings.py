@@ -28,6 +28,12 @@ def test_the_lease_that_was_left_does_not_depend_on_how_soon_the_holder_released
     assert harm_of(found) == harm_of("mutual-exclusion")
 
 
+def test_many_findings_on_one_key_leave_room_for_other_keys():
+    overlap = "0 acquire {0}\n0 ok\n1 acquire {0}\n1 ok\n0 release {0}\n0 ok\n1 release {0}\n1 ok\n".format
+    result = check(overlap("a") * 15 + overlap("b") * 2 + overlap("c")).claims["mutual-exclusion"]
+    assert [one.key for one in result.findings] == [*"a" * 8, "b", "c"]
+
+
 def test_a_session_has_no_lease_left():
     assert "lease_left_s" not in finding("0 acquire a\n0 ok\n1 acquire a\n1 ok", lease="session").data
 
