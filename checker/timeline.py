@@ -75,6 +75,7 @@ class LoggedFault(msgspec.Struct):
     #: The history positions at which the fault was reported as injected, and as healed.
     injected_at: int | None = None
     healed_at: int | None = None
+    cuts: tuple[tuple[str, str], ...] = ()
 
 
 class Ready(msgspec.Struct, frozen=True):
@@ -229,6 +230,7 @@ class TimelineBuilder:
             self._details.setdefault(name, {}).update(value["detail"])
         fault = self.logged.setdefault(name, LoggedFault(name, event.f, event.time))
         fault.targets = _names(value.get("targets")) or fault.targets
+        fault.cuts = _cuts(value.get("detail")) or fault.cuts
         if action == "injected":
             fault.injected, fault.skipped, fault.evidence = True, False, str(value.get("evidence") or "")
             fault.injected_at = event.index

@@ -92,6 +92,13 @@ def describe_cuts(cuts: Sequence[tuple[str, str]], targets: Sequence[str]) -> st
     return f"{node} {verb} {', '.join(sorted(unreached | unheard))}"
 
 
+def name_fault(kind: str, targets: Sequence[str], cuts: Sequence[tuple[str, str]]) -> str:
+    """Return words such as "kill of n1", or "partition in which n1 is cut off from n2, n3"."""
+    if kind == "partition" and (cut_off := describe_cuts(cuts, targets)) is not None:
+        return f"{kind} in which {cut_off}"
+    return f"{kind} of {', '.join(targets)}" if targets else kind
+
+
 @dataclass(frozen=True, slots=True)
 class Fault:
     """A fault of the nemesis, active from its injection until its healing is complete.
@@ -120,11 +127,8 @@ class Fault:
     healing_s: float | None = None
 
     def describe(self) -> str:
-        where = f" of {', '.join(self.targets)}" if self.targets else ""
-        if self.kind == "partition" and (cut_off := describe_cuts(self.cuts, self.targets)) is not None:
-            where = f" in which {cut_off}"
         until = "not healed" if self.end_s is None else f"to {self.end_s:.3f} s"
-        return f"{self.kind}{where} ({self.id}, {self.start_s:.3f} s {until})"
+        return f"{name_fault(self.kind, self.targets, self.cuts)} ({self.id}, {self.start_s:.3f} s {until})"
 
     words = describe  # the released name
 

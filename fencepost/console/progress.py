@@ -20,6 +20,7 @@ from rich.text import Text
 
 from checker.history import NEMESIS, Event
 from checker.timeline import LoggedFault, TimelineBuilder
+from checker.verdict import name_fault
 
 #: The sliding window for operation rates.
 RATE_WINDOW_S = 2.0
@@ -102,8 +103,7 @@ class Progress:
         return f"{leaders[-1].node}{leaders[-1].in_term}" if leaders else "not known"
 
     def _fault_text(self) -> str:
-        named = (f"{one.kind} of {', '.join(one.targets)}" if one.targets else one.kind for one in self._active())
-        return "; ".join(named) or "none"
+        return "; ".join(name_fault(one.kind, one.targets, one.cuts) for one in self._active()) or "none"
 
     def _active(self) -> list[LoggedFault]:
         # Copied first, because the display has its own thread.

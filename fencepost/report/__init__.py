@@ -20,7 +20,7 @@ from checker import judged_summary, severity
 from checker.claims.coverage import MINIMUM_KEYS
 from checker.history import Event
 from checker.options import Options
-from checker.verdict import CitedOperation, Finding, Results, Verdict
+from checker.verdict import CitedOperation, Finding, Results, Verdict, name_fault
 from cluster.wire.log import Record
 from fencepost.report import clocks, node_logs, plot_data, timeline_drawing
 from fencepost.report import explanation as story
@@ -226,7 +226,7 @@ def _finding(finding: Finding, by_index: Mapping[int, Call]) -> dict[str, Any]:
         "verdict": str(finding.verdict),
         "operations": [_operation(operation, by_index) for operation in finding.operations[:OPERATIONS_MAX]],
         "more": max(0, len(finding.operations) - OPERATIONS_MAX),
-        "faults": [f"{fault.kind} of {', '.join(fault.targets)}" for fault in finding.faults],
+        "faults": [name_fault(fault.kind, fault.targets, fault.cuts) for fault in finding.faults],
     }
 
 

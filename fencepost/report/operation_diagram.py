@@ -14,7 +14,7 @@ from msgspec import structs
 
 from checker.history import NEMESIS, Event
 from checker.timeline import Timeline
-from checker.verdict import Finding
+from checker.verdict import Finding, name_fault
 from fencepost.report.call_pairing import pair
 
 #: A longer diagram would be unreadable.
@@ -155,7 +155,7 @@ def _notes(timeline: Timeline) -> dict[int, tuple[str, str]]:
     for fault in timeline.logged:
         for index, action in ((fault.injected_at, "injected"), (fault.healed_at, "healed")):
             if index is not None:
-                notes[index] = (NEMESIS, f"{fault.kind} of {', '.join(fault.targets)} {action}")
+                notes[index] = (NEMESIS, f"{name_fault(fault.kind, fault.targets, fault.cuts)} {action}")
     return notes
 
 

@@ -47,6 +47,14 @@ def test_it_shows_counts_rates_leader_and_active_faults() -> None:
     assert progress.line().endswith("faults: none")
 
 
+def test_a_partition_names_the_node_that_is_cut_off() -> None:
+    script, cuts = Script(), [["n2", "n1"], ["n2", "n3"]]
+    script.nemesis(0, "partition", fault="f1", action="inject", targets=["n1", "n2", "n3"], detail={"cuts": cuts})
+    progress = Progress("demo", 20.0, clock := Clock())
+    feed(progress, clock, script.events())
+    assert progress.line().endswith("n2 cannot send to n1, n3")
+
+
 def test_time_starts_anew_with_the_main_phase() -> None:
     clock = Clock()
     progress = Progress("demo", 20.0, clock)
