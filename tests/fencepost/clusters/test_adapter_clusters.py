@@ -12,7 +12,7 @@ import yaml
 from checker.promises import EVERYTHING
 from cluster.container_spec import LeaderProbe
 from cluster.errors import PlaceError
-from cluster.places.docker.compose import compose_cli, images, project
+from cluster.places.docker.compose import compose_cli, images, ports, project
 from fencepost import scenario as scenarios
 from fencepost.commands.adapter_options import adapter_scenario, scenario_or_adapter
 from fencepost.exits import UserError
@@ -262,4 +262,4 @@ def test_replicas_become_nodes_that_share_the_services_name():
 
 
 def test_the_published_port_is_the_clients():
-    assert project.client_port("a", {"ports": ["81:8080"], "expose": [7000]}, (), None) == 8080
+    assert ports.infer({"ports": ["81:8080"], "expose": [7000]}, (), None) == 8080

@@ -223,13 +223,6 @@ def client_ports(
     return found
 
 
-def client_port(name: str, service: Document, exposed: Collection[str], usual: int | None) -> int:
-    """Infer one service's client port from its image's `exposed` ports. Raises DeploymentError."""
-    if (port := ports.infer(service, exposed, usual, name)) is None:
-        raise DeploymentError(ports.question([name], ports.declared(service)))
-    return port
-
-
 def restarts(service: Document, exit_code: int) -> bool:
     """Return whether the service's restart policy starts its container again after it has exited with this code."""
     swarm = service.get("deploy", {}).get("restart_policy")
