@@ -94,10 +94,9 @@ class Executor:
         """Run a case and judge it. `record` runs it elsewhere than in this process."""
         folder = self._new_folder(case.name)
         scenario = case.prefixed(f"c{next(self._numbers)}-").scenario
-        promises = adapters.promises(scenario)
         if not scenario.workload.wire:  # otherwise its own requests show which servers were used
-            promises = self._servers_used.added_to(promises)
-        rules = judging.rules_of(scenario, self._tokens_span_keys, promises)
+            scenario = replace(scenario, connects_to=self._servers_used.shown)
+        rules = judging.rules_of(scenario, self._tokens_span_keys, adapters.promises(scenario))
         await asyncio.to_thread(case_directories.prepare_case, scenario, rules, case.title, folder, self.folder)
         began, interrupts = time.monotonic(), Interrupts()
         self._running[folder.path] = case, scenario

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import checker
 from checker.check import granted
 from checker.promises import ConnectsTo
@@ -30,7 +28,7 @@ class ServersUsed:
             self._roamed = shown == "any"
             self._assigned += len({one.process % clients for one in granted(history)}) if shown == "assigned" else 0
 
-    def added_to(self, promises: checker.Promises | None) -> checker.Promises | None:
-        """Return the promises with `connects_to`, if they do not declare it and the cases have shown it."""
-        shown: ConnectsTo | None = "any" if self._roamed else "assigned" if self._assigned >= CLIENTS_MIN else None
-        return promises and replace(promises, connects_to=promises.connects_to or shown)
+    @property
+    def shown(self) -> ConnectsTo | None:
+        """Which servers the clients use; None if the cases have not shown it."""
+        return "any" if self._roamed else "assigned" if self._assigned >= CLIENTS_MIN else None

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from checker.promises import ConnectsTo
 from checker.verdict import ASSUMPTION_BROKEN, BELOW_FLOOR, COVERAGE, NEUTRAL, ClaimResult, Results, Verdict
 from cluster.address import split_address
 from cluster.container_spec import Deployment
@@ -115,6 +116,8 @@ class Scenario:
     leader_changes_max: int | None = None
     #: Whether to resolve operations of unknown outcome from the nodes' logs, where available.
     settle: bool = True
+    #: Which servers the clients use, if the lock's promises do not say.
+    connects_to: ConnectsTo | None = None
     nemesis: tuple[FaultSpec, ...] = ()
     #: Which nodes must serve after the faults are healed.
     recovery: str = RECOVER_ALL

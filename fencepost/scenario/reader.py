@@ -7,10 +7,11 @@ import unicodedata
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple, get_args
 
 from checker import CLAIMS
 from checker.claims.coverage import MINIMUM_KEYS
+from checker.promises import ConnectsTo
 from cluster import mutants, places, quantities, registry, systems
 from cluster.address import split_address
 from cluster.node.follower_progress import DEFAULT_SIZES
@@ -112,6 +113,7 @@ class _Assumptions(NamedTuple):
     progress_ns: int = PROGRESS_NS
     overtaking_ns: int = OVERTAKING_NS
     recovery_ns: int = RECOVERY_NS
+    connects_to: Any = None
 
 
 class _Versions(NamedTuple):
@@ -358,6 +360,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         overtaking_ns=assumptions.overtaking_ns,
         recovery_ns=assumptions.recovery_ns,
         settle=assumptions.settle == SETTLE_FROM_LOG,
+        connects_to=assumptions.connects_to,
         workload=replace(workload, asks=defaults.asks, handover=defaults.handover),
         nemesis=fields.get("nemesis", read_nemesis, ()),
         recovery=fields.get("recovery", one_of((RECOVER_ALL, RECOVER_QUORUM)), RECOVER_ALL),
@@ -408,7 +411,8 @@ def _assumptions(item: Item) -> _Assumptions:
             raise InvalidValueError(error.found(), "less than 100%")
         return share
 
-    fields = item.fields(("clock_error", "late", "leader_changes", "progress", "overtaking", "recovery", "settle"))
+    bounds = "clock_error", "late", "leader_changes", "progress", "overtaking", "recovery"
+    fields = item.fields((*bounds, "settle", "connects_to"))
     return _Assumptions(
         fields.get("clock_error", parse, 0.01),
         fields.get("late", value_parsers.duration_ns, None),
@@ -417,6 +421,7 @@ def _assumptions(item: Item) -> _Assumptions:
         fields.get("progress", value_parsers.duration_ns, PROGRESS_NS),
         fields.get("overtaking", value_parsers.duration_ns, OVERTAKING_NS),
         fields.get("recovery", value_parsers.duration_ns, RECOVERY_NS),
+        fields.get("connects_to", one_of(get_args(ConnectsTo)), None),
     )
 
 

@@ -36,7 +36,7 @@ def rules_of(scenario: Scenario, tokens_span_keys: bool, promises: checker.Promi
         overtaking_s_min=scenario.overtaking_ns / 1e9,
         recovery_s_max=scenario.recovery_ns / 1e9,
         settle=scenario.settle,
-        promises=promises,
+        promises=promises and replace(promises, connects_to=promises.connects_to or scenario.connects_to),
         nodes=scenario.nodes,
         outlive=scenario.workload.overrun > 0,
         fails_over=fails_over(scenario.system),

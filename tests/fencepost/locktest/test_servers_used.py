@@ -1,5 +1,6 @@
 """Cluster cases record no requests, so earlier cases show which servers the clients use."""
 
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -8,6 +9,9 @@ from checker import History, Promises
 from cluster.wire.log import WireLog
 from fencepost.locktest.servers_used import CLIENTS_MIN, ServersUsed
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results.judging import rules_of
+from fencepost.scenario import load
+from fencepost.scenario.writer import dump_repro
 from tests.checker import script
 
 
@@ -29,4 +33,8 @@ def test_what_the_requests_show(used, nodes, declared, expected, tmp_path):
         wire.add("request", ("client-1", node, 1), "SET")
         wire.close()
         servers.learn(scenario, folder, History.of(script.events("1 acquire a\n1 ok")))
-    assert servers.added_to(Promises(connects_to=declared)).connects_to == expected
+    repro = tmp_path / "repro.yaml"
+    workload = "{kind: mutex, clients: 2, keys: 1, rate: 1/s, lease: 1s, hold: 0s}"
+    repro.write_text(f"{{name: case, time_limit: 9s, workload: {workload}}}")
+    repro.write_text(dump_repro(replace(load(repro), connects_to=servers.shown)))
+    assert rules_of(load(repro), False, Promises(connects_to=declared)).options.promises.connects_to == expected
