@@ -9,6 +9,7 @@ from functools import cached_property, partial
 from checker.claims import fencing
 from checker.claims.catalog import EXCLUSION
 from checker.claims.unexpected_exceptions import CLAIM as ERRORS
+from checker.promises import EVERYTHING
 from cluster import systems
 from cluster.places.base import Capability
 from cluster.places.networks import privileges
@@ -17,7 +18,17 @@ from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.case_scenario import EVERY_CLAIM, Case, Cause, Waiver
 from fencepost.locktest.cases.requirements import Evidence, Requirement
 from fencepost.locktest.cases.server_cases import CLUSTER_NODES, WALL_CLOCK, is_clustered
-from fencepost.locktest.clusters import disk_faults, failovers, faults, lock_states, other_services
+from fencepost.locktest.clusters import (
+    deposed_leaders,
+    disk_faults,
+    failing_links,
+    failovers,
+    faults,
+    keep_alives,
+    lock_states,
+    other_services,
+    restarts,
+)
 from fencepost.locktest.clusters.faults import Aim, ClusterFault
 from fencepost.locktest.clusters.pace import Failover, Pace, Timing
 from fencepost.locktest.clusters.power_rounds import PowerRound
@@ -127,20 +138,37 @@ class Plan:
 
     def planned(self) -> list[Planned]:
         wanted = faults.SHORT if self._short else (*faults.FAULTS, *(faults.pairs() if self.subject.thorough else ()))
-        wanted += tuple(other_services.faults(self.base, thorough=self.subject.thorough))
+        wanted += (*self._answered(), *other_services.faults(self.base, thorough=self.subject.thorough))
         targets = (self.roles or self.nodes)[: 1 if self._short else None]
         return [
             Planned(fault, target)
             for fault in usable(wanted, self.base)
-            for target in ([None] if fault.untargeted else targets)
+            for target in ([None] if fault.untargeted else targets[: 1 if fault.first_role and self.roles else None])
         ] + list(self.on_disks() if Capability.CUT_POWER in fault_plan.capabilities(self.base) else ())
+
+    @cached_property
+    def by_majority(self) -> bool:
+        """Whether any majority of three or more nodes may serve."""
+        serving = client_nodes(systems.create(self.base.system), self.nodes)
+        equals = len(serving) == len(self.nodes) >= CLUSTER_NODES and not fault_plan.roles(self.base)
+        return equals and not _is_sharded(self.base)
+
+    @property
+    def resilient(self) -> bool:
+        """Whether the locks must survive in whichever majority is left."""
+        return self.by_majority and set(self.subject.promises.survives) == set(EVERYTHING)
+
+    def _answered(self) -> list[ClusterFault]:
+        """Return the faults whose target must answer in the end or, where it cannot, those that are telling without."""
+        found = [restarts.STOP, *keep_alives.faults(self.subject)]
+        if not self.resilient:
+            return [replace(one, target_answers=False) for one in found]
+        deposed = deposed_leaders.faults(self.subject, short=self._short)
+        return [*found, restarts.ROLLING, *deposed, *failing_links.FAULTS]
 
     def on_disks(self) -> Iterator[Planned]:
         """Yield the disk cases, whether or not this machine can run them. Most need only one target."""
-        serving = client_nodes(systems.create(self.base.system), self.nodes)
-        equals = len(serving) == len(self.nodes) >= CLUSTER_NODES and not fault_plan.roles(self.base)
-        targets = self.roles or self.nodes
-        by_majority = equals and not _is_sharded(self.base)
+        targets, by_majority = self.roles or self.nodes, self.by_majority
         for fault in disk_faults.wanted(self.subject.promises, by_majority=by_majority, short=self._short):
             if fault.untargeted:
                 yield Planned(fault, None)
@@ -172,6 +200,7 @@ class Plan:
             disk_faults.ALL: lock_states.LATEST,
         }.get(fault)
         usual = [one for one in self.placements if not fault.min_s or one.state in lock_states.LASTING]
+        usual = (fault.round or Round).placements(usual, self.subject)
         return [*usual, Placement(own, inside=True)] if own is not None and own.applies(self.subject) else usual
 
     def _lock(self, fault: ClusterFault, pace: Pace | None) -> LockUnderTest:
@@ -184,7 +213,10 @@ class Plan:
         blind = LEADER not in self.roles and not _is_sharded(self.base)
         # Only a load balancer can reach a node that is cut off from its clients, and only a deployment has one.
         blind &= fault.row != faults.CLIENTS_SPLIT or self.base.deployment is not None
-        return (pace or Pace()).timing(fault, spares_leader=follows, blind=blind)
+        timing = (pace or Pace()).timing(fault, spares_leader=follows, blind=blind)
+        timing = (fault.round or Round).timing(timing, len(self.nodes))
+        # Each of the ending's two partitions may cause an election.
+        return replace(timing, restart_s=timing.restart_s + fault.target_answers * timing.recovery_s)
 
     def shared(self, planned: Planned, roles: Roles, pace: Pace | None = None, *, fresh: bool = True) -> ClusterCase:
         """Return the case with all lock states, for a cluster whose nodes now have these `roles`."""
@@ -207,7 +239,7 @@ class Plan:
         return ClusterCase(replace(case, requires=tuple(requires), essential=essential), script, roles)
 
     def must_fail_over(self, fault: ClusterFault) -> bool:
-        return fault.fails_over and not self._waiver(fault).claims
+        return fault.fails_over and not fault.optional and not self._waiver(fault).claims
 
     def _waiver(self, fault: ClusterFault) -> Waiver:
         promises = self.subject.promises
@@ -274,6 +306,7 @@ class Plan:
         if round.fault.before(round.aim):
             yield _still_lagging
         yield requirements.granted(held[0].id("own"), "the holder")
+        yield from round.requirements()
         if round.fault.fails_over:
             unreachable = round.fault.silences or round.fault.row == faults.CLIENTS_SPLIT
             yield partial(failovers.unmet, round, _is_sharded(self.base) and role == PRIMARY and unreachable)
@@ -286,7 +319,7 @@ class Plan:
 
 
 def _kind(fault: ClusterFault) -> type[Round]:
-    return Round if fault.outage is None else PowerRound
+    return (fault.round or Round) if fault.outage is None else PowerRound
 
 
 def _placement(script: ClusterScript, key: str | None) -> Placement | None:

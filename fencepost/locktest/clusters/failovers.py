@@ -16,6 +16,8 @@ from nemesis import kinds
 
 #: The shortest election that is told apart from a slow call.
 INTERRUPTED_NS = 300_000_000
+#: The kinds of fault that only accompany the loss of a node.
+_BESIDE = (kinds.CLIENT_KILL,)
 
 
 def observe(round: Round, evidence: Evidence) -> Failover | None:
@@ -23,7 +25,7 @@ def observe(round: Round, evidence: Evidence) -> Failover | None:
 
     A held lock that gets no answer is left out if the spare key is served: a quorum of votes cannot always tell.
     """
-    if (span := _span(evidence)) is None:
+    if (span := _span(round, evidence)) is None:
         return None
     start, healing = span
     served, again, settled = (evidence.calls(step) for step in (round.served, round.served_again, round.settled))
@@ -44,7 +46,7 @@ def unmet(round: Round, sharded: bool, evidence: Evidence) -> str | None:
 
     With `sharded`, the target must also have had one of the held keys.
     """
-    if (span := _span(evidence)) is None:
+    if (span := _span(round, evidence)) is None:
         return "the fault did not start"
     start, healing = span
     within = "while the fault lasted" if healing >= FOREVER else f"within {(healing - start) / NANOSECONDS:.0f} s"
@@ -75,9 +77,10 @@ def _outlasted(round: Round, evidence: Evidence, failover_s: float) -> str | Non
     return None
 
 
-def _span(evidence: Evidence) -> tuple[int, int] | None:
-    """Return when (ns) the last fault of the nodes started, and when its healing did."""
-    faults = [one for one in evidence.timeline.faults if one.kind != kinds.CLIENT_KILL]
+def _span(round: Round, evidence: Evidence) -> tuple[int, int] | None:
+    """Return when (ns) the last fault of the nodes before the round's ending started, and when its healing did."""
+    ending = min((one.index for one in evidence.calls(f"rejoined{round.suffix}")), default=math.inf)
+    faults = [one for one in evidence.timeline.faults if one.kind not in _BESIDE and one.start < ending]
     if not faults:
         return None
     healing_s = faults[-1].healing_s

@@ -5,13 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum, auto
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.cases.server_cases import CLOCK_JUMP, FAILOVER, RESTART
 from nemesis.kinds import CLOCK, DELAY, KILL, PARTITION, PAUSE
 from nemesis.partition_shapes import majority
 from nemesis.spec import FaultSpec
+
+if TYPE_CHECKING:
+    from fencepost.locktest.clusters.rounds import Round
 
 #: The rows that cluster cases add to the table of guarantees.
 ISOLATED, PAUSED, SLOW, CLIENTS_SPLIT, PAIRS = "node isolated", "node paused", "node slow", "clients split", "two nodes"
@@ -46,6 +49,24 @@ class Aim(NamedTuple):
 
     def next(self) -> Aim:
         return self._replace(node=self.others[0], others=(*self.others[1:], self.node))
+
+    def sides(self) -> Sides:
+        others = sorted(self.others, key=lambda node: node != self.leader)
+        quorum = majority(len(self.nodes))
+        partners = tuple(others[: quorum - 1])
+        return Sides(partners, tuple(others[quorum - 1 :]), partners[: len(self.nodes) - quorum])
+
+
+class Sides(NamedTuple):
+    """The other nodes, split so that two majorities in turn have as little more than the target in common as possible.
+
+    The first majority is the target with its `partners`, among them the leader. The second lacks the `dropped` ones,
+    and has the `rest` instead.
+    """
+
+    partners: tuple[str, ...]
+    rest: tuple[str, ...]
+    dropped: tuple[str, ...]
 
 
 def aim_at(node: str, nodes: Sequence[str], replicas: Sequence[str] = ()) -> Aim:
@@ -114,6 +135,12 @@ class ClusterFault:
     outage: Outage | None = None
     #: If not 0, the locks are questioned this many seconds after the target serves again, so that its backlog is done.
     aftermath_s: float = 0
+    #: Whether a majority must depend on the target in the end. See `rounds`.
+    target_answers: bool = False
+    #: Whether one case, on the most important role, suffices if the roles are known.
+    first_role: bool = False
+    #: The class of its rounds, if it needs steps or evidence of its own.
+    round: type[Round] | None = None
 
 
 def _cut(links: Iterable[tuple[str, str]]) -> list[FaultSpec]:

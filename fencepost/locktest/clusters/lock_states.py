@@ -41,6 +41,13 @@ def _renewed(key: Key) -> None:
     key.release(own, key.round.healed)
 
 
+def _checked(key: Key) -> None:
+    own = key.set_up()
+    checks = key.keep_checking(own)
+    key.release(key.compete("rival", key.rival), (checks,))
+    key.release(own, key.round.healed)
+
+
 def _granted(key: Key) -> None:
     own = key.acquire("own", key.holder, key.round.struck)
     _end(key, own, key.compete("rival", key.rival, at_s=QUEUE_S))
@@ -140,7 +147,7 @@ def _past_recovery_s(script: ClusterScript) -> float:
     return script.timing.failover_s + script.expiry_s + 2 + script.timing.restart_s
 
 
-HELD = LockState("held", "a lock is held", _held, lease_s=_past_recovery_s)
+HELD = LockState("held", "a lock is held", _held, lease_s=_past_recovery_s, outlasts=True)
 GRANTED = LockState("granted", "a lock is being granted", _granted, _can_refuse, lease_s=_past_failover_s)
 RENEWED = LockState("renewed", "a lock is renewed", _renewed, lambda lock: _expires(lock) and lock.can("renew"))
 EXPIRING = LockState("expiring", "a lock expires", _expiring, _expires)
@@ -161,9 +168,16 @@ RACED = LockState("raced", "clients ask for a free lock at the same moment", _ra
 HEALED = LockState("healed", "a lock is acquired after the fault", _healed, _can_refuse, symmetric=True)
 #: Only the power cut of all nodes has it, as its last key. A snapshot may have synced the earlier grants by chance.
 LATEST = LockState("latest", "a lock has just been granted", _latest, _can_refuse, True, _past_recovery_s)
+#: Only the case that keeps locks alive has it. Some services extend a lease whenever its holder asks about it.
+CHECKED = LockState(
+    "checked",
+    "a holder keeps asking whether it holds a lock",
+    _checked,
+    lambda lock: _expires(lock) and lock.can("held"),
+)
 
 #: The simplest first: a failure is attributed to the first state that shows it.
-STATES = (HELD, LATEST, GRANTED, RENEWED, EXPIRING, LATE, RELEASED, WAITED_FOR, GONE, HEALED, RACED, CONTENDED)
+STATES = (HELD, LATEST, GRANTED, RENEWED, CHECKED, EXPIRING, LATE, RELEASED, WAITED_FOR, GONE, HEALED, RACED, CONTENDED)
 #: The states that are still there when a long fault ends.
 LASTING = (HELD, RENEWED, CONTENDED)
 
@@ -174,7 +188,7 @@ def placements(subject: LockUnderTest, *, short: bool = False, sharded: bool = F
     Without threads each key takes three processes, and a semaphore's takes a caller per permit, so those get fewer.
     So does a `short` test.
     """
-    states = [state for state in STATES if state.applies(subject) and state not in (RACED, HEALED, LATEST)]
+    states = [state for state in STATES if state.applies(subject) and state not in (RACED, HEALED, LATEST, CHECKED)]
     threads = "thread" in subject.adapter.usages()
     if subject.promises.permits > 1 or (short and not threads):
         states = [state for state in states if state in (HELD, GRANTED)]

@@ -16,17 +16,15 @@ after its restart, and gets only one more grant in 1: more writes would cause th
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.requirements import Requirement
-from fencepost.locktest.clusters import disk_faults, faults
+from fencepost.locktest.clusters import disk_faults
 from fencepost.locktest.clusters.faults import Phase
 from fencepost.locktest.clusters.lock_states import ASK_AFTER
-from fencepost.locktest.clusters.rounds import SNAPSHOT_TURNS, Key, Lane, Placement, Round
+from fencepost.locktest.clusters.rounds import SNAPSHOT_TURNS, Key, Placement, Round
 from nemesis.kinds import KILL
-from nemesis.partition_shapes import majority
-from nemesis.spec import FOR_NS_MIN, FaultSpec
+from nemesis.spec import FaultSpec
 from nemesis.step_signals import HEALED, STARTED
 
 #: Many services decide on a timer whether to take a snapshot, and a restarted node is not contacted at once.
@@ -41,10 +39,7 @@ class PowerRound(Round):
     def write(self, placements: Sequence[Placement], delay_s: float) -> None:
         aim, script, outage = self.aim, self.script, self.fault.outage
         assert outage is not None
-        others = sorted(aim.others, key=lambda node: node != aim.leader)
-        quorum = majority(len(aim.nodes))
-        self._partners, self._rest = tuple(others[: quorum - 1]), tuple(others[quorum - 1 :])
-        self._lost_nodes = self._partners[: len(aim.nodes) - quorum]
+        self._partners, self._rest, self._lost_nodes = aim.sides()
         self.keys = [Key(self, placement, copy) for copy, placement in enumerate(placements, 1)]
         self._spare = spare = Key(self, None, 1)
         self._writer, self._own = self._lane_at(self._partners[0]), self.lane(0)
@@ -129,19 +124,3 @@ class PowerRound(Round):
     def _blocks(self) -> bool:
         """Whether a rival's acquire waits until the lock is released."""
         return self.script.subject.blocks
-
-    def _id(self, name: str) -> str:
-        return name + self.suffix
-
-    def _lane_at(self, node: str) -> Lane:
-        return self.lane(self.script.seats.index(node) - self.seat)
-
-    def _cut(self, name: str, nodes: Sequence[str], after: tuple[str, ...], until: str) -> str:
-        return self._add(name, faults.isolation(self.aim, nodes), after, until=until)
-
-    def _add(self, name: str, spec: FaultSpec, after: tuple[str, ...], at_s: float = 0, until: str = "") -> str:
-        """Add a fault, and return its id. Without `until`, it is as short as a fault can be."""
-        id, at_ns = self._id(name), round(at_s * 1000) * 10**6
-        ends, for_ns = ((until,), round(2 * self.script.recovery_s) * 10**9) if until else ((), FOR_NS_MIN)
-        self.script.faults.append(replace(spec, id=id, after=after, at_ns=at_ns, until=ends, for_ns=for_ns))
-        return id

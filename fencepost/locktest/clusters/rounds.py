@@ -6,7 +6,8 @@ A round has five stages. Each waits for the one before it, so the round adapts t
 2. The locks are brought into their states.
 3. The fault starts. It lasts until another node leads, if the service reports that, until a client of another node
    has then been served and a lease has passed, and until the steps that a state marks as `awaited` have finished.
-4. The fault is healed.
+4. The fault is healed. A damaged follower does no harm, so with `target_answers` the target is then made to lead: it
+   takes a write that only its partners share, and those are cut off. Its clients ask for the held locks.
 5. The states ask for one holder too many, and release their grants. The run's final phase follows the last round.
 
 Every limit and every long lease comes from the script's `Timing`.
@@ -19,20 +20,22 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
 from checker.bounds import CALL_S
 from cluster import systems
 from cluster.systems.base import client_nodes
-from fencepost.locktest.clusters.faults import CLIENTS_SPLIT, Aim, ClusterFault
+from fencepost.locktest.cases import requirements
+from fencepost.locktest.cases.requirements import Requirement
+from fencepost.locktest.clusters.faults import CLIENTS_SPLIT, Aim, ClusterFault, isolation
 from fencepost.locktest.clusters.pace import Timing
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.scenario import Scenario, fault_plan
 from nemesis.faults.clients import client_name
 from nemesis.kinds import CLIENT_KILL
-from nemesis.spec import FaultSpec
+from nemesis.spec import FOR_NS_MIN, FaultSpec
 from nemesis.step_signals import HEALED, REPLACED, STARTED
 from workloads.spec import ANSWER, Step
 
@@ -43,6 +46,8 @@ LAG_S = 8
 #: A lease is over this long after its nominal end, on all but the slowest servers.
 MARGIN_S = 0.7
 ROLES = 3
+#: The id of the step in which a client of the target asks for a held lock, while the majority depends on the target.
+ASK_TARGET = "at-target"
 
 
 class Lane(NamedTuple):
@@ -70,6 +75,8 @@ class LockState:
     symmetric: bool = False
     #: Returns the lease in seconds; 0 means the test's short one. Some locks have only one lease per key.
     lease_s: Callable[[ClusterScript], float] = lambda _: 0
+    #: Whether its holder keeps the lock until stage 5.
+    outlasts: bool = False
 
 
 class ClusterScript:
@@ -109,7 +116,7 @@ class ClusterScript:
         kind: type[Round] | None = None,
     ) -> Round:
         """Add a round after the previous one. Its fault starts `delay_s` seconds after the locks are set up."""
-        added = (kind or Round)(self, fault, aim, self.rounds[-1].ends() if self.rounds else ())
+        added = (kind or fault.round or Round)(self, fault, aim, self.rounds[-1].ends() if self.rounds else ())
         added.write(placements, delay_s)
         self.rounds.append(added)
         return added
@@ -132,12 +139,13 @@ class ClusterScript:
             steps=tuple(self.steps),
             wire=False,
         )
+        recoveries = sum(6 if one.fault.target_answers else 3 for one in self.rounds)
         return replace(
             self.base,
             name=name,
             workload=workload,
             nemesis=tuple(self.faults),
-            time_limit_ns=_ns(len(self.rounds) * (self.fault_s + 3 * self.recovery_s)),
+            time_limit_ns=_ns(len(self.rounds) * self.fault_s + recoveries * self.recovery_s),
             recovery_ns=max(self.base.recovery_ns, _ns(self.recovery_s)),
         )
 
@@ -180,6 +188,30 @@ class Round:
         #: The same client's next step, a lease later.
         self.settled = f"lease-passed{self.suffix}"
         self.fault_ids = [f"fault{'-b' * place}{self.suffix}" for place in range(len(fault.specs(self._aimed(ROLES))))]
+
+    @classmethod
+    def placements(cls, usual: list[Placement], subject: LockUnderTest) -> list[Placement]:
+        """Return the keys of a case, given the `usual` ones."""
+        return usual
+
+    @classmethod
+    def timing(cls, usual: Timing, nodes: int) -> Timing:
+        """Return the durations of a case on this many nodes, given the `usual` ones."""
+        return usual
+
+    def requirements(self) -> Iterator[Requirement]:
+        """Yield the requirements for the steps that only some rounds have."""
+        if not self.fault.target_answers:
+            return
+        yield requirements.granted(self._id("ahead"), f"while {self.aim.node} was needed for a majority, its client")
+        yield requirements.granted(self._id("leads"), f"while only {self.aim.node} had the latest write, its client")
+        subject = self.script.subject
+        ended = requirements.answered if subject.kept_alive else requirements.refused
+        for key in () if subject.blocks else self._held():
+            yield ended(key.id(ASK_TARGET), f"in the end, a competing client of {self.aim.node}")
+
+    def _held(self) -> list[Key]:
+        return [key for key in self.keys if key.placement is not None and key.placement.state.outlasts]
 
     def lane(self, offset: int, *, process: bool = False) -> Lane:
         """Return a new lane `offset` seats after the target's. With `process`, it is a process of its own."""
@@ -236,11 +268,12 @@ class Round:
             self.warm = (writes,)
         begin = f"begin{self.suffix}"
         # A leader that has lost its majority may step down sooner than a partition can be verified.
-        self.struck = tuple(id + STARTED for id in self.fault_ids[-1:]) or (begin,)
+        self.struck = tuple(id + STARTED for id in self._opening()) or (begin,)
         self.replaced = (self.fault_ids[-1] + REPLACED,) if self.awaits_leader else self.struck
         self.healed = (self.over, *(id + HEALED for id in (*early, *self.fault_ids)))
         healed = self.healed
         self.healed += (f"aftermath{self.suffix}",) * bool(fault.aftermath_s)
+        self.healed += (self._id("isolation") + HEALED,) * fault.target_answers
         for key in self.keys:
             assert key.placement is not None
             key.placement.state.script(key)
@@ -254,8 +287,43 @@ class Round:
         if fault.aftermath_s:
             last = spare.turns("resumed", inside, (*healed, last), retry_s=script.recovery_s)
             last = spare.turns("aftermath", inside, (last,), at_s=fault.aftermath_s)
+        if fault.target_answers:
+            last = self._depend_on_target(spare, inside, (*healed, last))
+            healed, inside = self.healed, self._lane_at(self.aim.sides().dropped[0])
         spare.turns("recovered", inside, (*healed, last), retry_s=script.recovery_s)
         self._strike(prepared, delay_s)
+
+    def _opening(self) -> list[str]:
+        """Return the id of the spec with whose start the fault is in effect, if it has any."""
+        return self.fault_ids[-1:]
+
+    def _depend_on_target(self, spare: Key, lane: Lane, after: tuple[str, ...]) -> str:
+        """Add the steps in which only the target has the latest write, and return the last. `lane` is on the target."""
+        sides, recovery_s = self.aim.sides(), self.script.recovery_s
+        rejoined = spare.turns("rejoined", lane, after, retry_s=recovery_s)
+        behind = self._cut("behind", sides.rest, (rejoined,), until=self._id("isolation"))
+        ahead = spare.turns("ahead", lane, (behind,), retry_s=recovery_s)
+        self._cut("isolation", sides.dropped, (ahead,), until=self._id("answered") + STARTED)
+        last = spare.turns("leads", lane, (behind + HEALED,), retry_s=recovery_s)
+        for key in () if self.script.subject.blocks else self._held():
+            last = key.ask(ASK_TARGET, lane, (last,))
+        return spare.turns("answered", lane, (last,))
+
+    def _id(self, name: str) -> str:
+        return name + self.suffix
+
+    def _lane_at(self, node: str) -> Lane:
+        return self.lane(self.script.seats.index(node) - self.seat)
+
+    def _cut(self, name: str, nodes: Sequence[str], after: tuple[str, ...], until: str) -> str:
+        return self._add(name, isolation(self.aim, nodes), after, until=until)
+
+    def _add(self, name: str, spec: FaultSpec, after: tuple[str, ...], at_s: float = 0, until: str = "") -> str:
+        """Add a fault, and return its id. Without `until`, it is as short as a fault can be."""
+        id = self._id(name)
+        ends, for_ns = ((until,), round(2 * self.script.recovery_s) * 10**9) if until else ((), FOR_NS_MIN)
+        self.script.faults.append(replace(spec, id=id, after=after, at_ns=_ns(at_s), until=ends, for_ns=for_ns))
+        return id
 
     def _outlast(self, spare: Key) -> str:
         """Add the steps that decide how long the fault lasts, and return the one whose start ends it."""
@@ -395,9 +463,15 @@ class Key:
             self.round.awaited.append(step)
 
     def keep_renewing(self, grant: str) -> str:
-        retry_ns = _ns(self.round.script.fault_s + self.recovery_s)
-        lane, lease, until = self._grants[grant], self._terms()[:1], (self.round.over,)
-        return self._add("renew", lane, "renew", (), value=lease, grant=grant, retry_ns=retry_ns, until=until)
+        return self._keep("renew", grant, self._terms()[:1])
+
+    def keep_checking(self, grant: str) -> str:
+        """Add a step that calls `held` until the fault ends or the lock is lost."""
+        return self._keep("lost", grant, ())
+
+    def _keep(self, do: str, grant: str, value: tuple[tuple[str, int], ...]) -> str:
+        retry_ns, until = _ns(self.round.script.fault_s + self.recovery_s), (self.round.over,)
+        return self._add(do, self._grants[grant], do, (), value=value, grant=grant, retry_ns=retry_ns, until=until)
 
     def question(self, grant: str, after: Sequence[str]) -> None:
         """Add steps in which the holder checks its grant with `held` and `renew`, if the adapter has them."""

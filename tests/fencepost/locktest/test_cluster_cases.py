@@ -49,7 +49,7 @@ def test_a_single_server_has_no_cluster():
 
 def test_a_library_on_a_shipped_server_gets_a_short_selection():
     short, thorough = (plan_of("etcd-lock", thorough=thorough).planned() for thorough in (False, True))
-    assert {one.fault for one in short if not one.fault.on_disk} <= set(faults.SHORT)
+    assert {one.fault for one in short if not (one.fault.on_disk or one.fault.target_answers)} <= set(faults.SHORT)
     assert {one.target for one in short if not one.fault.on_disk} == {"leader", None}
     assert {one.target for one in thorough} == {"leader", "follower", None}
     assert {faults.PAIRS, faults.PAUSED, faults.SLOW} <= {one.fault.row for one in thorough}

@@ -1,0 +1,100 @@
+"""The cluster faults that stop nodes as an operator does: a graceful stop, and a rolling restart.
+
+A node that gets SIGTERM runs code that a kill never reaches. It hands over its leadership, closes sessions, and saves
+state that it trusts at its next start.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from fencepost.locktest.cases import requirements
+from fencepost.locktest.cases.requirements import Evidence, Requirement
+from fencepost.locktest.clusters.faults import KILLED, ClusterFault
+from fencepost.locktest.clusters.pace import Timing
+from fencepost.locktest.clusters.rounds import MARGIN_S, Key, Round
+from nemesis import kinds
+from nemesis.spec import FaultSpec
+from nemesis.step_signals import HEALED
+
+#: The row that these faults add to the table of guarantees.
+GRACEFUL = "graceful restart"
+
+
+class StopRound(Round):
+    def requirements(self) -> Iterator[Requirement]:
+        yield _exited_in_time
+        yield from super().requirements()
+
+
+class RollingRound(Round):
+    """Takes each node away in turn, the target first. The fault has one spec for each, in the order of `Aim.nodes`.
+
+    A node stays down until another has granted a lock. The next follows once it has granted one itself.
+    """
+
+    #: Whether a lease must pass after each node's return, so that locks also expire in between.
+    lingers = False
+
+    @classmethod
+    def timing(cls, usual: Timing, nodes: int) -> Timing:
+        each_s = usual.failover_s + usual.restart_s
+        return replace(usual, patience_s=nodes * each_s, restart_s=nodes * each_s)
+
+    def requirements(self) -> Iterator[Requirement]:
+        for number, node in enumerate(self.aim.nodes, 1):
+            yield requirements.granted(self._id(f"without{number}"), f"while {node} was down, a client of another node")
+            yield requirements.granted(self._id(f"back{number}"), f"after the restart of {node}, its client")
+        yield from super().requirements()
+
+    def _opening(self) -> list[str]:
+        return self.fault_ids[:1]
+
+    def _outlast(self, spare: Key) -> str:
+        script, nodes = self.script, self.aim.nodes
+        lanes, self._returns = [self._lane_at(node) for node in nodes], list[str]()
+        for number, id in enumerate(self.fault_ids, 1):
+            own, other = lanes[number - 1], lanes[number % len(nodes)]
+            served = spare.turns(f"without{number}", other, (id,), retry_s=script.recovery_s)
+            back = spare.turns(f"back{number}", own, (served, id + HEALED), retry_s=script.recovery_s)
+            if self.lingers and number < len(nodes):
+                back = spare.turns(f"mixed{number}", own, (back,), at_s=script.expiry_s + MARGIN_S)
+            self._returns.append(back)
+        settled = spare.turns("lease-passed", lanes[0], self._returns[-1:])
+        return spare.turns("over", lanes[0], (settled, *self.awaited))
+
+    def _strike(self, after: tuple[str, ...], delay_s: float) -> None:
+        turns = zip(self.fault_ids, self.fault.specs(self.aim), self._returns, strict=True)
+        for number, (id, spec, back) in enumerate(turns, 1):
+            self._add(id.removesuffix(self.suffix), spec, after, delay_s, until=self._id(f"without{number}"))
+            after, delay_s = (back,), 0
+
+
+def _exited_in_time(evidence: Evidence) -> str | None:
+    stops = (one.evidence or "" for one in evidence.timeline.faults if one.kind == kinds.STOP)
+    return next((f"the stop was not graceful: {said}" for said in stops if "SIGKILL" in said), None)
+
+
+STOP = replace(
+    KILLED,
+    name="stop",
+    row=GRACEFUL,
+    title="{} is stopped gracefully",
+    specs=lambda aim: [FaultSpec(kinds.STOP, (aim.node,))],
+    # A container's first process ignores SIGTERM unless it has a handler.
+    optional=True,
+    target_answers=True,
+    first_role=True,
+    round=StopRound,
+)
+ROLLING = ClusterFault(
+    "rolling-restart",
+    GRACEFUL,
+    "the nodes are stopped and restarted one by one",
+    lambda aim: [FaultSpec(kinds.STOP, (node,)) for node in aim.nodes],
+    restarts=True,
+    untargeted=True,
+    target_answers=True,
+    round=RollingRound,
+)
