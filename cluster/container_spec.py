@@ -10,6 +10,9 @@ from enum import StrEnum
 #: Service names that could be mistaken for a numbered node, a client or a directory.
 _AMBIGUOUS = re.compile(r"(?i)(n|client-)\d+|\.+")
 
+#: The names of the commands that implement the faults `transfer` and `membership`.
+TRANSFER, REMOVE_MEMBER, ADD_MEMBER = "transfer", "remove-member", "add-member"
+
 
 @dataclass(frozen=True, slots=True)
 class LeaderProbe:
@@ -75,6 +78,10 @@ class Deployment:
     variables: tuple[tuple[str, str], ...] = ()
     #: The directories of a node that disk faults apply to, with `{node}` for its name; none: all its volumes.
     data: tuple[str, ...] = ()
+    #: The release that the nodes start on if the run has an `upgrade` fault, as an image reference.
+    previous: str | None = None
+    #: The operators' commands by name, which run in a node's container. See `nemesis.faults.commands`.
+    commands: tuple[tuple[str, tuple[str, ...]], ...] = ()
     #: Derived from the files when a scenario is loaded.
     tiers: tuple[Tier, ...] = field(default=(), compare=False)
 

@@ -31,6 +31,7 @@ class Form(StrEnum):
     PATTERN = "a file's name, or a pattern such as *.log"  # str
     LABEL = "the label of a request, such as SET"  # str
     CALL = "a call to the disk, such as `rename *.tmp`"  # str
+    NAME = "a name"  # str
     ORDINAL = "a position, from 1"  # int
     KINDS = "a list of faults"  # their names
 
@@ -114,6 +115,8 @@ DISK_RESTORE = "disk-restore"
 DISK_WIPE = "disk-wipe"
 TRANSFER = "transfer"
 MEMBERSHIP = "membership"
+COMMAND = "command"
+UPGRADE = "upgrade"
 STARVE = "starve"
 RANDOM = "random"
 
@@ -256,6 +259,16 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
             # Random targets must leave a majority of the original cluster, which is impossible with two nodes.
             targets=dict.fromkeys(("one", "minority", "leader", "follower"), 3),
         ),
+        COMMAND: Kind(
+            Capability.RUN_COMMANDS,
+            TargetType.NODES,
+            {
+                "name": Parameter(Form.NAME, required=True),
+                "node": Parameter(Form.NAME),
+                "outcome": Parameter(Form.CHOICE, "success", choices=("success", "any")),
+            },
+        ),
+        UPGRADE: Kind(Capability.REPLACE_IMAGES, TargetType.NODES),
         STARVE: Kind(
             Capability.STARVE_CPU,  # or memory: see `needs`
             TargetType.NODES,

@@ -40,7 +40,7 @@ RANDOM_THROUGHOUT = FaultSpec(RANDOM, every_ns=5_000 * MS, for_ns=3_000 * MS)
 #: Never drawn unless they are named.
 ONLY_WHEN_NAMED = frozenset(
     {kinds.CLOCK, kinds.DISK_RESTORE, kinds.DISK_WIPE, kinds.LOSE_REPLY, kinds.CLIENT_KILL, kinds.CLIENT_CLOCK, RANDOM}
-).union(kinds.WIRE_FAULTS, {kinds.POWER_CUT})
+).union(kinds.WIRE_FAULTS, {kinds.POWER_CUT, kinds.COMMAND, kinds.UPGRADE})
 
 #: The kinds that take a node away, with their shapes.
 OUTAGES = ((kinds.KILL, None), (kinds.PARTITION, "one"), (kinds.PAUSE, None))

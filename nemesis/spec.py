@@ -421,8 +421,9 @@ def _option_problems(
     if spec.fault == RANDOM:
         for name in spec.named_kinds:
             wanted = needed_by(name, capabilities) if name in KINDS else None
-            if name not in KINDS or name == RANDOM:
-                yield Problem("kinds", repr(name), f"some of {_listing([other for other in KINDS if other != RANDOM])}")
+            drawn = [other for other in KINDS if other not in (RANDOM, kinds.COMMAND, kinds.UPGRADE)]
+            if name not in drawn:
+                yield Problem("kinds", repr(name), f"some of {_listing(drawn)}")
             elif wanted is not None and wanted not in capabilities:
                 yield _why_unsupported("kinds", name, wanted, lacking)
 

@@ -39,6 +39,7 @@ COVERAGE_KEYS: Mapping[str, str] = {
     "disks": "disk faults that verifiably took effect",
     "files": "changes to files on disk that verifiably took effect",
     "transfers": "leadership transfers that verifiably took effect",
+    "commands": "declared commands that ran",
     "members": "membership changes that verifiably took effect",
     "clients": "client faults that verifiably took effect",
     "nodes_with_clients": "nodes on which at least one client operation completed",

@@ -32,7 +32,7 @@ Span = tuple[int, int]
 CUT_OFF, SERVER_OUT, NO_QUORUM = "holder paused or cut off", "holder's server down or isolated", "no leader or quorum"
 
 #: The faults that keep their servers from any part in a grant, without a break until they are healed.
-_UNBROKEN = ("kill", "stop", "power-cut", "pause", "partition")
+_UNBROKEN = ("kill", "stop", "upgrade", "power-cut", "pause", "partition")
 #: The outcomes that say nothing about a server, because the caller or the testbed ended the call.
 _NOT_THE_SERVERS = (Reason.STAGED, Reason.CANCELLED, Reason.ABANDONED, Reason.ENDED, Reason.STEPPED_DOWN)
 

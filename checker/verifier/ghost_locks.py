@@ -15,7 +15,7 @@ from checker.verifier.certificate_format import Promises, Proof, Rejected
 #: Faults that may make a node forget its clients, and the fault-free time (ns) that it needs to clean up after one.
 STATE_LOSING_FAULTS = (
     "kill", "stop", "crash-loop", "membership", "starve", "disk-full", "disk-error", "disk-lose-unsynced", "disk-flip",
-    "disk-truncate", "disk-restore", "disk-wipe", "restart", "power-cut",
+    "disk-truncate", "disk-restore", "disk-wipe", "restart", "power-cut", "upgrade",
 )  # fmt: skip
 CLEAN_UP_NS = 3 * 10**9
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Protocol, runtime_checkable
 
-from cluster.container_spec import Deployment
+from cluster.container_spec import REMOVE_MEMBER, TRANSFER, Deployment
 from cluster.errors import PlaceError
 from cluster.places.base import Capability, Place, PlaceFactory
 from cluster.places.ssh.host_config import Host
@@ -118,7 +118,16 @@ def capabilities(name: str, deployment: Deployment | None = None) -> frozenset[C
 
     With a `deployment`, return those that it supports on the user's own containers.
     """
-    return load(name if deployment is None or takes_servers(name) else _FOR_DEPLOYMENTS).capabilities
+    if deployment is None or takes_servers(name):
+        return load(name).capabilities
+    commands = dict(deployment.commands)
+    declared = {
+        Capability.REPLACE_IMAGES: deployment.previous is not None,
+        Capability.RUN_COMMANDS: bool(commands),
+        Capability.MOVE_LEADERSHIP: TRANSFER in commands,
+        Capability.CHANGE_MEMBERS: REMOVE_MEMBER in commands,
+    }
+    return load(_FOR_DEPLOYMENTS).capabilities.union(able for able, given in declared.items() if given)
 
 
 def unfit(name: str, system: System) -> str | None:

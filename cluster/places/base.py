@@ -62,6 +62,8 @@ class Capability(StrEnum):
     CHANGE_FILES = "change-files"  # SupportsDataAccess
     MOVE_LEADERSHIP = "move-leadership"  # implemented by the system
     CHANGE_MEMBERS = "change-members"  # SupportsDataAccess; the system implements the rest
+    RUN_COMMANDS = "run-commands"  # SupportsCommands, which also implements the two above
+    REPLACE_IMAGES = "replace-images"  # SupportsUpgrades
     HAVE_CLIENT_PROCESSES = "have-client-processes"  # provided by library clients, not by a place
     LOSE_REPLIES = "lose-replies"  # provided by client-facing proxies in real time, not by a place
     HOST_CLIENTS = "host-clients"  # HostsClients, for client processes
@@ -108,6 +110,8 @@ def lacking(capabilities: Collection[Capability], system: System) -> Mapping[Cap
     offered = features(system)
     if Capability.MOUNT_VOLUMES in capabilities or (Capability.MOUNT_DISKS in capabilities and Feature.DATA in offered):
         offered |= {Feature.DISK}
+    if Capability.RUN_COMMANDS in capabilities:
+        offered |= {Feature.TRANSFER, Feature.MEMBERS}
     return {able: need for able, need in NEEDED_FEATURES.items() if able in capabilities and need not in offered}
 
 
@@ -458,6 +462,24 @@ class Exit(NamedTuple):
 class SupportsRestartPolicies(Protocol):
     async def exit_of(self, node: str) -> Exit:
         """Describe the end of a dead node. Raises PlaceError."""
+
+
+@runtime_checkable
+class SupportsCommands(Protocol):
+    async def run_command(self, name: str, inside: str, about: str) -> tuple[int, str]:
+        """Run a declared command in the node `inside`, and return its exit code and the end of its output.
+
+        `about` is the node that its placeholders stand for. Raises PlaceError.
+        """
+
+
+@runtime_checkable
+class SupportsUpgrades(Protocol):
+    def upgrade_of(self, node: str) -> tuple[str, str] | None:
+        """Describe the release that a node has, and the one that it is due to get; None if it is due to get none."""
+
+    def upgrade_node(self, node: str) -> None:
+        """Make a dead node use the new release from its next start on."""
 
 
 @runtime_checkable

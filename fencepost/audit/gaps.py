@@ -30,6 +30,7 @@ _FAULT_NAMES = {
     "files": "damaged data files",
     "transfers": "leadership transfers",
     "members": "membership changes",
+    "commands": "operators' commands",
     "clients": "client faults",
 }
 

@@ -18,6 +18,7 @@ from fencepost.audit.report import Audit
 from fencepost.audit.result import AuditedRun, Result
 from fencepost.exits import UserError
 from fencepost.histories import certificates
+from fencepost.locktest.clusters import upgrades
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun
@@ -42,6 +43,7 @@ def run(
     seed: int,
     key: Path | None,
     only_safety: bool = False,
+    previous: str | None = None,
 ) -> Audit:
     """Run the suite and write the audit. Raises UserError, ScenarioError.
 
@@ -54,8 +56,11 @@ def run(
     subject, reference = release_artefacts.identify(artefact)
     before = [] if baseline is None else _baseline(baseline)
     # A planted bug may be an old, broken release, which the subject must not replace.
-    planned = [one if one.planted else replace(one, subject=reference) for one in suite.collect(paths, seed)]
+    collected = suite.collect(paths, seed)
+    planned = [one if one.planted else replace(one, subject=reference, previous=previous) for one in collected]
     scenarios = _scenarios(planned)
+    if previous is not None and not any(not one.fuzz and upgrades.is_tested(scenario) for one, scenario in scenarios):
+        raise UserError(f"--from: no entry would upgrade from {previous}; add a `test` of {upgrades.NEEDS}")
     planted = {one.file for one, scenario in scenarios if one.planted or scenario.mutant}
     store = out / checksums.RUNS
     try:

@@ -33,6 +33,10 @@ LOG_WIDTH = 120
 
 app = program("fencepost", "A chaos testbed and linearizability checker for distributed locks.", EPILOG, LazyGroup)
 
+FromOption = Annotated[
+    str | None,
+    typer.Option("--from", metavar="IMAGE", help="Also start the nodes on this earlier image, and upgrade them."),
+]
 ComposeOption = Annotated[
     list[Path] | None,
     typer.Option("--compose", metavar="FILE", help="The Compose file of the servers. Repeat it to merge files."),

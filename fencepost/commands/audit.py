@@ -10,7 +10,7 @@ from rich.text import Text
 from typer.core import TyperGroup
 
 from fencepost.audit import checksums, runner, verification
-from fencepost.commands.app import EPILOG, make_console
+from fencepost.commands.app import EPILOG, FromOption, make_console
 from fencepost.commands.fail_on import ANY, SAFETY
 from fencepost.commands.fail_on import parse as parse_fail_on
 from fencepost.exits import Exit, Finished, UserError
@@ -43,6 +43,7 @@ def audit_run(
     baseline: Annotated[
         Path | None, typer.Option(metavar="DIR", help="The previous release's audit, or a store of its runs.")
     ] = None,
+    previous: FromOption = None,
     jobs: Annotated[int, typer.Option("--jobs", "-j", min=1, help="Number of parallel runs.")] = 1,
     seed: Annotated[int, typer.Option(min=0, help="Seed for the suite's random choices.")] = 0,
     key: Annotated[Path | None, typer.Option("--sign", metavar="KEY", help="Sign with this SSH key.")] = None,
@@ -59,7 +60,16 @@ def audit_run(
     console = make_console(False)
     only_safety = SAFETY in parse_fail_on(fail_on, (ANY, SAFETY))
     audit = runner.run(
-        scenarios, subject, out, console, baseline=baseline, jobs=jobs, seed=seed, key=key, only_safety=only_safety
+        scenarios,
+        subject,
+        out,
+        console,
+        baseline=baseline,
+        jobs=jobs,
+        seed=seed,
+        key=key,
+        only_safety=only_safety,
+        previous=previous,
     )
     console.print(tables.summary_table(audit.summary), soft_wrap=True)
     lines = [

@@ -17,6 +17,7 @@ from fencepost.commands.adapter_options import adapter_scenario
 from fencepost.commands.app import (
     EPILOG,
     ComposeOption,
+    FromOption,
     JsonOption,
     QuietOption,
     StoreOption,
@@ -29,8 +30,10 @@ from fencepost.commands.app import (
 from fencepost.exits import Finished, UserError
 from fencepost.findings import accepted
 from fencepost.locktest import runner
+from fencepost.locktest.clusters import upgrades
 from fencepost.locktest.results import html_report, junit, markdown
 from fencepost.locktest.tolerance import Tolerance
+from fencepost.scenario import container_fields
 from fencepost.scenario.lock_test import A_BUDGET, A_LEASE, BUDGET_NS_MIN, LEASE_MS, LEASES_MS, LockTestSpec
 from fencepost.scenario.reader import override
 
@@ -59,6 +62,7 @@ def run_test(
     ] = 0,
     system: Annotated[str | None, typer.Option(metavar="NAME", help="Override the adapter's server.")] = None,
     compose: ComposeOption = None,
+    previous: FromOption = None,
     version: Annotated[
         str | None, typer.Option("--library-version", metavar="VERSION", help="Override the library's version.")
     ] = None,
@@ -122,6 +126,9 @@ def run_test(
     version = INSTALLED if installed else version or None
     spec = LockTestSpec(thorough, _lease_ms(lease), tuple(only or ()), fork=not no_fork, budget_ns=_budget_ns(budget))
     scenario = override(adapter_scenario(adapter, spec, system, compose), version=version, seed=seed)
+    scenario = container_fields.with_previous(scenario, previous)
+    if previous is not None and not upgrades.is_tested(scenario):
+        raise UserError(f"--from needs {upgrades.NEEDS}, and -k must not exclude {upgrades.CASE}")
     console = make_console(as_json, quiet=quiet, verbose=verbose)
     result, _ = runner.run(
         scenario, store, console, jobs, keep_going=keep_going, tolerance=tolerance, exit_first=exit_first

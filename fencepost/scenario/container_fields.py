@@ -16,7 +16,7 @@ from typing import Any
 import yaml
 
 from cluster import places, redaction, systems
-from cluster.container_spec import Deployment, LeaderProbe
+from cluster.container_spec import ADD_MEMBER, REMOVE_MEMBER, Deployment, LeaderProbe
 from cluster.errors import PlaceError
 from cluster.libraries.adapter_metadata import CLUSTER_FIELDS, Adapter
 from cluster.quantities import format_duration
@@ -27,9 +27,11 @@ from fencepost.scenario.credentials import Auth, CredentialError
 from fencepost.scenario.model import NODES_MAX, Scenario
 from fencepost.scenario.syntax import value_parsers, yaml_parsing
 from fencepost.scenario.syntax.yaml_document import Document, Fields, InvalidValueError, Item, ScenarioError
+from nemesis import kinds
 
 _AN_IMAGE = "an image, such as redis:7.2"
 _A_SERVICE = "a service's name, or NAME:PORT"
+_COMMON = ("port", "substitute", "variables", "data", "previous", "commands")
 _A_PROBE = "a path such as /leader, {http: PATH, match: REGEX} or {command: COMMAND, match: REGEX}"
 
 
@@ -117,7 +119,7 @@ def _compose(item: Item, folder: Path) -> Deployment:
     files = partial(compose_files, folder=folder)
     if not item.is_mapping():
         return Deployment(files(item))
-    fields = item.fields(("file", "services", "port", "substitute", "variables", "data"))
+    fields = item.fields(("file", "services", *_COMMON))
     services: tuple[str, ...] = fields.get("services", lambda names: names.each("services", _service), ())
     return Deployment(fields.need("file", files, (), "the path of a Compose file"), services, **_common(fields))
 
@@ -125,7 +127,7 @@ def _compose(item: Item, folder: Path) -> Deployment:
 def _image(item: Item) -> Deployment:
     if not item.is_mapping():
         return Deployment(image=_reference(item))
-    fields = item.fields(("name", "command", "environment", "port", "substitute", "variables", "data"))
+    fields = item.fields(("name", "command", "environment", *_COMMON))
     return Deployment(
         image=fields.need("name", _reference, "", _AN_IMAGE),
         command=fields.get("command", _command, ()),
@@ -171,13 +173,31 @@ def _pattern(item: Item) -> str:
 def _common(fields: Fields) -> dict[str, Any]:
     port = fields.get("port", lambda item: item.integer(1, 65535), None)
     variables: tuple[tuple[str, str], ...] = fields.get("variables", _variables, ())
+    commands: tuple[tuple[str, tuple[str, ...]], ...] = fields.get("commands", _commands, ())
     data: tuple[str, ...] = fields.get("data", _directories, ())
     return {
         "port": port,
         "substitute": fields.get("substitute", _reference, None),
         "variables": variables,
         "data": data,
+        "previous": fields.get("previous", _reference, None),
+        "commands": commands,
     }
+
+
+def _commands(item: Item) -> tuple[tuple[str, tuple[str, ...]], ...]:
+    if not item.is_mapping():
+        raise InvalidValueError(item.found(), "a mapping such as {compact: [lockctl, compact]}")
+    entries = ((Item(item.document, "", key), Item(item.document, "", value)) for key, value in item.node.value)
+    commands = {key.text("a command's name"): _probe_command(value) for key, value in entries}
+    for name, words in commands.items():
+        if not re.fullmatch(r"[a-z][a-z0-9-]{0,39}", name):
+            raise InvalidValueError(repr(name), "a name of lower-case letters, digits and hyphens")
+        if not words:
+            raise InvalidValueError(f"nothing for {name}", "a command")
+    if (REMOVE_MEMBER in commands) != (ADD_MEMBER in commands):
+        raise InvalidValueError(f"only one of {REMOVE_MEMBER} and {ADD_MEMBER}", "both, so that a node can return")
+    return tuple(sorted(commands.items()))
 
 
 def _directories(item: Item) -> tuple[str, ...]:
@@ -280,6 +300,13 @@ def for_scenario(scenario: Scenario) -> Deployment | None:
     return replace(scenario.deployment, substitute=scenario.subject)
 
 
+def with_previous(scenario: Scenario, image: str | None) -> Scenario:
+    """Return the scenario with `image` as the release that its containers, if it has any, are upgraded from."""
+    if image is None or scenario.deployment is None:
+        return scenario
+    return replace(scenario, deployment=replace(scenario.deployment, previous=image))
+
+
 def prepare(scenario: Scenario, say: Callable[[str], object]) -> None:
     """Build or pull the images of the scenario's deployment, if it has one. Raises PlaceError."""
     if scenario.deployment is not None:
@@ -308,8 +335,20 @@ def problems(scenario: Scenario, system: object) -> Iterator[tuple[str, str, str
             yield name, f"both this field and `{given}`", "one of them"
     if deployment.services and len(deployment.services) != scenario.nodes:
         yield "nodes", str(scenario.nodes), f"one for each of the services {', '.join(deployment.services)}"
+    remedy = "$VARIABLE, because scenarios are copied into stored runs"
     if password and password in (word.rpartition("=")[2] for word in deployment.command):
-        yield "image.command", "the literal password", "$VARIABLE, because scenarios are copied into stored runs"
+        yield "image.command", "the literal password", remedy
+    commands = dict(deployment.commands)
+    if password and password in re.split(r"[\s=:'\"]", " ".join(word for one in commands.values() for word in one)):
+        yield f"{given}.commands", "the literal password", remedy
+    for spec in scenario.nemesis if commands else ():
+        options = spec.given()
+        if spec.fault == kinds.COMMAND and "name" in options and options["name"] not in commands:
+            yield "nemesis", f"the command {options['name']!r}", f"one of {', '.join(commands)}"
+        if spec.fault == kinds.COMMAND and "node" in options and options["node"] not in scenario.node_names():
+            yield "nemesis", f"the node {options['node']!r}", f"one of {', '.join(scenario.node_names())}"
+        if spec.fault == kinds.MEMBERSHIP and options["change"] != "remove":
+            yield "nemesis", f"`change: {options['change']}` with `{given}`", "`change: remove`"
 
 
 def to_dict(scenario: Scenario) -> dict[str, Any]:
@@ -320,6 +359,7 @@ def to_dict(scenario: Scenario) -> dict[str, Any]:
     if (one := for_scenario(scenario)) is None:
         return fields
     common = _given(port=one.port, substitute=one.substitute, variables=dict(one.variables), data=list(one.data))
+    common |= _given(previous=one.previous, commands={name: list(words) for name, words in one.commands})
     if one.leader is not None:
         fields["leader"] = _given(**asdict(one.leader) | {"command": list(one.leader.command)})
     if one.image is None:

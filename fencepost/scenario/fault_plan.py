@@ -15,6 +15,19 @@ from nemesis import kinds, random_faults, schedule
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec, Lacking, Unavailable
 
+_DECLARE = "under `commands` of `compose` or `image` (`fencepost docs clusters`)"
+#: The capabilities that the user's containers have only with a declaration.
+_UNDECLARED = {
+    Capability.REPLACE_IMAGES: Unavailable(
+        "which needs an earlier release", "`previous: IMAGE` in `compose` or `image`"
+    ),
+    Capability.RUN_COMMANDS: Unavailable("but no command is declared", f"the command {_DECLARE}"),
+    Capability.MOVE_LEADERSHIP: Unavailable("but no command for it is declared", f"`transfer` {_DECLARE}"),
+    Capability.CHANGE_MEMBERS: Unavailable(
+        "but no commands for it are declared", f"`remove-member` and `add-member` {_DECLARE}"
+    ),
+}
+
 
 def capabilities(scenario: Scenario) -> frozenset[Capability]:
     """Return the fault capabilities of the scenario's place with its system. Raises UnknownNameError."""
@@ -44,6 +57,10 @@ def lacking_features(scenario: Scenario) -> Lacking:
         remedy = "another fault, or a service that a system module starts (`fencepost docs systems`)"
         ruled_out = Unavailable("which is not available with `compose` or `image`", remedy)
         found |= dict.fromkeys(set(Capability) - offered, ruled_out)
+        found |= {able: lack for able, lack in _UNDECLARED.items() if able not in offered}
+    else:
+        only = Unavailable("which needs your own containers", "`compose` or `image` (`fencepost docs clusters`)")
+        found |= dict.fromkeys({Capability.RUN_COMMANDS, Capability.REPLACE_IMAGES} - offered, only)
     if scenario.place in ("local", "docker") and Capability.CUT_POWER not in offered:
         from cluster.places import fuse_mount  # it needs Linux
 

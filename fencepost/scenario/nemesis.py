@@ -141,6 +141,7 @@ _FORMS: Mapping[Form, Callable[[Item], Value]] = MappingProxyType(
         Form.PATTERN: value_parsers.text("a file's name, or a pattern such as *.log"),
         Form.LABEL: value_parsers.text(Form.LABEL),
         Form.CALL: value_parsers.text(Form.CALL),
+        Form.NAME: value_parsers.text(Form.NAME),
         Form.ORDINAL: lambda item: item.integer(1, COUNT_MAX),
         Form.KINDS: lambda item: item.each("faults", one_of(tuple(KINDS))),
     }

@@ -73,6 +73,8 @@ class SuiteEntry:
     planted: bool = False
     #: An audit's `--subject`.
     subject: str | None = None
+    #: An audit's `--from`.
+    previous: str | None = None
     #: The adapter and settings of a `test:` entry, whose `file` is the suite's.
     test: tuple[str, LockTestSpec] | None = None
     server_version: str | None = None
@@ -109,7 +111,7 @@ class SuiteEntry:
         if self.budget_ns is not None and (test := scenario.test) is not None:
             budget_ns = min(self.budget_ns, test.budget_ns or self.budget_ns)
             scenario = replace(scenario, test=replace(test, budget_ns=budget_ns, first=self.first))
-        return release_artefacts.substituted(scenario, self.subject)
+        return release_artefacts.substituted(container_fields.with_previous(scenario, self.previous), self.subject)
 
     def overrides(self) -> dict[str, str]:
         """Describe the overrides, except the seed, by name."""

@@ -11,7 +11,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from checker.run_warnings import ALREADY_LEADS
-from cluster.places.base import Place, ProcessState
+from cluster import container_spec
+from cluster.places.base import Place, ProcessState, SupportsCommands
 from cluster.plurals import counted
 from cluster.systems.base import MovesLeadership
 from nemesis.faults.task_registry import BackgroundTasks, sleep_random
@@ -87,10 +88,8 @@ class Transfers:
         deadline, ask_at, last_answer = clock() + MOVE_BUDGET_S, clock(), "nothing"
         while clock() < deadline:
             if clock() >= ask_at:
-                outcome = await _system(self._place).move_leadership(
-                    self._place.address(before.node), to, ASK_TIMEOUT_S
-                )
-                last_answer, ask_at = outcome.error or outcome.type, clock() + ASK_AGAIN_S
+                last_answer = await self._ask(before.node, to)
+                ask_at = clock() + ASK_AGAIN_S
             for status in await ask_all(self._place, self._nodes):
                 if status.leads and status.term > before.term and status.id != before.node:
                     return Leader(status.id, status.term)
@@ -98,6 +97,14 @@ class Transfers:
         raise Skipped(
             f"{before.node} still led after {MOVE_BUDGET_S:g} s; its answer to the transfer was {last_answer}"
         )
+
+    async def _ask(self, leader: str, to: str) -> str:
+        """Ask the leader to hand over, and return its answer."""
+        if isinstance(self._place, SupportsCommands):
+            code, output = await self._place.run_command(container_spec.TRANSFER, leader, to)
+            return f"the exit code {code}" + f" ({output})" * bool(output)
+        outcome = await _system(self._place).move_leadership(self._place.address(leader), to, ASK_TIMEOUT_S)
+        return outcome.error or outcome.type
 
     async def _repeat(self, fault: Fault) -> None:
         draws = random.Random(f"{fault.id}/{fault.explicit}")

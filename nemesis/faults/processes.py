@@ -1,4 +1,4 @@
-"""Process faults: kill, stop, crash loop and pause.
+"""Process faults: kill, stop, upgrade, crash loop and pause.
 
 At most one fault holds a node's process at a time. A kill takes over a paused process, and healing the pause then
 leaves that node alone. Any other fault skips a node that is held or has crashed, where it would have no effect. Healing
@@ -14,14 +14,14 @@ from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 
 from cluster.concurrency import all_of
-from cluster.places.base import Place, ProcessState
+from cluster.places.base import Place, ProcessState, SupportsUpgrades
 from cluster.plurals import counted
 from cluster.systems.base import NodeUnreachable
 from cluster.systems.server import answers_probes
 from nemesis import other_services, step_signals
 from nemesis.faults.task_registry import BackgroundTasks, sleep_random
 from nemesis.injector import Fault, Skipped
-from nemesis.kinds import CRASH_LOOP, KILL, PAUSE, STOP
+from nemesis.kinds import CRASH_LOOP, KILL, PAUSE, STOP, UPGRADE
 from nemesis.schedule import PlannedFault
 from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, nodes_in_role
 
@@ -171,6 +171,30 @@ class Stops(ProcessFaults):
 
     async def _heal_node(self, node: str) -> None:
         await self._place.start_node(node)
+
+
+class Upgrades(Stops):
+    """Stops nodes that run the previous release. Healing starts them on the new one, with their volumes."""
+
+    kind = UPGRADE
+
+    async def prepare(self, planned: PlannedFault) -> Fault:
+        assert isinstance(self._place, SupportsUpgrades), "this place does not support the fault"
+        due = [node for node in self._nodes if self._place.upgrade_of(node) is not None]
+        if planned.spec.target == "one" and due:
+            planned = replace(planned, spec=replace(planned.spec, target=(planned.draws().choice(due),)))
+        fault = await super().prepare(planned)
+        if not (targets := tuple(node for node in fault.targets if node in due)):
+            raise Skipped(f"{', '.join(fault.targets)} does not run the previous release")
+        return replace(fault, targets=targets, explicit=replace(fault.explicit, target=targets))
+
+    async def apply(self, fault: Fault) -> str:
+        assert isinstance(self._place, SupportsUpgrades)
+        stopped, releases = await super().apply(fault), self._place.upgrade_of(fault.targets[0])
+        assert releases is not None
+        for node in fault.targets:
+            self._place.upgrade_node(node)
+        return f"{stopped}; {releases[0]} is replaced with {releases[1]}"
 
 
 class CrashLoops(Kills):

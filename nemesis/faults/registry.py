@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from cluster.places.base import Place
+from cluster.places.base import Place, SupportsCommands
 from nemesis import kinds
 from nemesis.faults.clients import ClientPartitions
 from nemesis.faults.clocks import ClockBound, Clocks
+from nemesis.faults.commands import CommandedMembership, Commands
 from nemesis.faults.cut_tracker import CutLinks
 from nemesis.faults.disks import MODES, Disks
 from nemesis.faults.file_corruption import BitFlips, Files, Rollbacks, Wipes
@@ -15,7 +16,7 @@ from nemesis.faults.link_shaping import ActiveShaping, Resets, ShapedLinks
 from nemesis.faults.membership import MembershipChanges
 from nemesis.faults.partition import FlappingPartitions, Partitions
 from nemesis.faults.power_cuts import PowerCuts
-from nemesis.faults.processes import CrashLoops, Kills, Pauses, ProcessOwners, Stops
+from nemesis.faults.processes import CrashLoops, Kills, Pauses, ProcessOwners, Stops, Upgrades
 from nemesis.faults.starvation import ResourceStarvation
 from nemesis.injector import FaultInjector
 
@@ -55,5 +56,7 @@ def built_in(place: Place, clock_bound: ClockBound) -> list[FaultInjector]:
         Wipes(place, nodes, holds),
         Transfers(place, nodes),
         ResourceStarvation(place, nodes, holds),
-        MembershipChanges(place, nodes, holds),
+        (CommandedMembership if isinstance(place, SupportsCommands) else MembershipChanges)(place, nodes, holds),
+        Commands(place, nodes, holds),
+        Upgrades(place, nodes, holds),
     ]

@@ -110,6 +110,7 @@ def test_every_named_thing_is_valid_somewhere() -> None:
 GIVEN: dict[str, tuple[tuple[str, Value], ...]] = {
     "client-clock": (("jump", 5 * SECOND),),
     "clock": (("jump", SECOND),),
+    "command": (("name", "compact"),),
     "delay": (("delay", (5, 10)),),
     "disk-restore": (("age", (500, 500)),),
     "starve": (("cpu", 0.1),),

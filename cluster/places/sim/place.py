@@ -85,6 +85,8 @@ class SimPlace:
         Capability.MOUNT_DISKS,
         Capability.MOUNT_VOLUMES,
         Capability.CUT_POWER,
+        Capability.RUN_COMMANDS,
+        Capability.REPLACE_IMAGES,
     }
     new_loop = VirtualLoop
 

@@ -106,6 +106,8 @@ class SshPlace(LinkDelegation):
     capabilities = frozenset(Capability) - {
         Capability.MOUNT_VOLUMES,
         Capability.CUT_POWER,
+        Capability.RUN_COMMANDS,
+        Capability.REPLACE_IMAGES,
         *([] if fuse_mount.installed() else [Capability.MOUNT_DISKS]),
     }
 

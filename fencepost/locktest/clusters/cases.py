@@ -26,8 +26,10 @@ from fencepost.locktest.clusters import (
     faults,
     keep_alives,
     lock_states,
+    operator_commands,
     other_services,
     restarts,
+    upgrades,
 )
 from fencepost.locktest.clusters.faults import Aim, ClusterFault
 from fencepost.locktest.clusters.pace import Failover, Pace, Timing
@@ -122,8 +124,9 @@ class Plan:
         #: The roles that faults are aimed at, the most important first. If there are none, each node gets its turn.
         self.roles = tuple(fault_plan.roles(base)) or ((LEADER, FOLLOWER) if fault_plan.has_leader(base) else ())
         self.placements = lock_states.placements(subject, short=self._short, sharded=_is_sharded(base))
+        self._in_commands = [disk_faults.in_command(name) for name in operator_commands.others(base)]
         #: The faults whose disk calls get cases of their own.
-        self.recording = () if self._short else (disk_faults.CATCH_UP, disk_faults.ONE)
+        self.recording = () if self._short else (disk_faults.CATCH_UP, disk_faults.ONE, *self._in_commands)
 
     @cached_property
     def no_disks(self) -> str | None:
@@ -161,15 +164,17 @@ class Plan:
     def _answered(self) -> list[ClusterFault]:
         """Return the faults whose target must answer in the end or, where it cannot, those that are telling without."""
         found = [restarts.STOP, *keep_alives.faults(self.subject)]
+        found += [upgrades.UPGRADE, *operator_commands.faults(self.base)]
         if not self.resilient:
             return [replace(one, target_answers=False) for one in found]
         deposed = deposed_leaders.faults(self.subject, short=self._short)
-        return [*found, restarts.ROLLING, *deposed, *failing_links.FAULTS]
+        return [*found, restarts.ROLLING, *deposed, *operator_commands.interrupted(self.base), *failing_links.FAULTS]
 
     def on_disks(self) -> Iterator[Planned]:
         """Yield the disk cases, whether or not this machine can run them. Most need only one target."""
         targets, by_majority = self.roles or self.nodes, self.by_majority
-        for fault in disk_faults.wanted(self.subject.promises, by_majority=by_majority, short=self._short):
+        wanted = disk_faults.wanted(self.subject.promises, by_majority=by_majority, short=self._short)
+        for fault in (*wanted, *(self._in_commands if disk_faults.ONE in wanted else ())):
             if fault.untargeted:
                 yield Planned(fault, None)
             elif fault is disk_faults.STALL:
@@ -247,7 +252,8 @@ class Plan:
             return WALL_CLOCK
         if fault.row == disk_faults.POWER_FAILURE and promises.fsync == "deferred":
             return disk_faults.DEFERRED
-        return STATE_LOSS.unless(not fault.deposes or not {"failover", "minority"}.isdisjoint(promises.survives))
+        moves_leader = fault.deposes or fault.upgrades or fault.name == kinds.TRANSFER
+        return STATE_LOSS.unless(not moves_leader or not {"failover", "minority"}.isdisjoint(promises.survives))
 
     def _case(self, fault: ClusterFault, title: str, script: ClusterScript, scenario: Scenario) -> Case:
         cause_of = partial(_cause, fault, script)

@@ -22,7 +22,7 @@ from fencepost.locktest.cases.case_scenario import EVERY_CLAIM, Waiver
 from fencepost.locktest.clusters.faults import Aim, ClusterFault, Outage, Phase
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.scenario import Scenario, container_fields, fault_plan
-from nemesis.kinds import DISK_STALL, PARTITION, POWER_CUT, Value
+from nemesis.kinds import COMMAND, DISK_STALL, PARTITION, POWER_CUT, Value
 from nemesis.spec import FaultSpec
 
 #: The rows that these faults add to the table of guarantees.
@@ -103,6 +103,16 @@ STALL = ClusterFault(
 )
 
 
+def in_command(name: str) -> ClusterFault:
+    """Return the fault that records the disk calls of a declared command."""
+    return replace(
+        ONE,
+        name=f"power-command-{name}",
+        title=f"{{}} loses power after the command {name}, and the majority then depends on it",
+        outage=Outage(Phase.SERVING, command=name),
+    )
+
+
 def wanted(promises: Promises, *, by_majority: bool, short: bool) -> list[ClusterFault]:
     """Return the faults for a lock. `by_majority` is whether any majority of its three or more nodes may serve."""
     if "restart" not in promises.survives:
@@ -146,9 +156,10 @@ def recorded(timeline: Timeline) -> tuple[dict[str, int], int]:
     """Return the calls that the target of a case's power cut made, and the milliseconds to wait for one of them."""
     cut = next(one for one in timeline.logged if one.kind == POWER_CUT)
     (calls,) = timeline.details[cut.id]["calls"].values()
-    # The phase began when the latest fault before the cut started or, if it has ended, when it did.
+    # The phase began with its command, or when the latest fault before the cut started or ended.
     edges = (edge for one in timeline.logged for edge in (one.start_ns, one.end_ns or 0) if edge < cut.start_ns)
-    return calls, 1000 * min(60, math.ceil(3 + 2 * (cut.start_ns - max(edges, default=0)) / NANOSECONDS))
+    began_ns = next((one.start_ns for one in timeline.logged if one.kind == COMMAND), max(edges, default=0))
+    return calls, 1000 * min(60, math.ceil(3 + 2 * (cut.start_ns - began_ns) / NANOSECONDS))
 
 
 def chosen(calls: Mapping[str, int], covered: Collection[str], *, thorough: bool) -> list[str]:
@@ -170,6 +181,7 @@ def cuts_before(
     """Yield the variants of a recording fault that strike at a call, which it has seen `count` times."""
     assert parent.outage is not None
     doing = "catching up" if parent.outage.phase is Phase.CATCHING_UP else "serving"
+    doing = doing if parent.outage.command is None else f"running the command {parent.outage.command}"
     variants = [(nth, False) for nth in range(1, min(count, OCCURRENCES_MAX) + 1)] + [(1, True)]
     for nth, fails in variants if thorough else variants[:1]:
         quoted = f"`{call}`".replace("{", "{{").replace("}", "}}") + f" (number {nth})" * (nth > 1)

@@ -58,7 +58,9 @@ class DiskFollowUps:
         spec, found = self._plan.subject.spec, list[Planned]()
         for planned in sorted(self._recordings, key=lambda one: one.fault is not disk_faults.CATCH_UP):
             calls, within_ms = self._recordings.pop(planned)
-            chosen = disk_faults.chosen(calls, self._covered, thorough=spec.thorough)
+            # A command uses the usual files in ways of its own.
+            covered = set[str]() if planned.fault.outage and planned.fault.outage.command else self._covered
+            chosen = disk_faults.chosen(calls, covered, thorough=spec.thorough)
             cases = [
                 case
                 for call in chosen
@@ -72,7 +74,7 @@ class DiskFollowUps:
                 untried = f"{counted(extra, 'kind')} of disk call in {planned.name}"
                 self._note(f"the power was not cut before {untried}; --thorough tries them all")
                 del cases[most:]
-            self._covered.update(str(case.fault.outage.call) for case in cases if case.fault.outage)
+            covered.update(str(case.fault.outage.call) for case in cases if case.fault.outage)
             found += {case.name: case for case in cases}.values()
         return found
 

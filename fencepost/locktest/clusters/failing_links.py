@@ -39,20 +39,23 @@ class BusyRound(Round):
         yield from super().requirements()
 
     def _outlast(self, spare: Key) -> str:
+        self._keep_busy()
+        return super()._outlast(spare)
+
+    def _keep_busy(self) -> None:
         busy, script = Key(self, None, 1), self.script
         # Some libraries raise if the lease has ended, however often the release is retried.
         retry_s = script.expiry_s if script.subject.promises.lease == "ends" else script.fault_s + script.recovery_s
-        until = tuple(id + HEALED for id in self.fault_ids)
+        until = tuple(id + HEALED for id in self.fault_ids[-1:])
         busy.turns("busy", self.lane(0), self.warm, TURNS_MAX, retry_s=retry_s, until=until)
-        return super()._outlast(spare)
 
 
 def _met_writes(step: str, evidence: Evidence) -> str | None:
-    """Require that the step was granted locks, and was still calling when the links had begun to fail."""
+    """Require that the step was granted locks, and was still calling when the fault had begun."""
     start = min((one.start for one in evidence.timeline.faults), default=OPEN)
     calls = evidence.calls(step)
     met = any(one.outcome == "ok" for one in calls) and any(one.end > start for one in calls)
-    return None if met else "no client was writing while the links failed"
+    return None if met else "no client was writing during the fault"
 
 
 RESET = ClusterFault(

@@ -17,7 +17,7 @@ from nemesis import kinds
 #: The shortest election that is told apart from a slow call.
 INTERRUPTED_NS = 300_000_000
 #: The kinds of fault that only accompany the loss of a node.
-_BESIDE = (kinds.CLIENT_KILL,)
+_BESIDE = (kinds.CLIENT_KILL, kinds.COMMAND)
 
 
 def observe(round: Round, evidence: Evidence) -> Failover | None:

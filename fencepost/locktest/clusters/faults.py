@@ -89,6 +89,7 @@ class Outage:
     """A power cut of the target, or of a `majority` with it, in one of its phases. See `power_rounds`.
 
     With a `call`, it comes just before the `nth` such disk call, or after that call `fails`, if it occurs `within_ms`.
+    With a `command`, it comes during or after that command.
     """
 
     phase: Phase
@@ -97,6 +98,7 @@ class Outage:
     nth: int = 1
     fails: bool = False
     within_ms: int = 0
+    command: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,6 +141,8 @@ class ClusterFault:
     target_answers: bool = False
     #: Whether one case, on the most important role, suffices if the roles are known.
     first_role: bool = False
+    #: Whether it needs a cluster of its own, which starts on the previous release.
+    upgrades: bool = False
     #: The class of its rounds, if it needs steps or evidence of its own.
     round: type[Round] | None = None
 

@@ -137,6 +137,10 @@ def _expires(subject: LockUnderTest) -> bool:
     return _can_refuse(subject) and subject.promises.lease == "ends"
 
 
+def _can_check(subject: LockUnderTest) -> bool:
+    return _can_refuse(subject) and subject.promises.lease != "never" and subject.can("held")
+
+
 def _past_failover_s(script: ClusterScript) -> float:
     """Return a lease that just outlasts a failover. The run must wait for a lost grant's lease to end."""
     return script.timing.failover_s
@@ -168,12 +172,12 @@ RACED = LockState("raced", "clients ask for a free lock at the same moment", _ra
 HEALED = LockState("healed", "a lock is acquired after the fault", _healed, _can_refuse, symmetric=True)
 #: Only the power cut of all nodes has it, as its last key. A snapshot may have synced the earlier grants by chance.
 LATEST = LockState("latest", "a lock has just been granted", _latest, _can_refuse, True, _past_recovery_s)
-#: Only the case that keeps locks alive has it. Some services extend a lease whenever its holder asks about it.
+#: Only the case that keeps locks alive has it. A call may extend a lease, or take the place of a heartbeat.
 CHECKED = LockState(
     "checked",
     "a holder keeps asking whether it holds a lock",
     _checked,
-    lambda lock: _expires(lock) and lock.can("held"),
+    _can_check,
 )
 
 #: The simplest first: a failure is attributed to the first state that shows it.

@@ -19,7 +19,7 @@ from collections.abc import Iterator, Sequence
 
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.requirements import Requirement
-from fencepost.locktest.clusters import disk_faults
+from fencepost.locktest.clusters import disk_faults, operator_commands
 from fencepost.locktest.clusters.faults import Phase
 from fencepost.locktest.clusters.lock_states import ASK_AFTER
 from fencepost.locktest.clusters.rounds import SNAPSHOT_TURNS, Key, Placement, Round
@@ -75,7 +75,9 @@ class PowerRound(Round):
         assert outage is not None
         lag = () if outage.majority else (self._cut("lag", self._rest, self.warm, until=self._isolation),)
         victims = (self.aim.node, *self._rest) if outage.majority else (self.aim.node,)
-        if outage.call is None:
+        if outage.command is not None:
+            ready = self._command(outage.command, self._hold(self.keys, (self._write("writes", lag),)))
+        elif outage.call is None:
             writes = self._write("writes", self._hold(early, lag or self.warm))
             ready = self._hold(late, (writes,), at_s=SETTLE_S) or (writes,)
         else:
@@ -84,6 +86,16 @@ class PowerRound(Round):
         self._add("power", disk_faults.power_spec(victims, outage), ready, until=self._isolation)
         self._cut("isolation", self._lost_nodes, (power,), until=self.over)
         return tuple(id + HEALED for id in (power, *lag))
+
+    def _command(self, name: str, after: tuple[str, ...]) -> tuple[str, ...]:
+        """Add a command and the writes beside it, and return the signals that the power cut waits for."""
+        assert self.fault.outage is not None
+        power, watched = self._id("power"), self.fault.outage.call is not None
+        # The cut may end the command.
+        spec = operator_commands.spec(name, self.aim.node, outcome="any" if watched else "success")
+        command = self._add("command", spec, (power + STARTED,) if watched else after)
+        self._write("more-writes", (command + STARTED,), TURNS_MAX, until=(power,))
+        return after if watched else (command,)
 
     def _catch_up(self) -> tuple[str, ...]:
         """Do the same for a target that has to catch up."""

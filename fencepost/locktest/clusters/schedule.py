@@ -104,6 +104,8 @@ class _Lane:
     skewed: bool = False
     #: Whether its nodes have faulty disks, which are slower. They get them for the first case that needs them.
     on_disk: bool = False
+    #: Whether its nodes start on the previous release, which they do for one case.
+    upgrades: bool = False
     #: When its current work is expected to end.
     busy_until_s: float = 0
 
@@ -270,8 +272,9 @@ class _Schedule:
         fault, pace = planned.fault, self._pace
         if (lane.skewed and not fault.shifts_clock) or (lane.used and fault is faults.NONE):
             await lane.discard()
-        if fault.on_disk and not lane.on_disk:
+        if (fault.on_disk and not lane.on_disk) or fault.upgrades or lane.upgrades:
             await lane.discard()
+        lane.upgrades = fault.upgrades
         lane.on_disk = fault.on_disk or (lane.on_disk and lane.cluster is not None)
         lane.busy_until_s = time.monotonic() + self._seconds(planned) + pace.boot_s * (lane.cluster is None)
         cluster = lane.cluster or await self._start(lane)
@@ -301,7 +304,8 @@ class _Schedule:
         folder.path.mkdir(parents=True)
         began, base, lane.booting = time.monotonic(), self._plan.base, True
         cluster = await lane.stack.enter_async_context(worker.started(base, folder.log, self._capacity.measured))
-        cases = (case for one, case in self._selected.items() if lane.on_disk or not one.fault.on_disk)
+        fitting = (one for one in self._selected if one.fault.upgrades == lane.upgrades)
+        cases = (self._selected[one] for one in fitting if lane.on_disk or not one.fault.on_disk)
         every_fault = tuple(spec for case in cases for spec in case.scenario.nemesis)
         with self._others.booting():
             await cluster.start(replace(base, nemesis=every_fault), folder, self._plan.subject.forks)

@@ -30,7 +30,7 @@ from fencepost.runs.phases import Run
 from fencepost.scenario import Scenario, fault_plan, load
 from nemesis.fault_ledger import unfinished
 from nemesis.faults.clients import ClientPauses
-from nemesis.kinds import KINDS, RANDOM, needs
+from nemesis.kinds import COMMAND, KINDS, RANDOM, UPGRADE, needs
 from nemesis.spec import FaultSpec
 from nemesis.targets import find_leader
 from tests.docker_engine import engine
@@ -121,6 +121,7 @@ def test_no_kind_and_no_place_is_left_out() -> None:
         "local", library=True
     )  # tried with its clients, in `test_server_scenarios`
     kinds = {name for name, kind in KINDS.items() if kind.needs not in by_testbed} - {RANDOM}
+    kinds -= {COMMAND, UPGRADE}  # only for the user's own containers, in `test_upgrades_and_commands`
     assert {kind(line) for line in ALONE} == kinds
     assert {kind(line) for group in TOGETHER.values() for line in group.faults} == kinds
     assert set(PLACES) == set(places.names()) - {"sim", "existing"}

@@ -204,6 +204,7 @@ VALUES: dict[Form, st.SearchStrategy[Value]] = {
     Form.PORT: st.just("main"),
     Form.LABEL: st.sampled_from(["SET", "POST /v3/kv/txn"]),
     Form.CALL: st.sampled_from(["sync", "rename *.tmp"]),
+    Form.NAME: st.just("compact"),
     Form.ORDINAL: st.integers(1, 9),
     Form.PATTERN: st.sampled_from(["*", "log", "snap/*"]),
     Form.CLOCK: st.sampled_from(["lease", "wall"]),

@@ -53,7 +53,7 @@ def test_a_mistake_is_named_with_line_field_and_remedy(path: Path) -> None:
         .replace("{mutants}", ", ".join(mutants.names()))
         .replace("{fault_fields}", ", ".join(FAULT_FIELDS + FAULT_OPTIONS))
         .replace("{faults}", ", ".join(KINDS))
-        .replace("{drawn}", ", ".join(kind for kind in KINDS if kind != "random"))
+        .replace("{drawn}", ", ".join(kind for kind in KINDS if kind not in ("random", "command", "upgrade")))
         for line in path.read_text(encoding="utf-8").splitlines()
         if line.startswith("#! ")
     ]

@@ -29,6 +29,7 @@ from cluster.places.docker.compose import (
     project,
     sockets,
     tiers,
+    upgrades,
 )
 from cluster.places.docker.compose.compose_cli import Document
 from cluster.places.docker.compose.dead_names import DeadNames
@@ -44,6 +45,8 @@ from cluster.systems.base import Address, NodeStatus, NodeUnreachable, System
 from cluster.systems.server import ask
 
 _SERVICE_LABEL = "com.docker.compose.service"
+#: How much of the end of a command's output is recorded.
+OUTPUT_CHARACTERS_MAX = 300
 
 
 class ComposePlace(ContainerPlace[ContainerNode]):
@@ -58,6 +61,10 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         self._project = project.load(deployment, nodes)
         self._masked = masking.masked(self._project)
         self._disks = NodeDisks(self._folder, deployment.data)
+        self._commands = dict(deployment.commands)
+        self._upgrades: upgrades.Upgrades | None = None
+        #: The container with the new release, for each node that has yet to get it.
+        self._successors: dict[str, ContainerNode] = {}
         self._subjects: list[Subject] = []
         self._healthy: set[str] = set()
         self._status_addresses: dict[str, Address] = {}
@@ -77,6 +84,8 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         self.tiers = tuple(tier for tier in found if tier.takes_faults)
         self._services |= {name: name for tier in self.tiers for name in tier.services}
         with contextlib.closing(engine.connect()) as client, engine.explained("an image could not be inspected"):
+            if deployment.previous is not None:
+                self._upgrades = upgrades.Upgrades(client, self._project, self._node_services, deployment.previous)
             for node in nodes:
                 service = self._project["services"][name := self._services[node]]
                 image = client.images.get(images.reference(service))
@@ -99,6 +108,8 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         loaded = project.load(deployment)
         with contextlib.closing(engine.connect()) as client:
             images.ensure(client, loaded, say)
+            if deployment.previous is not None:
+                node_image.pull_if_missing(client, deployment.previous, say)
         if system is None:
             return
         entries = project.node_services(loaded, deployment.services, system.name)
@@ -143,6 +154,8 @@ class ComposePlace(ContainerPlace[ContainerNode]):
             await self._disks.attach(
                 containers.engine, derived, dict(zip(self.nodes, self._node_services, strict=True))
             )
+        upgrading = self._upgrades if Capability.REPLACE_IMAGES in self._equipment else None
+        successors = {} if upgrading is None else upgrading.start_on_previous(derived)
         # Compose 1 would wait for dependencies that it has not started.
         independent = {name: service | {"depends_on": {}} for name, service in derived["services"].items()}
         await self._up(derived | {"services": independent}, "--no-start")
@@ -154,6 +167,35 @@ class ComposePlace(ContainerPlace[ContainerNode]):
             hooks = await containers.engine.call("a hook's output could not be read", self._hook_output, containers)
             accounts = await all_of(one.account() for one in created)
             raise PlaceError("\n".join([str(problem), *hooks, *accounts])) from None
+        if successors:
+            await self._up(derived | {"services": independent | successors}, "--no-start")
+            await self._adopt_successors(containers, copies)
+
+    async def _adopt_successors(self, containers: Containers, copies: Sequence[mounts.Copy]) -> None:
+        call = containers.engine.call
+        (found,) = await call("the containers", engine.resources, containers.engine.client, self.run)
+        by_service = {one.attrs["Labels"].get(_SERVICE_LABEL): one for one in found.containers}
+        for node, service in zip(self.nodes, self._node_services, strict=True):
+            if (container := by_service.get(upgrades.successor(service))) is not None:
+                # A copied directory is a volume, which the two containers share.
+                for copy in (copy for copy in copies if copy.service == service and not copy.source.is_dir()):
+                    await call(f"{copy.source} could not be copied", mounts.copy_into, containers, container, copy)
+                name = node if node == service else f"{node} ({service})"
+                self._successors[node] = ContainerNode(containers, name, self._home(node), container)
+
+    def upgrade_of(self, node: str) -> tuple[str, str] | None:
+        if self._upgrades is None or node not in self._successors:
+            return None
+        return self._upgrades.releases
+
+    def upgrade_node(self, node: str) -> None:
+        self._nodes[node] = self._successors.pop(node)
+
+    async def run_command(self, name: str, inside: str, about: str) -> tuple[int, str]:
+        number = str(self.nodes.index(about) + 1)
+        words = [word.replace("{node}", about).replace("{number}", number) for word in self._commands[name]]
+        code, output = await self._node(inside).execute(words)
+        return code, " ".join(redact(output.decode(errors="replace")).split())[-OUTPUT_CHARACTERS_MAX:]
 
     def _hook_output(self, containers: Containers) -> list[str]:
         logs = (one.logs() for one in engine.hook_containers(containers.engine.client, self.run))
