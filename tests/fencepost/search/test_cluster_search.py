@@ -5,9 +5,11 @@ import functools
 import pytest
 import yaml
 
+from cluster.places.base import Capability
 from cluster.places.docker.compose import project as compose_project
 from fencepost.ci import workflow
 from fencepost.locktest import seeded_runs
+from fencepost.locktest.clusters import disk_faults
 from fencepost.scenario import fault_plan, load, suite_file
 from fencepost.scenario.rules.validation import rule_violations
 from fencepost.suites.planning import Plan
@@ -40,13 +42,29 @@ def scenario_in(project, fields):
 
 def test_a_few_seeds_give_every_kind_of_node_fault(project):
     scenario = scenario_in(project, "compose: compose.yaml")
-    drawn = [seeded_runs.draw(scenario, seed) for seed in range(2 * seeded_runs.CYCLE)]
+    drawn = [seeded_runs.draw(scenario, seed) for seed in range(3 * seeded_runs.CYCLE)]
     assert drawn[1] == seeded_runs.draw(scenario, 1)
     assert not [problem for one in (drawn[1], drawn[6]) for problem in rule_violations(one)]
     scripted = [one for one in drawn if one.workload.steps]
     assert {"partition", "kill", "pause", "delay", "clock"} <= {one.fault for run in scripted for one in run.nemesis}
-    assert len({tuple(step.id for step in run.workload.steps) for run in scripted}) == len(scripted) == 10
-    assert [one.seed for one in drawn if one.test] == [6, 13]
+    assert len({(run.workload.steps, run.nemesis) for run in scripted}) == len(scripted) == 15
+    assert [one.seed for one in drawn if one.test] == [6, 13, 20]
+
+
+def test_sequences_mix_all_faults_and_do_not_wait_for_recovery(project, monkeypatch):
+    monkeypatch.setattr(disk_faults, "unsupported", lambda _: None)
+    commands = "{compact: c, transfer: t, remove-member: r, add-member: a}"
+    scenario = scenario_in(project, f"compose: {{file: compose.yaml, commands: {commands}}}\nleader: /leader")
+    runs = [seeded_runs.draw(scenario, seed) for seed in range(1, 60, 2) if seed % seeded_runs.CYCLE < 5]
+    moves = [one for run in runs for one in run.nemesis if one.id.startswith("fault")]
+    kinds = {"kill", "stop", "pause", "partition", "flapping", "reset", "delay", "power-cut", "disk-stall"}
+    assert {one.fault for one in moves} == {*kinds, "command", "transfer", "membership"}
+    assert any("before" in one.given() for one in moves)
+    later = [one for one in moves if one.id.startswith("fault-b")]
+    assert all(len(one.after) == 1 and one.after[0].startswith("fault") and not one.until for one in later)
+    assert all([one.id for one in run.nemesis].count("isolation-3") == 1 for run in runs)
+    if Capability.CUT_POWER in fault_plan.capabilities(scenario):
+        assert not [problem for run in runs[:4] for problem in rule_violations(run)]
 
 
 def test_a_declared_wall_clock_is_not_shifted(project):

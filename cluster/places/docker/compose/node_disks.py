@@ -34,7 +34,10 @@ _NAME_DATA = "name its data directory, as in `compose: {file: FILE, data: /var/l
 
 
 def unsupported(deployment: Deployment, system: str) -> str | None:
-    """Return why the deployment's nodes cannot get faulty disks; None if they can. Its images must exist."""
+    """Return why the deployment's nodes cannot get faulty disks; None if they can.
+
+    An image that has not been built or pulled yet counts as one without volumes.
+    """
     if problem := fuse_mount.unsupported_for_volumes():
         return problem
     try:
@@ -98,11 +101,15 @@ def _volumes(
     """Map each node to the names and paths of its volumes, after naming them all in `derived`. Raises PlaceError."""
     if problem := _engine_problem(client):
         raise PlaceError(problem)
-    declared = {
-        node: client.images.get(derived["services"][name]["image"]).attrs["Config"].get("Volumes") or ()
-        for node, name in services.items()
-    }
+    declared = {node: _of_image(client, derived["services"][name]["image"]) for node, name in services.items()}
     return choose(derived, services, declared, data)
+
+
+def _of_image(client: docker.DockerClient, reference: str) -> Collection[str]:
+    try:
+        return client.images.get(reference).attrs["Config"].get("Volumes") or ()
+    except docker.errors.ImageNotFound:
+        return ()
 
 
 def _engine_problem(client: docker.DockerClient) -> str | None:
