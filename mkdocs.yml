@@ -30,6 +30,7 @@ nav:
   - Reference:
       - reference/scenarios.md
       - reference/faults.md
+      - reference/triggers.md
       - reference/suites.md
       - reference/places.md
       - reference/servers.md
