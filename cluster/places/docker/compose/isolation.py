@@ -7,7 +7,7 @@
    Only the nemesis restarts a node.
 5. A writable bind mount becomes a copy (`mounts`).
 
-Everything else, such as entrypoint, user, environment, health checks and dependencies, is left to Compose.
+Everything else, such as entrypoint, user, environment and dependencies, is left to Compose.
 """
 
 from __future__ import annotations

@@ -34,6 +34,7 @@ from cluster.places.docker.compose import (
 from cluster.places.docker.compose.compose_cli import Document
 from cluster.places.docker.compose.dead_names import DeadNames
 from cluster.places.docker.compose.directory import Host, directory_of
+from cluster.places.docker.compose.health_checks import HealthChecks
 from cluster.places.docker.compose.leader_probe import LeaderTracker
 from cluster.places.docker.compose.node_disks import NodeDisks
 from cluster.places.docker.container_settings import Containers
@@ -67,6 +68,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         self._successors: dict[str, ContainerNode] = {}
         self._subjects: list[Subject] = []
         self._healthy: set[str] = set()
+        self._checks = HealthChecks()
         self._status_addresses: dict[str, Address] = {}
         #: The containers of the services that are not nodes.
         self._others: list[tuple[str, Container, ContainerNode]] = []
@@ -156,11 +158,14 @@ class ComposePlace(ContainerPlace[ContainerNode]):
             )
         upgrading = self._upgrades if Capability.REPLACE_IMAGES in self._equipment else None
         successors = {} if upgrading is None else upgrading.start_on_previous(derived)
+        self._checks.take_over(derived, self._services.values())
         # Compose 1 would wait for dependencies that it has not started.
         independent = {name: service | {"depends_on": {}} for name, service in derived["services"].items()}
         await self._up(derived | {"services": independent}, "--no-start")
         created = await self._adopt(containers, copies)
         await self._disks.settle()
+        for host, name in self._services.items():
+            self._checks.start(name, self._node(host).execute)
         try:
             await self._up(derived, "--detach")
         except PlaceError as problem:
@@ -305,10 +310,12 @@ class ComposePlace(ContainerPlace[ContainerNode]):
 
     async def unhealthy(self, node: str) -> str | None:
         # At the first start only: a check's interval, 30 s by default, must not count as recovery time.
-        problem = None if node in self._healthy else await self._node(node).unhealthy()
-        if node not in self._healthy and len(self.nodes) > 1 and await self._node(node).has_finished():
+        if node in self._healthy:
+            return None
+        if len(self.nodes) > 1 and await self._node(node).has_finished():
             return "if it is a one-shot job, leave it out by listing the lock servers in `services`"
-        if problem is None and node == self.nodes[0] and node not in self._healthy:
+        problem = self._checks.problem(self._services[node]) or await self._node(node).unhealthy()
+        if problem is None and node == self.nodes[0]:
             problem = await self._unhealthy_service()
         if problem is None:
             self._healthy.add(node)
@@ -317,7 +324,8 @@ class ComposePlace(ContainerPlace[ContainerNode]):
     async def _unhealthy_service(self) -> str | None:
         """Describe a running service other than the nodes, such as a load balancer, that is not healthy yet."""
         for name, _, service in self._others:
-            if (problem := await service.unhealthy()) is not None and await service.state() is ProcessState.RUNNING:
+            problem = self._checks.problem(name) or await service.unhealthy()
+            if problem is not None and await service.state() is ProcessState.RUNNING:
                 return f"the service {name} is not ready: {problem}"
         return None
 
@@ -345,6 +353,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
 
     async def close(self) -> None:
         self._disks.heal()
+        self._checks.close()
         if self._leader is not None:
             self._leader.close()
         self._names.close()
