@@ -88,6 +88,8 @@ class Executor:
         self._tokens_span_keys = server.system.tokens_span_keys
         self._names: Counter[str] = Counter()
         self._running: dict[Path, tuple[Case, Scenario]] = {}
+        # Dozens of threads that write YAML would keep the interpreter from the event loop, which runs the proxies.
+        self._preparing = asyncio.Lock()
         self.admission = Admission(forks=subject.forks)
 
     async def run(self, case: Case, record: Record | None = None) -> Attempt:
@@ -97,7 +99,8 @@ class Executor:
         if not scenario.workload.wire:  # otherwise its own requests show which servers were used
             scenario = replace(scenario, connects_to=self._servers_used.shown)
         rules = judging.rules_of(scenario, self._tokens_span_keys, adapters.promises(scenario))
-        await asyncio.to_thread(case_directories.prepare_case, scenario, rules, case.title, folder, self.folder)
+        async with self._preparing:
+            await asyncio.to_thread(case_directories.prepare_case, scenario, rules, case.title, folder, self.folder)
         began, interrupts = time.monotonic(), Interrupts()
         self._running[folder.path] = case, scenario
         if record is not None:
