@@ -3,6 +3,7 @@
 Cluster cases mostly wait, but a starved node misses heartbeats, which spoils its case. So clusters get only a part of
 the cores that other work leaves idle. Other programs may keep the machine busy for good, so a few run anyway.
 A starved cluster uses less CPU than it needs, so on such a machine its measured cost cannot justify more than those.
+Boots that starve one another may never finish, so a busy machine gets one at a time.
 """
 
 from __future__ import annotations
@@ -26,6 +27,8 @@ CLUSTERS_PER_CORE, CLUSTERS_MAX = 3, 12
 OVERLOAD = 8
 #: What a cluster is taken to need until one has been measured.
 CORES, MEMORY_BYTES = 0.4, 1 << 30
+#: What must be idle for a cluster to start while another does.
+BOOT_CORES = 0.5
 #: The files with a control group's memory limit and its use, in version 2 and version 1.
 _CGROUP_MEMORY = (("memory.max", "memory.current"), ("memory/memory.limit_in_bytes", "memory/memory.usage_in_bytes"))
 
@@ -92,8 +95,8 @@ class Capacity:
     def __init__(self, machine: Machine, limit: int | None = None) -> None:
         self._machine = machine
         self.limit = min(limit or CLUSTERS_MAX, CLUSTERS_MAX, CLUSTERS_PER_CORE * machine.cores)
-        #: A starting cluster can keep a core busy.
-        self.boots_max = machine.cores
+        #: How many more clusters run that are not counted here, such as that of the request cases.
+        self.beside = 0
         self._cpu_s = self._wall_s = 0.0
         self._memory_bytes = 0
 
@@ -117,7 +120,8 @@ class Capacity:
         """How many clusters get to run even on a busy machine."""
         machine = self._machine
         fair = int(FAIR_SHARE * machine.cores / max(self.cores, 0.01))
-        return max(1, min(self.limit, fair, machine.cores + (not machine.is_overloaded())))
+        most = machine.cores - self.beside if machine.is_overloaded() else machine.cores + 1
+        return max(1, min(self.limit, fair - self.beside, most))
 
     def has_room(self, running: int, booting: int = 0) -> bool:
         """Return whether a cluster may join the `running` ones, of which `booting` do not hold their memory yet."""
@@ -126,6 +130,7 @@ class Capacity:
         machine = self._machine
         spare = IDLE_SHARE * machine.idle_cores()
         fits = running < self.expected or (booting + 1) * self.cores <= spare
+        fits &= not booting or (booting < machine.cores and spare >= BOOT_CORES)
         # As much again stays free, for clients and for the rest of the machine.
         fits &= machine.free_bytes() >= (booting + 2) * self.memory_bytes
         return fits and not self.is_exceeded(running + 1)

@@ -11,6 +11,7 @@ from checker.claims.catalog import EXCLUSION
 from checker.claims.unexpected_exceptions import CLAIM as ERRORS
 from checker.promises import EVERYTHING
 from cluster import systems
+from cluster.container_spec import Role
 from cluster.places.base import Capability
 from cluster.places.networks import privileges
 from cluster.systems.base import client_nodes
@@ -151,7 +152,10 @@ class Plan:
 
     @cached_property
     def by_majority(self) -> bool:
-        """Whether any majority of three or more nodes may serve."""
+        """Whether any majority of three or more nodes may serve. Not if a coordination cluster elects their leader."""
+        tiers = () if self.base.deployment is None else self.base.deployment.tiers
+        if any(tier.role is Role.COORDINATION for tier in tiers):
+            return False
         serving = client_nodes(systems.create(self.base.system), self.nodes)
         equals = len(serving) == len(self.nodes) >= CLUSTER_NODES and not fault_plan.roles(self.base)
         return equals and not _is_sharded(self.base)

@@ -41,6 +41,12 @@ def observe(round: Round, evidence: Evidence) -> Failover | None:
     return Failover(interrupted, seconds, (healing - start) / NANOSECONDS)
 
 
+def outage_s(round: Round, evidence: Evidence) -> float:
+    """Return the seconds from the start of the round's fault until a client was served; 0 if none was."""
+    span, served = _span(round, evidence), _answered(evidence.calls(round.served))
+    return 0 if span is None or served >= FOREVER else (served - span[0]) / NANOSECONDS
+
+
 def unmet(round: Round, sharded: bool, evidence: Evidence) -> str | None:
     """Require that the other nodes took over during the fault, while the locks were still held.
 

@@ -20,6 +20,7 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
+from checker.faults.exemptions import RENEWED_WITH_LEFT
 from fencepost.locktest.clusters.faults import ClusterFault
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.scenario.lock_test import LEASES_MS
@@ -67,6 +68,8 @@ class Pace:
 
     failover_s: float | None = None
     boot_s: float = 0
+    #: How long no lock was granted after all nodes had been killed; 0 until that is known.
+    restart_s: float = 0
     #: Whether each client has been seen to use only its own node, so that no reply can come from another.
     direct: bool = False
     #: How often each fault has waited for `GIVE_UP_S` without a failover.
@@ -132,19 +135,23 @@ class Pace:
         return (doubted or math.isinf(failover.seconds)) and failover.lasted_s < (self.failover_s or 0)
 
     def notes(self, subject: LockUnderTest) -> Iterator[str]:
-        """Yield what the user should know about a service that fails over slowly."""
-        if self.failover_s is None:
-            return
-        took = f"the slowest failover took {self.failover_s:.0f} s"
+        """Yield what the user should know about a service that fails over or restarts slowly."""
         if self.is_slow:
-            yield f"{took} and a start {self.boot_s:.0f} s, so the cluster cases were lengthened to match"
-        if subject.kept_alive and (expiry_s := subject.expiry_s(subject.lease_s)) < self.failover_s:
-            fixed = subject.promises.lease == "session" and subject.promises.session_timeout_s
-            remedy = "lengthen the session's timeout" if fixed else f"use --lease {self._lease_to_outlast_s()}s"
+            took = f"the slowest failover took {self.failover_s:.0f} s and a start {self.boot_s:.0f} s"
+            yield f"{took}, so the cluster cases were lengthened to match"
+        expiry_s = subject.expiry_s(subject.lease_s)
+        outages = {"failover": self.failover_s or 0, "restart": self.restart_s}
+        if subject.kept_alive and (longer := {name: took_s for name, took_s in outages.items() if took_s > expiry_s}):
+            took = " and ".join(f"a {name} took {took_s:.0f} s" for name, took_s in longer.items())
+            # A shorter lease may be due for renewal when the outage begins, which exempts its loss.
+            lease_s = math.ceil(1.25 * max(longer.values()) / RENEWED_WITH_LEFT)
+            if subject.promises.lease == "session" and subject.promises.session_timeout_s:
+                remedy = f"lengthen the session's timeout to {lease_s} s"
+            elif lease_s * 1000 in LEASES_MS:
+                remedy = f"use --lease {lease_s}s, and configure any lease that the servers fix to match"
+            else:
+                remedy = f"run a scenario with a lease of {lease_s} s"
             yield (
-                f"{took}, and a lock that is not kept alive ends after {expiry_s:g} s. A held lock may rightly end in"
-                f" such a failover, so whether the failover loses grants is untested; to test it, {remedy}"
+                f"{took}, and a lock that is not kept alive ends after {expiry_s:g} s. A held lock may rightly end"
+                f" meanwhile, so whether a {' or a '.join(longer)} loses grants is untested; to test it, {remedy}"
             )
-
-    def _lease_to_outlast_s(self) -> int:
-        return min(LEASES_MS[-1] // 1000, math.ceil(2 * (self.failover_s or 0)))

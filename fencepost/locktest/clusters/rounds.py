@@ -41,6 +41,8 @@ from workloads.spec import ANSWER, Step
 
 #: Each turn is two writes. That is enough for a service that is configured to take a snapshot every 100.
 SNAPSHOT_TURNS = 60
+#: The keys that share those turns. One alone would need half a minute if the service commits on a timer.
+WRITERS = 5
 #: The writes stop after this long if a node is cut off meanwhile, which may make each wait for a timeout.
 LAG_S = 8
 #: A lease is over this long after its nominal end, on all but the slowest servers.
@@ -262,10 +264,12 @@ class Round:
         if fault.restarts:
             timer = Key(self, None, 1) if early else None
             until = () if timer is None else (timer.turns("timer", timer.rival, self.warm, at_s=LAG_S) + STARTED,)
-            writes = spare.turns(
-                "writes", spare.rival, self.warm, SNAPSHOT_TURNS, retry_s=script.recovery_s, until=until
+            writers = [spare, *(key for key in self.keys if key.placement and key.placement.inside)][:WRITERS]
+            turns = math.ceil(SNAPSHOT_TURNS / len(writers))
+            self.warm = tuple(
+                key.turns("writes", key.rival, self.warm, turns, retry_s=script.recovery_s, until=until)
+                for key in writers
             )
-            self.warm = (writes,)
         begin = f"begin{self.suffix}"
         # A leader that has lost its majority may step down sooner than a partition can be verified.
         self.struck = tuple(id + STARTED for id in self._opening()) or (begin,)

@@ -30,7 +30,7 @@ from cluster.wire import log
 from fencepost.locktest.case_executor import Executor
 from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.cases.requirements import Evidence
-from fencepost.locktest.clusters import disk_follow_ups, faults, worker
+from fencepost.locktest.clusters import disk_follow_ups, failovers, faults, worker
 from fencepost.locktest.clusters.capacity import Capacity, Machine
 from fencepost.locktest.clusters.case_queue import CaseQueue
 from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned, cluster_of
@@ -157,6 +157,7 @@ class _Schedule:
     async def run(self) -> None:
         await self._others.turn()
         self._pace.direct = all(map(_uses_own_nodes, self._findings.runs))
+        self._capacity.beside = int(self._agenda.concurrent)
         alone = asyncio.create_task(self._try_again_alone())
         try:
             await self._run_lanes()
@@ -185,7 +186,7 @@ class _Schedule:
     async def _try_again_alone(self) -> None:
         """Lift the limit once the other cases are done: their server may have had a cluster's addresses or its CPU."""
         await self._others.done()
-        self._capacity.limit, self._refusal = self._limit, None
+        self._capacity.limit, self._capacity.beside, self._refusal = self._limit, 0, None
 
     async def _run_lanes(self) -> None:
         async with asyncio.TaskGroup() as group:
@@ -209,7 +210,7 @@ class _Schedule:
     def _needs_lane(self) -> bool:
         """Return whether another cluster has room, and would have started before the others have done its work."""
         lanes, ready, booting = self._lanes, self._queue.ready(), sum(one.booting for one in self._lanes)
-        if not ready or self._stopping or booting >= self._capacity.boots_max:
+        if not ready or self._stopping:
             return False
         waits_s = [max(0, one.busy_until_s - time.monotonic()) for one in lanes]
         work_s = sum(waits_s) + sum(map(self._seconds, ready[:-1]))
@@ -289,7 +290,10 @@ class _Schedule:
             attempt = replace(attempt, case=replace(attempt.case, optional=True))
         failover = None
         if attempt.history is not None and attempt.outcome.results is not None:
-            failover = built.failover(Evidence(attempt.history, attempt.outcome.results, attempt.outcome.folder.wire))
+            evidence = Evidence(attempt.history, attempt.outcome.results, attempt.outcome.folder.wire)
+            failover = built.failover(evidence)
+            if fault is faults.RESTART_ALL:
+                pace.restart_s = failovers.outage_s(built.script.rounds[0], evidence)
         if failover is not None:
             self._failovers[planned] = failover
             if math.isinf(failover.seconds) and planned.target and self._plan.must_fail_over(fault):
@@ -399,6 +403,8 @@ def _uses_own_nodes(run: Run) -> bool:
 def _may_have_damaged(fault: ClusterFault, run: Run, failover: Failover | None) -> bool:
     """Return whether a run without a failure may have left its cluster broken, such as split for good."""
     state, _ = state_of(run.attempt)
-    excused = state is State.NOT_PROMISED and (fault.shifts_clock or run.attempt.seconds > faults.LONG_S / 2)
+    # A lock that is kept alive rightly ends in most faults. Nodes give up on one another only in a long one.
+    long = failover is not None and failover.lasted_s > faults.LONG_S / 2
+    excused = state is State.NOT_PROMISED and (fault.shifts_clock or long)
     stuck = state is State.NOT_EXERCISED and (failover is None or math.isinf(failover.seconds))
     return excused or stuck or bool(run.attempt.violated) or state in (State.UNKNOWN, State.ERROR)

@@ -154,7 +154,8 @@ class Replay:
         write_json(folder.record, run["record"])
         stored, history = StoredRun(folder), checker.read(folder.history)
         then = stored.planned_rules.options
-        if run["script"] != _script(dump(case.scenario)):
+        # No requirement refers to the writes that only fill the log.
+        if any(not id.endswith("writes") for id in {*run["script"]} ^ {*_script(dump(case.scenario))}):
             workload = replace(case.scenario.workload, clients=then.plan.clients)
             case = replace(case, requires=(), scenario=replace(case.scenario, workload=workload))
         rules = judging.rules_of(case.scenario, then.tokens_span_keys, adapters.promises(case.scenario))
@@ -208,6 +209,7 @@ def replayed(name, folder, tolerance=None, only=None):
             mock.patch.object(LockTestSpec, "selects", selects),
             mock.patch.object(scheduler, "shared_launcher", return_value=contextlib.nullcontext()),
             mock.patch.object(schedule.worker, "started", _cluster_for(lock)),
+            mock.patch.object(Plan, "no_disks", None),
             mock.patch("cluster.places.networks.privileges.unsupported", return_value=None),
         ):
             asyncio.run(run())

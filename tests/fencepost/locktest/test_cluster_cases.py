@@ -1,11 +1,13 @@
 """Which cluster cases a lock gets, and that each is a valid scenario."""
 
+import re
 from collections import defaultdict
 from dataclasses import replace
 
 import pytest
 
 from checker import Promises
+from checker.faults.exemptions import RENEWED_WITH_LEFT
 from fencepost.locktest.clusters import faults, lock_states
 from fencepost.locktest.clusters.cases import Plan, Planned, cluster_of
 from fencepost.locktest.clusters.pace import Pace
@@ -147,3 +149,10 @@ def test_a_clock_jump_passes_the_held_lease_of_a_slow_service():
 def test_a_renewed_lease_that_is_shorter_than_the_failover_is_noted(lease, failover_s, notes):
     subject = replace(plan_of("mongodb").subject, promises=Promises(lease=lease))
     assert len(list(Pace(failover_s).notes(subject))) == notes
+    assert len(list(Pace(restart_s=failover_s).notes(subject))) == notes
+
+
+def test_the_suggested_lease_is_long_enough_that_the_outage_exempts_nothing():
+    subject = replace(plan_of("mongodb").subject, promises=Promises(lease="renewed"))
+    (note,) = Pace(5, restart_s=12).notes(subject)
+    assert int(re.search(r"--lease (\d+)s", note)[1]) * RENEWED_WITH_LEFT > 12

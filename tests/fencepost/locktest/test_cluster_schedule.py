@@ -22,6 +22,7 @@ from fencepost.locktest.clusters.capacity import Capacity
 from fencepost.locktest.clusters.case_queue import CaseQueue
 from fencepost.locktest.clusters.cases import Plan, Planned
 from fencepost.locktest.lock_under_test import subject_of, with_nodes
+from fencepost.locktest.results.result import State
 from fencepost.locktest.run_log import Findings
 from fencepost.run_folder import RunFolder
 from fencepost.scenario.lock_test import LockTestSpec
@@ -183,6 +184,13 @@ def test_clock_jumps_do_not_spoil_a_second_cluster_while_it_has_other_work():
     assert [queue.take().fault for _ in range(3)] == [faults.FORWARD, faults.MUTE, faults.BACK]
 
 
+@pytest.mark.parametrize(("lasted_s", "starts"), [(10, 1), (70, 2)])
+async def test_an_exempted_overlap_costs_a_cluster_only_after_a_long_fault(run, monkeypatch, lasted_s, starts):
+    monkeypatch.setattr(schedule, "state_of", lambda _: (State.NOT_PROMISED, "exempted"))
+    happened, _ = await run(("cluster.kill.n1", "cluster.slow.n1"), {"kill.n1": failover(lasted_s - 4)})
+    assert happened.count("start") == starts
+
+
 async def test_cases_are_spread_over_several_clusters_and_each_runs_once(run):
     happened, findings = await run(("cluster.kill.n", "cluster.pause.n", "cluster.slow.n"), {}, jobs=3)
     assert 1 < happened.count("start") <= 3
@@ -269,6 +277,23 @@ def test_the_number_of_clusters_follows_their_cost(spare, cores, memory_gb, clus
     capacity = Capacity(spare)
     capacity.measured(10 * cores, 10, memory_gb * 2**30)
     assert next(running for running in itertools.count() if not capacity.has_room(running)) == clusters
+
+
+@pytest.mark.parametrize(
+    ("spare", "cores", "clusters"),
+    [(machine(cores=2), 0.2, 3), (machine(cores=2), 0.4, 1), (machine(cores=2, overloaded=True), 0.05, 1)],
+)
+def test_the_cluster_of_the_request_cases_takes_its_share(spare, cores, clusters):
+    capacity = Capacity(spare)
+    capacity.beside = 1
+    capacity.measured(10 * cores, 10, 2**28)
+    assert next(running for running in itertools.count() if not capacity.has_room(running)) == clusters
+
+
+@pytest.mark.parametrize(("idle", "together"), [(0.1, False), (1.5, True)])
+def test_a_busy_machine_boots_one_cluster_at_a_time(idle, together):
+    capacity = Capacity(machine(cores=2, idle=idle))
+    assert (capacity.has_room(1), capacity.has_room(1, booting=1)) == (True, together)
 
 
 def leads(node):

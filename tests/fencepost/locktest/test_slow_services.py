@@ -1,6 +1,14 @@
 """Today's rules, on the recorded cluster cases of deployments that take most of a minute to fail over."""
 
+from pathlib import Path
+
+import pytest
+
 from fencepost.exits import Exit
+from fencepost.locktest.clusters.cases import Plan, cluster_of
+from fencepost.locktest.lock_under_test import subject_of
+from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.scenario.reader import for_test
 from tests.fencepost.locktest.replay import replayed
 
 
@@ -11,6 +19,12 @@ def test_patroni_loses_a_grant_of_its_isolated_primary(tmp_path):
     assert (failure.trigger.fault, failure.trigger.situation) == ("isolate", "a lock is being granted")
     kills = [run.state for run in (*result.reruns, *result.cases) if run.name == "cluster.kill.leader"]
     assert kills == ["not exercised", "held"], "the first failover outlasted the leases, and only measured it"
+
+
+@pytest.mark.parametrize(("adapter", "votes"), [("patroni/patroni_lease.py", False), ("pysyncobj/raft_lock.py", True)])
+def test_nodes_whose_leader_another_tier_elects_form_no_majority(adapter, votes):
+    lock = subject_of(for_test(str(Path(__file__).with_name("deployments") / adapter), LockTestSpec()))
+    assert Plan(lock, cluster_of(lock)).by_majority is votes
 
 
 def test_rabbitmq_splits_in_the_long_partition(tmp_path):
