@@ -15,7 +15,9 @@ CANCEL_AFTER_MS = 300
 #: Long enough for an acquire that survives its cancellation to still be waiting when the lock becomes free.
 CANCELLED_WAIT_MS = 5_000
 #: The time that such an acquire gets to take the lock.
-SETTLE_NS = 700_000_000
+SETTLE_NS, ROUND_SETTLE_NS = 700_000_000, 50_000_000
+#: When a call is cancelled, round by round. At 0 that is its first await, where it races with any helper thread.
+CANCEL_DELAYS_MS = (0, 0, 1, 0, 2, 0, 5, 0) * 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +79,12 @@ def cases(usages: Collection[str], safe_for: Collection[str], key: str, lease_ms
         later = [replace(acquire("later", 1), at_ns=SETTLE_NS), release("later", 1)]
         steps = [rival, waiter, release("waiter"), rival_leaves, *later]
         yield case("cancel-wait", "a waiting acquire is cancelled", None, steps)
-        steps = [acquire("first", cancel_ms=0), release("first"), *later]
-        yield case("cancel-acquire", "an acquire is cancelled at its first await", "cancellation", steps)
-        steps = [acquire("first"), release("first", cancel_ms=0), *later]
-        yield case("cancel-release", "a release is cancelled at its first await", "cancellation", steps)
+        acquires, releases = list[Step](), list[Step]()
+        for number, delay_ms in enumerate(CANCEL_DELAYS_MS):
+            grant, other = f"first-{number}", f"rival-{number}"
+            # A lock that was left held is refused here, and the client's own next round cannot free it unnoticed.
+            asks = [replace(acquire(other, 1), at_ns=ROUND_SETTLE_NS), release(other, 1)]
+            acquires += [acquire(grant, cancel_ms=delay_ms), release(grant), *asks]
+            releases += [acquire(grant), release(grant, cancel_ms=delay_ms), *asks]
+        yield case("cancel-acquire", "an acquire is cancelled at one of its awaits", "cancellation", acquires + later)
+        yield case("cancel-release", "a release is cancelled at one of its awaits", "cancellation", releases + later)

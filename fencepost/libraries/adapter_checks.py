@@ -207,9 +207,9 @@ class AdapterChecks:
         elif second.type == "ok":
             yield self._overlap(what, f"got the lock while another client held it: {self._too_many} HOLD IT")
         elif second.error != GAVE_UP:
-            yield CheckResult(
-                what, f"{_describe(second)}; acquire must return None when it gives up", CheckStatus.WRONG
-            )
+            hung = (second.value or {}).get(REASON) == Reason.NO_ANSWER and self._timely
+            found = f"{_describe(second)}; acquire must return None when it gives up"
+            yield CheckResult(what, found, CheckStatus.WRONG, acquire_timeouts.CLAIM if hung else availability.CLAIM)
         elif seconds < 0.5 and self._timely:
             found = f"gave up after {seconds:.2f} s: the adapter may be ignoring wait_s"
             yield CheckResult(what, found, CheckStatus.WRONG, acquire_timeouts.CLAIM)

@@ -8,14 +8,19 @@ from functools import cached_property
 
 from checker import Finding
 from checker.claims import availability, release_answers
-from checker.claims.catalog import OF_SEVERAL
+from checker.claims.catalog import EXCLUSION, OF_SEVERAL
+from checker.faults.fault_scope import DELAYING_FAULTS
 from checker.history import OPEN, History, Operation
-from checker.timeline import Timeline
+from checker.timeline import NANOSECONDS, Timeline
 from cluster.wire.log import Record
 from nemesis.faults.clients import client_name
 
+#: A lease that is rounded to whole seconds falls short by any time up to this.
+ROUNDING_NS = NANOSECONDS
 #: These follow a release without changing the lock.
 _AFTERMATH = ("PUBLISH", "NOTIFY", "COMMIT", "UNWATCH", "quit")
+#: These replace a key's value, and so its owner. Their reply is "OK" only if they did.
+_OVERWRITES = ("SET", "SETEX", "PSETEX")
 #: The labels of replies that report a failure of the request, rather than the state of a lock.
 _ERROR = re.compile(r"error\b.*|5\d\d|40[013]|429")
 
@@ -101,10 +106,11 @@ class Blame:
 
     @cached_property
     def last_release(self) -> Operation | None:
-        """The first release of `last_holder`'s client after that acquire."""
+        """The first release of `last_holder`'s client after that acquire. A client's death is recorded as one too."""
         if (holder := self.last_holder) is None:
             return None
-        later = (one for one in self.history.by_key[holder.key] if holder.end < one.index < self.cited[-1].end)
+        calls = self.history.by_key[holder.key]
+        later = (one for one in calls if holder.end < one.index and start_of(one) <= end_of(self.cited[-1]))
         return next((one for one in later if one.f == "release" and self.client(one) == self.client(holder)), None)
 
     @cached_property
@@ -122,7 +128,28 @@ class Blame:
         return self._records.get(message.of or -1) if message is not None and message.kind == "reply" else message
 
     @cached_property
+    def foreign_write(self) -> Record | None:
+        """A former holder's renewal that overwrote its successor's lock, which its correct release could then free."""
+        release = self._release_of_lost_grant
+        if release is None or (call := self._sender(release)) is None:
+            return None
+        # A release that is one plain command checks no owner, so it needs no help.
+        if [one.label for one in self.requests(call) if one.label not in _AFTERMATH] in (["DEL"], ["UNLINK"]):
+            return None
+        for one in self.wire:
+            overwrites = (one.kind, one.client) == ("request", release.client) and one.label in _OVERWRITES
+            if overwrites and self.reply(one) == "OK" and end_of(self.grants[0]) < one.time < start_of(call):
+                sender = self._sender(one)
+                if sender is None or (sender.f, sender.key) == ("renew", call.key):
+                    return one
+        return None
+
+    @property
     def foreign_release(self) -> Record | None:
+        return None if self.foreign_write else self._release_of_lost_grant
+
+    @cached_property
+    def _release_of_lost_grant(self) -> Record | None:
         """Another client's release request that reached the server during a grant, which then proved to be lost.
 
         The proof is an overlapping grant, or the answer to its holder's own release. Of several requests it is the
@@ -156,22 +183,56 @@ class Blame:
     @property
     def shape(self) -> str | None:
         """How overlapping grants came about, if that is telling: all in one client, or by concurrent acquires."""
-        if len(self.grants) < 2 or self.foreign_release is not None:
+        if len(self.grants) < 2 or self._release_of_lost_grant or self.short_lease:
             return None
         if len(set(map(self.client, self.grants))) == 1:
             return "one client"
         return "race" if start_of(self.grants[-1]) < end_of(self.grants[-2]) else None
 
+    @cached_property
+    def short_lease(self) -> Operation | None:
+        """The grant that was lost in the last second of its lease, if nothing but a delay had happened to it.
+
+        A delay cannot shorten a lease, so the lease itself is too short, as it is when a server rounds it down.
+        """
+        faults = (one for one in self.timeline.faults if one.took_effect and one.start < self.cited[-1].end)
+        if not self.grants or self._release_of_lost_grant or any(one.kind not in DELAYING_FAULTS for one in faults):
+            return None
+        if self.finding.claim == release_answers.CLAIM:
+            first, lost = self.grants[0], self.cited[-1]
+            if lost.outcome != "fail":
+                return None
+        elif self.finding.claim in EXCLUSION and len(self.grants) == 2 and not self.stale_token:
+            first, lost = sorted(self.grants, key=self._decided)  # a paused client may learn of its grant last
+        else:
+            return None
+        lease_ns, lasted_ns = first.lease_ns or 0, self._decided(lost) - start_of(first)
+        waited = self._decided(first) - start_of(first) > lease_ns / 2
+        renewed = any(one.f == "renew" for one in self.cited)
+        in_time = max(lease_ns / 2, lease_ns - ROUNDING_NS) < lasted_ns < lease_ns
+        return first if in_time and not waited and not renewed else None
+
+    def _decided(self, call: Operation) -> int:
+        """Return when the server answered a call's last request; without one, when the call ended."""
+        request = self.last_request(call)
+        reply = request and self._replies.get(request.index)
+        return end_of(call) if reply is None else reply.time
+
     @property
     def request(self) -> Record | None:
         """The request at fault, if the evidence singles one out."""
+        if self.short_lease is not None:
+            return None
         renewal = self.late_renewal and self.last_request(self.late_renewal)
-        return self.foreign_release or renewal or self.failed_release or self.targeted
+        return self.foreign_write or self.foreign_release or renewal or self.failed_release or self.targeted
 
     @cached_property
     def call(self) -> Operation | None:
         """The call that sent the request at fault. Without such a request, the call that completed the violation."""
         if (request := self.request) is None:
             return self.late_renewal or (self.cited[-1] if self.cited else None)
+        return self._sender(request)
+
+    def _sender(self, request: Record) -> Operation | None:
         own = (one for one in reversed(self.history.operations) if client_name(self.client(one)) == request.client)
         return next((one for one in own if start_of(one) <= request.time <= end_of(one)), None)

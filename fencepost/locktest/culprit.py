@@ -10,9 +10,9 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from checker import operations
-from checker.claims import availability
+from checker.claims import acquire_timeouts, availability
 from checker.claims.catalog import EXCLUSION
-from checker.error_reasons import HELD, Reason
+from checker.error_reasons import HELD, KILLED, Reason
 from checker.history import Operation
 from cluster.wire.log import Record
 from fencepost.locktest.blame import Blame, end_of, start_of
@@ -24,23 +24,29 @@ _NO_EFFECT = ("0", "nil", "false")
 
 
 class Culprit(NamedTuple):
-    """A call, a request, or both. `why` completes a sentence about the call."""
+    """A call, a request, or both. `why` completes a sentence about the call. `waited` blames the time it took."""
 
     call: Operation | None
     request: Record | None = None
     why: str = ""
+    waited: bool = False
 
 
 def find(blame: Blame) -> Culprit | None:
     if blame.request is not None:
         return Culprit(blame.call, blame.request)
+    if blame.short_lease is not None:
+        return Culprit(blame.short_lease, why="whose lease ended early")
     if (renewal := blame.late_renewal) is not None:
         return Culprit(renewal, why="which succeeded after the lock had changed hands")
     if blame.finding.claim in EXCLUSION and len(blame.grants) > 1 and not blame.stale_token:
         return _of_overlap(blame)
     if blame.finding.claim == availability.CLAIM and blame.cited:
         return _of_stuck_lock(blame)
-    return Culprit(blame.cited[-1]) if blame.cited else None
+    if not blame.cited:
+        return None
+    last = blame.cited[-1]
+    return Culprit(last, waited=blame.finding.claim == acquire_timeouts.CLAIM and last.reason is not Reason.RAISED)
 
 
 def _of_overlap(blame: Blame) -> Culprit | None:
@@ -74,17 +80,41 @@ def _of_stuck_lock(blame: Blame) -> Culprit | None:
     asked = blame.cited[-1]
     if asked.reason is Reason.RAISED:
         return Culprit(asked)
+    if (cancelled := _last_cancelled(blame, asked)) is not None:
+        return Culprit(cancelled, why="which left the lock held")
     if (holder := blame.last_holder) is None:
         return Culprit(asked) if asked.outcome == "ok" else None
-    if (release := blame.last_release) is None:
-        return Culprit(holder, why="whose grant did not end") if holder.outcome != "fail" else None
+    if (release := blame.last_release) is None or release.error == KILLED:
+        return _of_unreleased(blame, holder, asked, end_of(release or holder) + (holder.lease_ns or 0))
     replies = [blame.reply(one) for one in blame.requests(release)]
     if release.outcome != "ok":
         return Culprit(release, why="which left the lock held")
     if blame.wire and all(one in _NO_EFFECT for one in replies):
         return Culprit(release, why="which reported success and changed nothing")
     if asked.error != HELD and start_of(asked) < end_of(release):
-        return Culprit(asked, why="which went on waiting after the release")
+        return Culprit(asked, why="also after the release", waited=True)
     calls = (one for one in blame.history.by_key[asked.key] if start_of(holder) < start_of(one) < start_of(release))
     unfinished = [one for one in calls if (one.f, one.outcome) == ("acquire", "info")]
     return Culprit(unfinished[0], why="which ended without a grant") if len(unfinished) == 1 else None
+
+
+def _of_unreleased(blame: Blame, holder: Operation, asked: Operation, expiry: int) -> Culprit | None:
+    """Tell a grant that did not end from a waiter that did not notice. If it never asked again, the next client did."""
+    requests = blame.requests(asked)
+    if requests and requests[-1].time < expiry:
+        later = (one for one in blame.history.by_key[asked.key] if start_of(one) > expiry)
+        answers = (one for one in later if one.outcome == "ok" or operations.refused(one))
+        if (answer := next(answers, None)) is None or answer.f != "acquire":
+            return None
+        if answer.outcome == "ok":
+            return Culprit(asked, why="also after the holder's grant had ended", waited=True)
+    return Culprit(holder, why="whose grant did not end") if holder.outcome != "fail" else None
+
+
+def _last_cancelled(blame: Blame, asked: Operation) -> Operation | None:
+    """Return the first cancelled call since the last acquire that succeeded before `asked`."""
+    earlier = [one for one in blame.history.by_key[asked.key] if one.index < asked.index]
+    since = max((one.index for one in earlier if (one.f, one.outcome) == ("acquire", "ok")), default=-1)
+    return next(
+        (one for one in earlier if one.index > since and "cancel_ms" in one.value and one.outcome != "ok"), None
+    )

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from checker.claims import acquire_timeouts, availability
 from checker.claims.catalog import EXCLUSION
 from checker.error_reasons import Reason
 from checker.run_warnings import message_kind
@@ -25,6 +26,7 @@ from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.cases.contention_cases import CONTENTION
+from fencepost.locktest.client_traces import Traces
 from fencepost.locktest.results.result import BASICS, Failure
 from fencepost.locktest.run_log import BasicCheck, Findings, Run
 from workloads.script_thread_mapping import STEP
@@ -48,6 +50,9 @@ class _Entry:
     kind: str | None = None
     step: str | None = None
     raised: str | None = None
+    #: The line at fault, if few bugs would lead to the same one.
+    line: tuple[str, int, str] | None = None
+    short_lease: bool = False
 
 
 def entries(findings: Findings, folder: Path, root: Path) -> tuple[list[Failure], list[Failure]]:
@@ -100,6 +105,8 @@ def _same_bug(first: _Entry, other: _Entry) -> bool:
         return first.faultless and bool(first.runs) and cause.claim == claim
     if cause.kin == first.cause.kin or (cause.fault and cause.claim == claim and set(first.runs) & set(other.runs)):
         return True
+    if (first.line is not None and first.line == other.line) or (first.short_lease and other.short_lease):
+        return True
     names = [one.failure.mistake.name for one in (first, other) if one.failure.mistake is not None]
     if len(set(names)) > 1:
         return False
@@ -115,6 +122,8 @@ def _same_bug(first: _Entry, other: _Entry) -> bool:
         same_end = first.call == other.call if cause.late is None else first.step == other.step is not None
         if same_end and (first.kind, first.shape, first.cause.late) == (other.kind, other.shape, None):
             return True
+    if len(names) == 1 and cause.claim != claim:  # one request can have two bugs
+        return False
     return first.call == other.call and (len(names) > 1 or not first.labels.isdisjoint(other.labels))
 
 
@@ -157,7 +166,12 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
     # Another run may show the mistake more plainly.
     others = (root_causes.blame_of(run.attempt, run.causes[cause]) for run in runs)
     title = attempt.case.title + " (this fault did not take effect)" * root_causes.missed_fault(attempt)
-    title += " (before this fault)" * (cause.origin == NO_FAULT and root_causes.precedes_faults(attempt, finding))
+    if cause.origin == NO_FAULT != attempt.case.row and root_causes.precedes_faults(attempt, finding):
+        title += " (before this fault)"
+    elif cause.origin == NO_FAULT and not root_causes.is_faultless(attempt) and blame.short_lease:
+        title += " (the lease ended early, which no delay can cause)"
+    traces = Traces(attempt.outcome.folder)
+    line = source_lines.find(blame, traces)
     failure = Failure(
         cause.claim,
         f"{requests} in {cause.origin}" if requests else root_causes.dropped_request(attempt),
@@ -166,18 +180,21 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
         tuple(sorted({run.name for run in first_runs})),
         relative(attempt, folder),
         _trigger(cause, requests, faultless=faultless),
-        source=source_lines.locate(blame, attempt.outcome.folder, root),
+        source=line and source_lines.describe(line, blame, traces, root),
         mistake=mistakes.recognize(blame) or next(filter(None, map(mistakes.recognize, others)), None),
         stale_token=blame.stale_token,
     )
     if blame.request is not None:
         labels.add(blame.request.label)
-        if (command := source_lines.label(blame.request, attempt.outcome.folder)) != blame.request.label:
+        if (command := traces.label(blame.request)) != blame.request.label:
             failure = _named(failure, command)
     call = None if blame.call is None else blame.call.f
     step = blame.cited[-1].value.get(STEP) if blame.cited else None
     kind = finding.data.get("kind", "")
-    return _Entry(failure, cause, faultless, runs, call, frozenset(labels), blame.shape, kind, step, _raised(blame))
+    entry = _Entry(failure, cause, faultless, runs, call, frozenset(labels), blame.shape, kind, step, _raised(blame))
+    entry.line = line.entry.frames[0] if line is not None and line.telling else None
+    entry.short_lease = blame.short_lease is not None
+    return entry
 
 
 def _attempts(runs: Iterable[Run]) -> Iterable[Attempt]:
@@ -216,7 +233,9 @@ def _trigger(cause: Cause, requests: str, *, faultless: bool) -> Trigger:
 def _former(entry: _Entry, found: Sequence[_Entry]) -> tuple[tuple[str, Trigger], ...]:
     """Return the claims and triggers under which an earlier release reported a failure, its own first."""
     roots = [entry, *(one for one in found if one is not entry and _absorbed(entry, one))]
-    triggers = ((one.cause.claim, one.failure.trigger) for one in roots)
+    triggers = [(one.cause.claim, one.failure.trigger) for one in roots]
+    if not entry.runs and entry.cause.claim == acquire_timeouts.CLAIM:  # a waiter that hung counted as this claim
+        triggers.append((availability.CLAIM, entry.failure.trigger))
     return tuple(dict.fromkeys((claim, replace(one, fault=None)) for claim, one in triggers if one is not None))
 
 

@@ -87,6 +87,9 @@ def _unchecked_release(blame: Blame) -> str | None:
 
 
 def _unchecked_renewal(blame: Blame) -> str | None:
+    if (write := blame.foreign_write) is not None:
+        holder = blame.client(blame.grants[0])
+        return f"{write.label} from {write.client.replace('-', ' ')} succeeded while client {holder} held the lock"
     if (renewal := blame.late_renewal) is None:
         return None
     return f"client {blame.client(renewal)} renewed the lock after losing it to client {blame.client(blame.grants[-1])}"

@@ -12,10 +12,10 @@ from checker.timeline import Timeline
 from cluster.wire import log
 from fencepost.locktest.blame import Blame
 from fencepost.locktest.case_executor import Attempt
-from fencepost.locktest.cases.baseline_cases import NO_FAULT, PAUSED
+from fencepost.locktest.cases.baseline_cases import NO_FAULT, PAUSED, USAGE
 from fencepost.locktest.cases.case_scenario import Cause, Suspect
+from fencepost.locktest.cases.client_fault_cases import CLOCK_JUMP, DISCONNECTED
 from fencepost.locktest.cases.contention_cases import CONTENTION
-from fencepost.locktest.cases.standard_cases import CLOCK_JUMP, DISCONNECTED, USAGE
 
 #: The cases of these rows are variations of one event.
 _ALIKE = {PAUSED: DISCONNECTED, DISCONNECTED: DISCONNECTED, CLOCK_JUMP: CLOCK_JUMP}
@@ -58,11 +58,14 @@ def blame_of(attempt: Attempt, finding: Finding) -> Blame:
 
 
 def suspect(attempt: Attempt, finding: Finding) -> Suspect | None:
-    """Return the request to blame for a violation: a release that freed another client's lock, else the fault's target.
+    """Return the request to blame for a violation: one that changed another client's lock, else the fault's target.
 
-    Return None if there is no such release, and the fault did not take effect or did not target a request.
+    Return None if there is no such request, and the fault did not take effect or did not target a request.
     """
-    if release := blame_of(attempt, finding).foreign_release:
+    blame = blame_of(attempt, finding)
+    if write := blame.foreign_write:
+        return Suspect(write.label, "the background" if blame.call is None else blame.call.f, late=True)
+    if release := blame.foreign_release:
         return Suspect(release.label, "release", late=True)
     return None if missed_fault(attempt) else attempt.case.request
 
@@ -102,6 +105,8 @@ def _cause(attempt: Attempt, finding: Finding) -> Cause:
     if case.cause_of is not None:
         return case.cause_of(finding.claim, finding.key)
     if case.event != CONTENTION and case.row != USAGE and precedes_faults(attempt, finding):
+        return Cause(finding.claim, NO_FAULT, faultless=True)
+    if not is_faultless(attempt) and case.event != CONTENTION and blame_of(attempt, finding).short_lease:
         return Cause(finding.claim, NO_FAULT, faultless=True)
     # In free contention any request may have raced, so none is blamed.
     if case.event != CONTENTION and (request := suspect(attempt, finding)) is not None:

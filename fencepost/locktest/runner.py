@@ -23,7 +23,7 @@ from cluster.plurals import counted
 from cluster.systems.server import missing
 from fencepost.atomic_files import unwritable, write_json, write_text
 from fencepost.exits import Exit, UserError
-from fencepost.locktest import case_directories, failure_entries, result_aggregation, source_lines
+from fencepost.locktest import case_directories, client_traces, failure_entries, result_aggregation
 from fencepost.locktest.case_executor import Executor, started
 from fencepost.locktest.clusters import schedule as cluster_schedule
 from fencepost.locktest.clusters.cases import PREFIX, cluster_of
@@ -238,7 +238,7 @@ class _Test:
         for run in findings.runs:
             if failure_entries.relative(run.attempt, folder.path) in examples:
                 case_directories.write_reports(run.attempt.outcome)
-        source_lines.discard(folder)
+        client_traces.discard(folder)
         done.notes.extend(self._server.notices if self._server else ())
         write_json(folder.path / result.FILE, msgspec.to_builtins(done))
         write_text(folder.report, html_report.render(done, folder.path))

@@ -241,16 +241,19 @@ class Scheduler:
 
     async def _confirm(self, cause: Cause, case: Case) -> None:
         async with self._confirming[cause]:
+            crowded = False
             for _ in range(CONFIRMATIONS_MAX):
                 self._confirmations[cause] += 1
                 known = self._findings.is_confirmed(cause) or self._findings.contradiction
                 if known or self._confirmations[cause] > CAUSE_CONFIRMATIONS_MAX:
                     return
-                await self._alone(case, cause)
+                async with self._executor.admission.quiet() if crowded else contextlib.nullcontext():
+                    attempt = (await self._alone(case, cause)).attempt
+                crowded = starved(attempt) or state_of(attempt)[0] is State.UNKNOWN
 
-    async def _alone(self, case: Case, cause: Cause) -> None:
+    async def _alone(self, case: Case, cause: Cause) -> Run:
         async with shared_launcher(fork=False, trace=True):
-            await self._once(replace(case, alone=True), cause)
+            return await self._once(replace(case, alone=True), cause)
 
     async def _try_neighbours(self) -> None:
         """Run the experiment of `neighbour_cases`, once for the whole test."""

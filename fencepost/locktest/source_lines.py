@@ -1,70 +1,123 @@
-"""Names the line of a Python lock that sent the request at fault, from `cluster.libraries.runtime.line_trace`."""
+"""Names the line of a Python lock behind a violation, from the culprit and the lines that its client executed.
+
+The line that did a call's last I/O is often a correct helper. So where the trace shows more, it takes precedence: the
+line that removed another client's lock file, that went on after a refusal or an error, or that kept a call waiting.
+"""
 
 from __future__ import annotations
 
-import contextlib
 import linecache
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
 from pathlib import Path
 from typing import NamedTuple
 
-import msgspec
-
+from checker.claims.catalog import EXCLUSION
 from checker.error_reasons import Reason
 from checker.history import Operation
 from cluster.libraries.runtime import line_trace
 from cluster.redaction import redact
-from cluster.wire.fallback_decoder import UNLABELLED
-from cluster.wire.log import Record
 from fencepost.locktest import culprit
 from fencepost.locktest.blame import Blame, end_of, start_of
+from fencepost.locktest.client_traces import Entry, Traces
 from fencepost.locktest.results.result import Frame, Source
-from fencepost.run_folder import RunFolder
-from fencepost.runs.results.node_evidence import ORIGIN, Origin
 from nemesis.faults.clients import client_name
 
 CODE_CHARACTERS_MAX = 160
+#: A wait begins and ends with other work, for at most this share of its time.
+_WAIT_EDGE = 0.1
 
 
-class _Entry(NamedTuple):
-    time: int
-    kind: str
-    frames: list[tuple[str, int, str]]
-    command: str
+class Line(NamedTuple):
+    """An entry of a client's trace, and what its line did. It is `telling` if few bugs would lead to the same one."""
+
+    client: str
+    entry: Entry
+    did: str
+    telling: bool = False
 
 
-def locate(blame: Blame, run: RunFolder, root: Path) -> Source | None:
-    """Return where the lock's code was, or None if its clients were not traced or the evidence names no line.
-
-    Files are named relative to `root`.
-    """
+def find(blame: Blame, traces: Traces) -> Line | None:
+    """Return the line at fault, or None if the clients were not traced or the evidence names no line."""
+    if blame.finding.claim in EXCLUSION and not blame.stale_token and (removal := next(_removals(blame, traces), None)):
+        return removal
     if (found := culprit.find(blame)) is None:
         return None
-    call, request, why = found
-    client = client_name(blame.client(call)) if request is None and call is not None else request and request.client
-    entries = _read(run, client or "")
+    call, request = found.call, found.request
+    client = request.client if request is not None else client_name(blame.client(call)) if call is not None else ""
+    during = [] if call is None else traces.between(client, start_of(call), end_of(call))
     if request is not None:
-        entry, did = _sender(request, blame.wire, entries), f"sent {label(request, run)}"
+        entry, did = traces.sender(request, blame.wire), f"sent {traces.label(request)}"
+    elif call is not None and found.waited and (entry := _waiting(call, during)) is not None:
+        return Line(client, entry, ", ".join(filter(None, (f"kept {_named(call, blame)} waiting", found.why))), True)
     else:
         assert call is not None
-        entry, did = _in_call(blame, call, entries, run)
+        entry, did = _ending(blame, call, during, traces)
     if entry is None or not entry.frames:
         return None
-    frames = tuple(_frame(*one, root) for one in entry.frames)
-    first_of_each = {one.label: one for one in reversed(blame.wire) if (one.kind, one.client) == ("request", client)}
-    shared = _shared(entry, [_sender(one, blame.wire, entries) for one in first_of_each.values()])
-    return Source(", ".join(filter(None, (did, why))), frames[shared:], frames[:shared])
+    if call in blame.grants and (ignored := _ignored_failure(entry, during)) is not None:
+        failed = f"{ignored.detail} returned False" if ignored.kind == line_trace.REFUSAL else ignored.detail
+        return Line(client, ignored, f"went on after {failed}, and {_named(call, blame)} succeeded", True)
+    return Line(client, entry, ", ".join(filter(None, (did, found.why))))
 
 
-def _in_call(blame: Blame, call: Operation, entries: Sequence[_Entry], run: RunFolder) -> tuple[_Entry | None, str]:
+def describe(line: Line, blame: Blame, traces: Traces, root: Path) -> Source:
+    """Return a line with its code and its callers. Files are named relative to `root`."""
+    frames = tuple(_frame(*one, root) for one in line.entry.frames)
+    sent = (one for one in reversed(blame.wire) if (one.kind, one.client) == ("request", line.client))
+    first_of_each = {one.label: one for one in sent}
+    shared = _shared(line.entry, [traces.sender(one, blame.wire) for one in first_of_each.values()])
+    return Source(line.did, frames[shared:], frames[:shared])
+
+
+def _named(call: Operation, blame: Blame) -> str:
+    return f"client {blame.client(call)}'s {call.f}"
+
+
+def _removals(blame: Blame, traces: Traces) -> Iterator[Line]:
+    """Yield the removals of a file that another client had opened or created for one of the overlapping grants."""
+    for grant in blame.grants[-2:]:
+        holder, opened = client_name(blame.client(grant)), dict[str, int]()
+        for one in traces.between(holder, start_of(grant), end_of(grant)):
+            if one.kind == line_trace.FILE and one.detail:
+                opened[one.detail] = one.time
+            elif one.kind == line_trace.REMOVAL:  # a temporary file, or a guard
+                opened.pop(one.detail, None)
+        for client in sorted(traces.by_client.keys() - {holder}):
+            for one in traces.between(client, start_of(grant), end_of(blame.grants[-1])):
+                if one.kind == line_trace.REMOVAL and one.time > opened.get(one.detail, one.time):
+                    yield Line(client, one, f"removed the file that {_named(grant, blame)} had opened", True)
+
+
+def _waiting(call: Operation, during: Sequence[Entry]) -> Entry | None:
+    """Return the line on which a call blocked, or the one that took longest in the outermost loop of its wait."""
+    edge = round(_WAIT_EDGE * (call.last_time - start_of(call)))
+    start, end = start_of(call) + edge, call.last_time - edge
+    spent: Counter[tuple[tuple[str, int, str], ...]] = Counter()
+    for one, until in zip(during, (*(later.time for _, later in pairwise(during)), end), strict=False):
+        if (ns := min(until, end) - max(one.time, start)) > 0 and one.frames:
+            spent[tuple(reversed(one.frames))] += ns
+    if not spent:
+        return None
+    ((longest, _),) = spent.most_common(1)
+    # Other threads run other functions.
+    stacks = [one for one in spent if one[0][::2] == longest[0][::2]]
+    loops = (depth for depth in range(1, len(longest)) if any(one[:depth] != longest[:depth] for one in stacks))
+    return Entry(start, line_trace.LINE, list(reversed(longest[: next(loops, len(longest))])), "")
+
+
+def _ending(blame: Blame, call: Operation, during: Sequence[Entry], traces: Traces) -> tuple[Entry | None, str]:
     """Return the entry that shows best how a call ended, and what its line did."""
-    whose = f"client {blame.client(call)}'s {call.f}"
-    during = [one for one in entries if start_of(call) <= one.time <= end_of(call)]
-    if call.reason is Reason.RAISED and (raised := [one for one in during if one.kind == line_trace.RAISE]):
+    whose = _named(call, blame)
+    raised = [one for one in during if one.kind == line_trace.RAISE]
+    if call.reason is Reason.RAISED and raised:
         return raised[-1], f"raised the exception of {whose}"
+    if "cancel_ms" in call.value and (cancelled := [one for one in raised if one.detail == "CancelledError"]):
+        return cancelled[0], f"was cancelled in {whose}"
     if (request := blame.last_request(call)) is not None:
-        return _sender(request, blame.wire, entries), f"sent {label(request, run)}, the last request of {whose}"
-    if marked := [one for one in during if one.kind in (line_trace.SEND, line_trace.FILE)]:
+        return traces.sender(request, blame.wire), f"sent {traces.label(request)}, the last request of {whose}"
+    if marked := [one for one in during if one.kind in line_trace.INPUT_OUTPUT]:
         return marked[-1], f"did the last I/O of {whose}"
     # The harness asks for the token when the call is over. A library's last line says more than its adapter's.
     lines = [one for one in during if all(function != "token" for *_, function in one.frames)]
@@ -72,7 +125,18 @@ def _in_call(blame: Blame, call: Operation, entries: Sequence[_Entry], run: RunF
     return next(reversed(inside or lines), None), f"was the last line of {whose}"
 
 
-def _shared(entry: _Entry, senders: Sequence[_Entry | None]) -> int:
+def _ignored_failure(attempt: Entry, during: Sequence[Entry]) -> Entry | None:
+    """Return the outermost line that learned of the failure of a call's last I/O, if that I/O is `attempt`."""
+    if attempt not in during:
+        return None
+    later = during[during.index(attempt) + 1 :]
+    if any(one.kind in line_trace.INPUT_OUTPUT for one in later):
+        return None
+    failures = (one for one in reversed(later) if one.kind in (line_trace.REFUSAL, line_trace.PROPAGATION))
+    return next((one for one in failures if attempt.is_below(one)), None)
+
+
+def _shared(entry: Entry, senders: Sequence[Entry | None]) -> int:
     """Return how many of an entry's innermost frames only pass requests on, for other callers as well."""
     count = 0
     for depth, (file, _, function) in enumerate(entry.frames[:-2], 1):
@@ -86,42 +150,6 @@ def _shared(entry: _Entry, senders: Sequence[_Entry | None]) -> int:
     return count
 
 
-def label(request: Record, run: RunFolder) -> str:
-    """Return a request's label. If the proxy could not read it, that is the command that its client wrote to TLS."""
-    if request.label != UNLABELLED:
-        return request.label
-    written = (one for one in reversed(_read(run, request.client)) if one.command and one.time <= request.time)
-    return next((one.command for one in written), UNLABELLED)
-
-
-def _sender(request: Record, wire: Sequence[Record], entries: Sequence[_Entry]) -> _Entry | None:
-    """Return the entry of the request's write to its socket, or else of the line that began last before it."""
-    own = (one for one in wire if one.kind == "request" and one.client == request.client)
-    previous = max((one.time for one in own if one.index < request.index), default=0)
-    before = [one for one in entries if one.time <= request.time and one.kind != line_trace.RAISE]
-    return next(
-        (one for one in reversed(before) if one.kind == line_trace.SEND and one.time > previous),
-        before[-1] if before else None,
-    )
-
-
-def _read(run: RunFolder, client: str) -> list[_Entry]:
-    """Return a client's entries, on the clock of the history."""
-    entries: list[_Entry] = []
-    with contextlib.suppress(OSError, msgspec.DecodeError):  # a killed client may leave half a line
-        origin = msgspec.json.decode((run.path / "nodes" / ORIGIN).read_bytes(), type=Origin)
-        for line in (run.path / "clients" / f"{client}{line_trace.SUFFIX}").read_bytes().splitlines():
-            entry = msgspec.json.decode(line, type=_Entry)
-            entries.append(entry._replace(time=entry.time - origin.at_ns))
-    return sorted(entries)
-
-
 def _frame(file: str, line: int, function: str, root: Path) -> Frame:
     name = line_trace.INSTALLED.sub("", file).removeprefix(f"{root.absolute()}/")
     return Frame(name, line, function, redact(linecache.getline(file, line).strip())[:CODE_CHARACTERS_MAX])
-
-
-def discard(test: RunFolder) -> None:
-    """Delete the traces of a test's cases, which are large and name this machine's paths."""
-    for file in test.cases.glob(f"*/clients/*{line_trace.SUFFIX}"):
-        file.unlink()

@@ -6,7 +6,8 @@ locking. A server's client is never taken whole: its lines would hide the lock's
 A client waits on such a line while its request is under way, whether the request is sent by Python, by a C extension,
 by an event loop or by the library's I/O thread. Some requests are not awaited, so writes to sockets are marked as well,
 and so are file operations, which are the requests of a file lock. The proxy cannot read TLS, so a write to such a
-connection is marked with its command. An exception is marked at the first of these lines that it reaches.
+connection is marked with its command. A failure is marked at each line that learns of it: an exception, or a call that
+returns False.
 
 Tracing slows a client down, so only the run that confirms a violation uses it.
 """
@@ -27,15 +28,20 @@ import sysconfig
 import threading
 import time
 import traceback
+import zlib
 from types import CodeType, FrameType
 from typing import Any, Callable
 
-#: Names the file to which each entry is appended, as `[monotonic ns, kind, [[file, line, function], ...], command]`.
+#: Names the file to which each entry is appended, as `[monotonic ns, kind, [[file, line, function], ...], detail]`.
 VARIABLE = "FENCEPOST_LINE_TRACE"
 #: Names the library under test: a distribution, or the path from which it was installed.
 LIBRARY_VARIABLE = "FENCEPOST_LINE_TRACE_LIBRARY"
 SUFFIX = ".lines"
-LINE, SEND, FILE, RAISE = "line", "send", "file", "raise"
+#: The detail of a file operation is a checksum of its path, if it has one.
+LINE, SEND, FILE, REMOVAL = "line", "send", "file", "removal"
+INPUT_OUTPUT = (SEND, FILE, REMOVAL)
+#: An exception at the first line that it reaches, and at a later one; and a return of False, with its function.
+RAISE, PROPAGATION, REFUSAL = "raise", "propagation", "refusal"
 ENTRIES_MAX, FRAMES_MAX = 50_000, 12
 INSTALLED = re.compile(r".*/(?:site|dist)-packages/")
 LOCKING = re.compile(r"(?<![bc])lock|mutex|semaphore|(?<!re)lease|(?<!s)elect", re.IGNORECASE)
@@ -49,6 +55,7 @@ _CLIENTS = re.compile(
 _FOREIGN = ("<", sysconfig.get_path("stdlib") + os.sep, os.path.dirname(os.path.dirname(__file__)) + os.sep)
 _SUSPENDS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 _FILE_OPERATIONS = re.compile(r"open|fcntl\.|os\.(remove|rename|mkdir|rmdir|link|symlink|utime|lockf)")
+_WITH_TARGET = ("os.rename", "os.link", "os.symlink")
 #: An HTTP method or a Redis command. Anything after it may be a secret.
 _COMMAND = re.compile(rb"([A-Z]{3,7}) /|\*\d+\r\n\$\d+\r\n([A-Za-z]{3,16})\r\n")
 
@@ -71,6 +78,10 @@ def _is_own(file: str, name: str, library: frozenset[str]) -> bool:
         path = file[installed.end() :]
         return path in library or LOCKING.search(f"{path} {name}") is not None
     return not file.startswith(_FOREIGN)
+
+
+def _checksum(path: object) -> str:
+    return f"{zlib.crc32(os.fsencode(path)):x}" if isinstance(path, (str, bytes, os.PathLike)) else ""
 
 
 def _has_ended(frame: FrameType) -> bool:
@@ -115,9 +126,13 @@ class LineTrace:
 
         return named
 
-    def _audit(self, event: str, _: object) -> None:
-        if _FILE_OPERATIONS.match(event):
-            self._note(inspect.currentframe(), FILE)
+    def _audit(self, event: str, arguments: tuple[object, ...]) -> None:
+        if not _FILE_OPERATIONS.match(event):
+            return
+        if event in ("os.remove", "os.rmdir", "os.rename"):
+            self._note(inspect.currentframe(), REMOVAL, _checksum(arguments[0]))
+        if event not in ("os.remove", "os.rmdir"):
+            self._note(inspect.currentframe(), FILE, _checksum(arguments[event in _WITH_TARGET]))
 
     def _own(self, code: CodeType) -> bool:
         return _is_own(code.co_filename, getattr(code, "co_qualname", code.co_name), self._library)
@@ -132,13 +147,13 @@ class LineTrace:
             self._note(frame)
         elif event == "exception" and not issubclass(argument[0], (StopIteration, StopAsyncIteration, GeneratorExit)):
             below = (one for one, _ in traceback.walk_tb(argument[2]) if one is not frame)
-            if not any(self._own(one.f_code) for one in below):
-                self._note(frame, RAISE)
+            kind = PROPAGATION if any(self._own(one.f_code) for one in below) else RAISE
+            self._note(frame, kind, argument[0].__name__)
         elif event == "return" and _has_ended(frame):
-            self._note(frame.f_back)
+            self._note(frame.f_back, *((REFUSAL, frame.f_code.co_name) if argument is False else ()))
         return self._step
 
-    def _note(self, frame: FrameType | None, kind: str = LINE, command: str = "") -> None:
+    def _note(self, frame: FrameType | None, kind: str = LINE, detail: str = "") -> None:
         frames: list[tuple[str, int, str]] = []
         while frame is not None and len(frames) < FRAMES_MAX:
             if self._own(frame.f_code):
@@ -147,7 +162,7 @@ class LineTrace:
         if frames and self._entries < ENTRIES_MAX:
             self._entries += 1
             # An entry without frames says that later lines are unknown.
-            entry = [time.monotonic_ns(), kind, frames if self._entries < ENTRIES_MAX else [], command]
+            entry = [time.monotonic_ns(), kind, frames if self._entries < ENTRIES_MAX else [], detail]
             try:
                 os.write(self._file, json.dumps(entry).encode() + b"\n")
             except OSError:  # a full disk must not raise inside the lock's code

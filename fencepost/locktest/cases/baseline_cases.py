@@ -12,12 +12,15 @@ from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE
 from nemesis.step_signals import HEALED
 
 NO_FAULT, KILLED, PAUSED = "no fault", "client killed", "client paused"
+USAGE = "usage patterns"
 #: Step ids: the call under test, the victim's earlier grant, and the rival's grant that blocks the call.
 CALL, OWN, BLOCKER = "call", "own", "blocker"
 #: Long enough for the checker to tell a waiter that missed its wake-up from a slow one.
 WAIT_S = 12.0
 #: The time that a waiter gets to join the queue.
 QUEUE_S = 0.8
+#: Just past common hidden timeouts: 10 s, and in a thorough test 60 s and 300 s.
+LONG_S, THOROUGH_LONG_S = 11, (65, 310)
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,6 +106,21 @@ class Situation:
             script.holder = BLOCKER if self.contended and not self.blocks else self.grant
         row = NO_FAULT if not script.faults else PAUSED if self.late else KILLED
         return script.case(self.name, row, self.title, event=NO_FAULT if row == NO_FAULT else None)
+
+
+def holding(subject: LockUnderTest, lease_s: float = 0) -> Script:
+    """Return a script in which the client under test has acquired the lock."""
+    script = Script(subject, lease_s)
+    script.acquire(OWN, VICTIM)
+    script.require(requirements.granted(OWN, "the tested client"))
+    return script
+
+
+def held_by_rival(subject: LockUnderTest, lease_s: float = 0) -> Script:
+    script = Script(subject, lease_s)
+    script.acquire(BLOCKER, RIVAL)
+    script.require(requirements.granted(BLOCKER, "the first holder"))
+    return script
 
 
 def _lose(script: Script, successor: Mapping[str, int] | None) -> None:

@@ -15,11 +15,11 @@ from typing import NamedTuple
 
 from checker.bounds import LATE_S, STUCK_S
 from fencepost.locktest.cases import contention_cases, request_cases, requirements
-from fencepost.locktest.cases.baseline_cases import CALL, KILLED, NO_FAULT, PAUSED, QUEUE_S, WAIT, Situation
+from fencepost.locktest.cases.baseline_cases import CALL, KILLED, NO_FAULT, PAUSED, QUEUE_S, USAGE, WAIT, Situation
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.cases.case_scenario import EXPIRY_SLACK_S, KEY, OTHER_KEY, RIVAL, VICTIM, Case, Script, Waiver
 from fencepost.locktest.cases.request_cases import FAULT, RequestFault
-from fencepost.locktest.cases.standard_cases import USAGE, USAGE_WAIVERS
+from fencepost.locktest.cases.usage_cases import USAGE_WAIVERS
 from fencepost.locktest.lock_under_test import LockUnderTest
 from nemesis.kinds import (
     CLIENT_KILL,

@@ -8,9 +8,9 @@ together on purpose. If the first loses its lock beside the second, but never al
 from __future__ import annotations
 
 from checker.bounds import LATE_S
-from fencepost.locktest.cases.baseline_cases import NO_FAULT, OWN
+from fencepost.locktest.cases.baseline_cases import NO_FAULT, OWN, holding
 from fencepost.locktest.cases.case_scenario import PAST_LEASE_S, VICTIM, Case, Script
-from fencepost.locktest.cases.standard_cases import CLIENT_CLOCKS, CLOCK_JUMP, JUMPS_NS, holding
+from fencepost.locktest.cases.client_fault_cases import CLIENT_CLOCKS, CLOCK_JUMP, JUMPS_NS
 from fencepost.locktest.lock_under_test import LockUnderTest
 from nemesis.kinds import CLIENT_CLOCK
 

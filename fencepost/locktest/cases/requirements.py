@@ -107,13 +107,13 @@ def blocked(step: str, who: str) -> Requirement:
     return _of_last_call(step, who, "did not have to wait", reached)
 
 
-def kept_waiting(step: str) -> Requirement:
-    """Require that an acquire without a limit waited until it got the lock."""
+def kept_waiting(step: str, excuse: str) -> Requirement:
+    """Require that an acquire without a limit waited until it got the lock. `excuse` is the reason if it did not."""
     waited, served = blocked(step, "it"), granted(step, "it")
 
     def unmet(evidence: Evidence) -> str | None:
         reason = served(evidence) or waited(evidence)
-        return reason and f"the adapter does not take a wait_s of -1 to mean no limit; {reason}"
+        return reason and f"{excuse}; {reason}"
 
     return unmet
 

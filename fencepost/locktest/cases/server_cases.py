@@ -12,9 +12,9 @@ from cluster import systems
 from cluster.places.base import Capability
 from cluster.systems.base import node_counts
 from fencepost.locktest.cases import requirements
-from fencepost.locktest.cases.baseline_cases import OWN
+from fencepost.locktest.cases.baseline_cases import OWN, holding
 from fencepost.locktest.cases.case_scenario import EVERY_CLAIM, OTHER_KEY, RIVAL, VICTIM, Case, Script, Waiver
-from fencepost.locktest.cases.standard_cases import JUMPS_NS, holding
+from fencepost.locktest.cases.client_fault_cases import JUMPS_NS
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
 from fencepost.scenario import Scenario, fault_plan
 from nemesis.kinds import CLOCK, KILL

@@ -14,7 +14,7 @@ from pathlib import Path
 from tests.fencepost.locktest import replay
 
 SUBTLE = "tests/fencepost/locktest/subtle_locks"
-UNSEEN = "bench/unseen_locks"
+UNSEEN, REPORTS = "bench/unseen_locks", "bench/public_reports"
 #: A test with few cases mostly waits.
 JOBS = 4
 
@@ -57,12 +57,20 @@ LOCKS = {
     "round2-lock12": f"{UNSEEN}/round2/lock12.py -k wait-briefly",
     "round2-lock13": f"{UNSEEN}/round2/lock13.py -k reacquires",
     "round2-lock13-subsecond": f"{UNSEEN}/round2/lock13.py -k subsecond-lease",
+    "whole-seconds": f"{SUBTLE}/mysql_row.py:WholeSeconds",
+    "portalocker_115": f"{REPORTS}/portalocker_115.py -k wait",
+    "walrus_110": f"{REPORTS}/walrus_110.py -k holder-killed -k fractional",
+    "filelock_640": f"{REPORTS}/filelock_640.py -k cancel",
+    "python_redis_lock_35": f"{REPORTS}/python_redis_lock_35.py -k wait-unlimited -k holder-paused",
+    "redis_py_621": f"{REPORTS}/redis_py_621.py",
+    "redis_rate_limiters_7": f"{REPORTS}/redis_rate_limiters_7.py -k holder-killed",
+    "redis_py_498": f"{REPORTS}/redis_py_498.py -k try -k wait-11s -k waiter-overtaken",
 }
 
 
 def record(name, store):
     adapter, *options = LOCKS[name].split()
-    command = [sys.executable, "-m", "fencepost", "test", adapter, *options, "--quiet", f"--store={store / name}"]
+    command = [sys.executable, "-m", replay.__name__, "test", adapter, *options, "--quiet", f"--store={store / name}"]
     done = subprocess.run(command, cwd=replay.ROOT, capture_output=True, text=True, check=False)
     print(f"{name}: exit code {done.returncode}\n{done.stdout}{done.stderr}", flush=True)
     if done.returncode in (0, 1):

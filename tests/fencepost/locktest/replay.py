@@ -3,8 +3,10 @@
     python -m tests.fencepost.locktest.replay NAME ADAPTER TEST_DIRECTORY [VARIABLE=VALUE...]
 
 writes `recordings/NAME.json.xz`. ADAPTER is a shipped name, or a path from the repository's root. The variables are
-those that its Compose file needs. A recording shows what the rules decide, but not that a changed case still provokes
-its bug:
+those that its Compose file needs. A test that was started as `python -m tests.fencepost.locktest.replay test ...` keeps
+the lines that its clients executed, so that its recording shows `where` too.
+
+A recording shows what the rules decide, but not that a changed case still provokes its bug:
 
 - A case that was not recorded does not run, and one whose steps have changed is judged without its requirements.
 - A case that is asked for more often than it was recorded gets its last run again.
@@ -16,6 +18,7 @@ import json
 import lzma
 import os
 import re
+import runpy
 import sys
 from collections import Counter
 from dataclasses import replace
@@ -28,9 +31,10 @@ import msgspec
 import yaml
 
 import checker
+from cluster.libraries.runtime import line_trace
 from fencepost.atomic_files import document, write_json
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
-from fencepost.locktest import result_aggregation, scheduler
+from fencepost.locktest import client_traces, result_aggregation, scheduler
 from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.clusters import schedule
 from fencepost.locktest.clusters.cases import Plan, cluster_of
@@ -40,6 +44,7 @@ from fencepost.locktest.run_log import Findings
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import judging
+from fencepost.runs.results.node_evidence import ORIGIN
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import adapters, dump
@@ -82,6 +87,23 @@ def _unpacked(lines, steps):
     return "".join(whole)
 
 
+def _lines(entries):
+    """Return a client's trace without this machine's paths, and the steps between its times."""
+    ticks = [one.time // TICK_NS for one in entries]
+    places = [[[line_trace.INSTALLED.sub("", file), *rest] for file, *rest in one.frames] for one in entries]
+    lines = [[one.kind, frames, one.detail] for one, frames in zip(entries, places, strict=True)]
+    return lines, [later - earlier for earlier, later in pairwise([0, *ticks])]
+
+
+def _write_lines(folder, traces):
+    for name in ("clients", "nodes"):
+        (folder.path / name).mkdir()
+    write_json(folder.path / "nodes" / ORIGIN, {"clock": "", "at_ns": 0})
+    for client, (lines, steps) in traces.items():
+        entries = ([ticks * TICK_NS, *line] for line, ticks in zip(lines, accumulate(steps), strict=True))
+        (folder.path / "clients" / f"{client}{line_trace.SUFFIX}").write_text("\n".join(map(json.dumps, entries)))
+
+
 def _run(folder):
     return {
         "case": document(folder.record)["name"],
@@ -90,6 +112,7 @@ def _run(folder):
         "failure": document(folder.results)["run"]["failure"],
         "history": _packed(folder.history),
         "wire": _packed(folder.wire),
+        "lines": {client: _lines(entries) for client, entries in client_traces.Traces(folder).by_client.items()},
     }
 
 
@@ -139,9 +162,11 @@ class Replay:
         return self.rounds.pop(0)
 
     async def run(self, case, record=None):
-        await asyncio.sleep(0)
         self.asked[case.name] += 1
-        number, runs = self.asked[case.name], self.recorded.get(case.name)
+        number, runs = self.asked[case.name], self.recorded.get(case.name, ())
+        # The first case that shows a violation is the one to confirm it, so those that did so end first.
+        for _ in range(1 if any(one.get("lines") for one in runs) else 2):
+            await asyncio.sleep(0)
         folder = RunFolder(self.folder.cases / f"{case.name}.{number}")
         folder.path.mkdir(parents=True)
         if not runs:
@@ -152,6 +177,8 @@ class Replay:
         folder.history.write_text(_unpacked(*run["history"]))
         folder.wire.write_text(_unpacked(*run["wire"]))
         write_json(folder.record, run["record"])
+        if run.get("lines"):
+            _write_lines(folder, run["lines"])
         stored, history = StoredRun(folder), checker.read(folder.history)
         then = stored.planned_rules.options
         # No requirement refers to the writes that only fill the log.
@@ -197,7 +224,8 @@ def replayed(name, folder, tolerance=None, only=None):
         return selected(case) and (case in executor.recorded or (case == "try" and bool(executor.rounds[0])))
 
     async def run():
-        first = scheduler.Scheduler(lock, executor, findings, jobs=1)
+        traced = any(one.get("lines") for one in recording["runs"])
+        first = scheduler.Scheduler(lock, executor, findings, jobs=len(recording["runs"]) if traced else 1)
         await first.run()
         if findings.unusable is None:
             await schedule.run(lock, executor, findings, first.wants, jobs=1)
@@ -222,5 +250,8 @@ def replayed(name, folder, tolerance=None, only=None):
 
 
 if __name__ == "__main__":
+    if sys.argv[1] == "test":
+        with mock.patch.object(client_traces, "discard"):
+            runpy.run_module("fencepost", run_name="__main__")
     name, adapter, directory, *settings = sys.argv[1:]
     record(name, adapter, Path(directory).resolve(), dict(one.split("=", 1) for one in settings))

@@ -87,6 +87,18 @@ OVERLAPS = {
         f"{EXPIRED}; {grant(1)}; 0 renew k lease_ms=9000; > 0 EXPIRE; 0 ok; 0 release k; > 0 DEL; 0 ok",
         ("EXPIRE", "renew", "renewal without an owner check"),
     ),
+    "an overwrite in the background": (
+        f"{EXPIRED}; {grant(1)}; > 0 SET OK; 0 release k; > 0 EVAL 1; 0 ok; {grant(2)}",
+        ("SET", None, "renewal without an owner check"),
+    ),
+    "a renewal that overwrote nothing": (
+        f"{EXPIRED}; {grant(1)}; > 0 SET nil; 0 release k; > 0 EVAL 1; 0 ok; {grant(2)}",
+        ("EVAL", "release", "release without an owner check"),
+    ),
+    "an overwrite before a plain delete": (
+        f"{EXPIRED}; {grant(1)}; > 0 SET OK; 0 release k; > 0 DEL 1; 0 ok; {grant(2)}",
+        ("DEL", "release", "release without an owner check"),
+    ),
     "a renewal in time": (f"{grant(0)}; {grant(1)}; 0 renew k lease_ms=9000; > 0 EXPIRE; 0 ok", (None, "renew", None)),
     "no evidence": (f"{grant(0)}; {grant(1)}", (None, "acquire", None)),
     "a slow poll": (f"0 acquire k; > 0 SET; held 0 SET; {grant(1)}; delivered 0 SET; 0 ok", ("SET", "acquire", None)),
@@ -95,7 +107,7 @@ OVERLAPS = {
 
 def seen(found):
     mistake = mistakes.recognize(found)
-    return found.request and found.request.label, found.call.f, mistake and mistake.name
+    return found.request and found.request.label, found.call and found.call.f, mistake and mistake.name
 
 
 @pytest.mark.parametrize("name", OVERLAPS)
@@ -148,6 +160,7 @@ def test_a_release_that_reports_success_after_an_error_reply():
 
 
 GAVE_UP = "2 acquire k lease_ms=1 wait_ms=1; > 2 RPUSH; 2 info gave up"
+SLEEPS = f"{grant(0, 500)}; 1 acquire k wait_ms=30000; > 1 BLPOP; {'> 3 PING; ' * 150}1 info gave up"
 
 
 @pytest.mark.parametrize(
@@ -163,8 +176,25 @@ GAVE_UP = "2 acquire k lease_ms=1 wait_ms=1; > 2 RPUSH; 2 info gave up"
         ("available", f"{grant(0)}; 0 release k; > 0 EVAL 0; 0 ok; {STUCK}", (0, "release")),
         ("available", f"{grant(0)}; {GAVE_UP}; 0 release k; > 0 DEL 1; 0 ok; {STUCK}", (2, "acquire")),
         ("available", f"{grant(0)}; 0 release k; > 0 DEL 1; 0 ok; {STUCK}", None),
+        ("available", f"{SLEEPS}; {grant(2)}", (1, "acquire")),
+        ("available", f"{SLEEPS}; {refused(2)}", (0, "acquire")),
+        ("available", SLEEPS, None),
     ],
 )
 def test_no_innocent_call_is_blamed(claim, text, expected):
     found = culprit.find(blame(claim, text, survives=("restart", "failover", "minority")))
     assert (found and ((found.call.process % 4, found.call.f) if found.call else found.request.label)) == expected
+
+
+@pytest.mark.parametrize(
+    ("tenths", "meanwhile", "short"),
+    [
+        (20, fault("client-pause", "client-2"), True),
+        (5, fault("client-pause", "client-2"), False),
+        (20, fault("client-clock", "client-1"), False),
+        (20, "2 release k; > 2 DEL; 2 ok", False),
+    ],
+)
+def test_only_a_lease_that_ends_in_its_last_second_by_itself_is_short(tenths, meanwhile, short):
+    text = f"{grant(0, 3000)}; {meanwhile}; {'> 3 PING; ' * tenths}{grant(1)}"
+    assert (blame("mutual-exclusion", text).short_lease is not None) is short

@@ -22,3 +22,32 @@ def test_the_bug_has_its_own_entry(name, case, claim, mistake, tmp_path):
     result = replayed(name, tmp_path)
     entries = [(one.claim, one.mistake and one.mistake.name) for one in result.failures if case in one.cases]
     assert (result.exit_code, entries[:1]) == (1, [(claim, mistake)])
+
+
+@pytest.mark.parametrize(
+    ("name", "claim", "function", "evidence"),
+    [
+        ("portalocker_115", "mutual-exclusion", "release", "removed"),
+        ("redis_py_621", "mutual-exclusion", "__enter__", "returned False"),
+        ("python_redis_lock_35", "mutual-exclusion", "_lock_renewer", "sent SET"),
+        ("filelock_640", "available", "_run_internal_method", "cancelled"),
+        ("walrus_110", "available", "acquire", "waiting"),
+        ("redis_py_498", "timely", "acquire", "waiting"),
+        ("redis_rate_limiters_7", "available", "__enter__", "did not end"),
+    ],
+)
+def test_one_bug_is_one_entry_at_its_line(name, claim, function, evidence, tmp_path):
+    # redis-py has a second bug, which its report does not name.
+    (failure,) = (one for one in replayed(name, tmp_path).failures if name != "redis_py_498" or not one.mistake)
+    source = failure.source
+    assert (failure.claim, source.frames[0].function, evidence in source.did) == (claim, function, True)
+
+
+def test_an_unlimited_wait_that_gives_up_has_not_held(tmp_path):
+    states = {one.name: one.state for one in replayed("python_redis_lock_35", tmp_path).cases}
+    assert (states["wait-unlimited"], states["wait-unlimited-long"]) == ("held", "not exercised")
+
+
+def test_a_short_lease_is_not_blamed_on_the_faults_that_outlast_it(tmp_path):
+    (failure,) = replayed("whole-seconds", tmp_path).failures
+    assert (failure.claim, failure.request) == ("mutual-exclusion", None)

@@ -61,7 +61,7 @@ def all_cases(subject):
         (requirements.blocked("ask", ""), f"1 {ASK(9000, 'ask')}\n@ 1\n1 ok", True),
         (requirements.timed("ask"), f"{HELD}1 {ASK(4000, 'ask')}\n@ 4.1\n1 info gave up", True),
         (requirements.timed("ask"), f"{HELD}1 {ASK(4000, 'ask')}\n1 info gave up", False),
-        (requirements.kept_waiting("ask"), f"{HELD}1 {ASK(-1, 'ask')}\n1 info gave up", False),
+        (requirements.kept_waiting("ask", "it cannot"), f"{HELD}1 {ASK(-1, 'ask')}\n1 info gave up", False),
         (requirements.contended(["a", "b"]), f"0 {ASK(0, 'a')}\n1 {ASK(0, 'b')}\n0 ok\n1 fail held", True),
         (requirements.contended(["a", "b"]), f"0 {ASK(0, 'a')}\n0 ok\n1 {ASK(0, 'b')}\n1 fail held", False),
         (requirements.contended(["a", "b"]), f"0 {ASK(0, 'a')}\n1 {ASK(0, 'b')}\n0 ok\n1 {RAISED}", False),

@@ -14,6 +14,7 @@ from cluster.libraries.runtime import line_trace
 from cluster.wire.log import Record
 from fencepost.locktest import source_lines
 from fencepost.locktest.blame import Blame
+from fencepost.locktest.client_traces import Traces
 from fencepost.run_folder import RunFolder
 
 #: A client library. `arrived` has the times at which a proxy would have seen its requests.
@@ -84,8 +85,9 @@ print(driver.arrived)
     raised = Event(1, time.monotonic_ns(), 0, "info", "acquire", "k", {"reason": "raised"})
     history = History.of([Event(0, 0, 0, "invoke", "acquire", "k", {"lease_ms": 1}), *[raised] * ("except" in name)])
     cited = CitedOperation(0, None, 0, None, "acquire", "k", "info", None, None, 0, None, "")
-    blame = Blame(Finding("timely", Verdict.INVALID, "", "k", (cited,)), history, wire, 1)
-    source = source_lines.locate(blame, RunFolder(tmp_path), tmp_path)
+    blame = Blame(Finding("errors", Verdict.INVALID, "", "k", (cited,)), history, wire, 1)
+    traces = Traces(RunFolder(tmp_path))
+    source = source_lines.describe(source_lines.find(blame, traces), blame, traces, tmp_path)
     assert source.frames[0].code.endswith("# here")
     assert source.frames[-1].file == "mine.py"
     assert [one.function for one in source.through] == ["send"] * ("jobs" in LOCKS[name])
@@ -113,5 +115,5 @@ for data in {writes!r}:
 """)
     subprocess.run([sys.executable, "mine.py"], cwd=tmp_path, check=True)
     request = Record(1, time.monotonic_ns(), "request", "client-0", "n1", 1, "data")
-    assert source_lines.label(request, RunFolder(tmp_path)) == command
+    assert Traces(RunFolder(tmp_path)).label(request) == command
     assert "secret" not in (tmp_path / "clients/client-0.lines").read_text()
