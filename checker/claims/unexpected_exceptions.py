@@ -113,6 +113,7 @@ class _Trouble:
 
     Any fault explains a timeout. Any other exception needs a delay of `_TIMEOUT_NS_MIN`, and a programming error one of
     `_SHORT_DELAY_NS`. An election, a fault that does more than delay, and a call that timed out explain everything.
+    But what happened only to another client explains no programming error.
     """
 
     def __init__(self, history: History, exemptions: Exemptions) -> None:
@@ -120,30 +121,36 @@ class _Trouble:
         impacts = {(one.kind, one.start): one for one in exemptions.impacts.all}
         positions = {one.injected_at: one.id for one in timeline.logged}
         injected = {positions[event.index]: event.time for event in history.events if event.index in positions}
-        #: When each fault began, and by how much it can have delayed a call.
-        self._faults = [(start, FOREVER) for start, _ in exemptions.elections]
+        self._client = exemptions.impacts.client
+        #: When each fault began, by how much it can have delayed a call, and the only clients that it reached.
+        faults: list[tuple[int, int, frozenset[int] | None]] = [(one, FOREVER, None) for one, _ in exemptions.elections]
         for fault in (*timeline.faults, *timeline.attempts):
             start = nanoseconds(fault.start_s)
+            impact = impacts.get((fault.kind, start))
             if fault.kind not in DELAYING_FAULTS or fault.end_s is None:
                 delay_ns = FOREVER
-            elif (impact := impacts.get((fault.kind, start))) is None:  # it was negligible
+            elif impact is None:  # it was negligible
                 delay_ns = 0
             else:
                 # A fault on one request starts by waiting for it.
                 since = injected.get(fault.id, start) if fault.kind.startswith("hold-") else start
                 delay_ns = FOREVER if impact.closes else impact.lag if impact.lag < FOREVER else impact.end - since
-            self._faults.append((start, delay_ns))
-        self.first = min((start for start, _ in self._faults), default=FOREVER)
-        timeouts = (one.last_time for one in history.operations if one.last_time >= self.first and _timed_out(one))
-        self._faults.append((min(timeouts, default=FOREVER), FOREVER))
-        self._ordinary, self._programming = map(self._first_of, (_TIMEOUT_NS_MIN, _SHORT_DELAY_NS))
-
-    def _first_of(self, delay_ns: int) -> int:
-        return min(start for start, delay in self._faults if delay >= delay_ns)
+            faults.append((start, delay_ns, impact and impact.clients))
+        self.first = min((start for start, *_ in faults), default=FOREVER)
+        timeouts = (one for one in history.operations if one.last_time >= self.first and _timed_out(one))
+        faults += ((one.last_time, FOREVER, frozenset({self._client(one)})) for one in timeouts)
+        self._ordinary = min((start for start, delay, _ in faults if delay >= _TIMEOUT_NS_MIN), default=FOREVER)
+        #: The same for programming errors, by client; under None for all.
+        self._programming: dict[int | None, int] = {}
+        for start, _, clients in sorted((one for one in faults if one[1] >= _SHORT_DELAY_NS), key=lambda one: one[0]):
+            for client in clients or (None,):
+                self._programming.setdefault(client, start)
 
     def explains(self, call: Operation) -> bool:
         """Return whether an earlier fault can explain that the call raised, or could have if it did not."""
-        return call.last_time >= (self._programming if _is_programming_error(call) else self._ordinary)
+        if not _is_programming_error(call):
+            return call.last_time >= self._ordinary
+        return any(call.last_time >= self._programming.get(one, FOREVER) for one in (None, self._client(call)))
 
 
 def _timed_out(call: Operation) -> bool:
@@ -203,7 +210,7 @@ def _proper_calls(operations: Sequence[Operation], exemptions: Exemptions) -> It
 
 def _finding(call: Operation, narrator: FindingBuilder, *, delayed: bool) -> Finding:
     error = textwrap.shorten(call.error or "raised an exception", run_warnings.ERROR_LENGTH_MAX, placeholder=" ...")
-    cause = "the only fault was a short delay" if delayed else "no fault had occurred"
+    cause = "no fault was more than a short delay for this client" if delayed else "no fault had occurred"
     headline = f"key {call.key!r}: {call.f} failed although {cause}: {error}"
     remedy = "`refused` if it means that the lock is taken, or else in " if call.f == "acquire" else ""
     role = f"either this is a bug, or the adapter should list the exception in {remedy}`expected`"

@@ -24,7 +24,9 @@ def delayed(seconds, kind="hold-reply"):
 CASES = {
     "a bug after a short delay": (f"{delayed(0.01)}0 release a\n0 {BUG}", "invalid"),
     "a bug after a longer delay": (f"{delayed(2)}1 acquire b\n1 {BUG}", "invalid"),
-    "a bug after a long delay": (f"{delayed(5)}1 acquire b\n1 {BUG}", AFTER_FAULT),
+    "a bug after a long delay": (f"{delayed(5)}0 acquire b\n0 {BUG}", AFTER_FAULT),
+    "a bug after another client's long delay": (f"{delayed(5)}1 acquire b\n1 {BUG}", "invalid"),
+    "a bug after another client's outage": (f"{FAULT % 'injected'}0 release a\n0 {BUG}", "invalid"),
     "a bug after a lost reply": (f"{delayed(0.01, 'drop-reply')}0 release a\n0 {BUG}", AFTER_FAULT),
     "an error after a short delay": (f"{delayed(0.01)}0 release a\n0 {RAISES}", "invalid"),
     "an error after a longer delay": (f"{delayed(1)}0 release a\n0 {RAISES}", AFTER_FAULT),
