@@ -64,6 +64,8 @@ def faults(subject: LockUnderTest) -> list[ClusterFault]:
             lambda _: [],
             min_s=subject.expiry_s(subject.lease_s) + 2 * subject.lease_s,
             untargeted=True,
+            # The calls may not exist.
+            optional=subject.adapter.may_have_more and not subject.kept_alive,
             target_answers=True,
             round=KeptRound,
         )

@@ -1,13 +1,20 @@
 """`previous` and `commands` of the user's containers: how they are read, and which cases and containers they give."""
 
 import functools
+import json
+import shutil
 from types import SimpleNamespace
 
 import pytest
 
+from cluster.container_spec import Deployment
 from cluster.errors import PlaceError
+from cluster.places.base import Capability
 from cluster.places.docker.compose import project as compose_project
+from cluster.places.docker.compose.place import ComposePlace
 from cluster.places.docker.compose.upgrades import Upgrades
+from cluster.readiness import await_ready
+from cluster.systems.redis import Redis
 from fencepost.audit import runner as audits
 from fencepost.exits import UserError
 from fencepost.locktest.clusters import disk_faults
@@ -17,6 +24,9 @@ from fencepost.scenario import ScenarioError, container_fields, dump, load
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from fencepost.scenario.rules.validation import rule_violations
+from tests.docker_engine import engine
+from tests.fencepost.clusters import team
+from tests.patience import PATIENCE_S
 
 COMPOSE = "services:\n" + "".join(f"  lock{n}: {{image: 'lock:2', expose: [8080]}}\n" for n in (1, 2, 3))
 COMMANDS = {"transfer": ["ctl", "move", "{node}"], "compact": "ctl compact", "remove-member": "r", "add-member": "a"}
@@ -119,3 +129,35 @@ def test_a_successor_has_the_new_image_and_every_volume_of_its_node():
 def test_an_upgrade_that_is_none_or_is_ambiguous_is_refused(images):
     with pytest.raises(PlaceError):
         upgrade(images)
+
+
+@pytest.mark.slow
+@pytest.mark.containers
+async def test_an_upgraded_node_runs_the_new_image_on_its_anonymous_volume(tmp_path):
+    image, program = team.redis_image(), shutil.which("redis-server")
+    draft = engine().containers.create(image, network_mode="none")
+    old = draft.commit(changes=[f'ENTRYPOINT ["{program}", "--databases", "7"]'])
+    draft.remove()
+    service = {"image": image, "user": "0", "volumes": ["/data"], "expose": [6379]}
+    service["command"] = ["--protected-mode", "no", "--dir", "/data", "--appendonly", "yes"]
+    (tmp_path / "compose.yaml").write_text(json.dumps({"services": {"lock": service}}))
+    calls = {"set": ("SET", "key", "{node}-{number}"), "get": ("GET", "key"), "release": ("CONFIG", "GET", "databases")}
+    commands = tuple((name, (shutil.which("redis-cli"), *words)) for name, words in calls.items())
+    deployment = Deployment((str(tmp_path / "compose.yaml"),), ("lock",), previous=old.id, commands=commands)
+    place = ComposePlace(Redis(), ("lock",), tmp_path, deployment)
+    place.equip({Capability.REPLACE_IMAGES})
+
+    async def outputs(*names):
+        assert (await await_ready(place, place.nodes, PATIENCE_S)).complete
+        return [(await place.run_command(name, "lock", "lock"))[1] for name in names]
+
+    try:
+        await place.start()
+        assert await outputs("set", "release") == ["OK", "databases 7"]
+        await place.stop_node("lock")
+        place.upgrade_node("lock")
+        await place.start_node("lock")
+        assert await outputs("get", "release") == ["lock-1", "databases 16"]
+    finally:
+        await place.close()
+        old.remove()
