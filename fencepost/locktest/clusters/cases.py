@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 
-from checker.claims import fencing
+from checker.claims import availability, fencing
 from checker.claims.catalog import EXCLUSION
 from checker.claims.unexpected_exceptions import CLAIM as ERRORS
 from checker.promises import EVERYTHING
@@ -224,8 +224,13 @@ class Plan:
         blind &= fault.row != faults.CLIENTS_SPLIT or self.base.deployment is not None
         timing = (pace or Pace()).timing(fault, spares_leader=follows, blind=blind)
         timing = (fault.round or Round).timing(timing, len(self.nodes))
+        if not fault.target_answers:
+            return timing
+        # A harmed node may also be stuck. On a shipped server, the library could be what keeps a client from it.
+        judged = self.base.deployment is not None and availability.CLAIM in self.base.checks
+        progress_s = pace.progress_s if pace is not None and judged else 0
         # Each of the ending's two partitions may cause an election.
-        return replace(timing, restart_s=timing.restart_s + fault.target_answers * timing.recovery_s)
+        return replace(timing, restart_s=timing.restart_s + timing.recovery_s, progress_s=progress_s)
 
     def shared(self, planned: Planned, roles: Roles, pace: Pace | None = None, *, fresh: bool = True) -> ClusterCase:
         """Return the case with all lock states, for a cluster whose nodes now have these `roles`."""

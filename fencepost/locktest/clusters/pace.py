@@ -47,6 +47,8 @@ class Timing:
     restart_s: float = RECOVERY_S / 2
     #: How long a healed cluster may take to serve again.
     recovery_s: float = RECOVERY_S
+    #: If not 0, a connected majority that serves no client for longer violates `progress`.
+    progress_s: float = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +74,8 @@ class Pace:
     restart_s: float = 0
     #: Whether each client has been seen to use only its own node, so that no reply can come from another.
     direct: bool = False
+    #: Whether a partition has caused a failover. That can take far longer than after a kill.
+    partitioned: bool = False
     #: How often each fault has waited for `GIVE_UP_S` without a failover.
     given_up: Counter[ClusterFault] = field(default_factory=Counter)
     #: The seconds that each case took, apart from its failover.
@@ -90,6 +94,7 @@ class Pace:
         if math.isfinite(failover.seconds):
             if failover.interrupted:
                 self.failover_s = max(self.failover_s or 0, failover.seconds)
+                self.partitioned |= fault.fails_over and not fault.silences
         elif failover.lasted_s >= GIVE_UP_S:
             self.given_up[fault] += 1
 
@@ -114,6 +119,12 @@ class Pace:
     def recovery_s(self) -> int:
         """The time that a restarted node may take: it boots, and may have to wait for an election."""
         return math.ceil(max(RECOVERY_S, 1.5 * self.boot_s + (self.failover_s or 0)))
+
+    @property
+    def progress_s(self) -> int:
+        """The time within which a connected majority must serve; 0 while that is unknown."""
+        measured_s = self.failover_s or 0
+        return self.partitioned * math.ceil(max(self.recovery_s, measured_s + min(measured_s, RECOVERY_S)))
 
     def timing(self, fault: ClusterFault, *, spares_leader: bool = False, blind: bool = False) -> Timing:
         """Return the durations of a case of `fault`. A `blind` case has no way to see which node leads."""

@@ -25,6 +25,7 @@ from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
 from checker.bounds import CALL_S
+from checker.claims import progress
 from cluster import systems
 from cluster.systems.base import client_nodes
 from fencepost.locktest.cases import requirements
@@ -48,6 +49,8 @@ LAG_S = 8
 #: A lease is over this long after its nominal end, on all but the slowest servers.
 MARGIN_S = 0.7
 ROLES = 3
+#: Most elections are over in this time.
+OVERDUE_S = 4
 #: The id of the step in which a client of the target asks for a held lock, while the majority depends on the target.
 ASK_TARGET = "at-target"
 
@@ -141,9 +144,12 @@ class ClusterScript:
             steps=tuple(self.steps),
             wire=False,
         )
-        recoveries = sum(6 if one.fault.target_answers else 3 for one in self.rounds)
+        recoveries = sum(8 if one.fault.target_answers else 3 for one in self.rounds)
+        base, progress_s = self.base, self.timing.progress_s
+        if progress_s:
+            base = replace(base, checks=(*base.checks, progress.CLAIM), progress_ns=_ns(progress_s))
         return replace(
-            self.base,
+            base,
             name=name,
             workload=workload,
             nemesis=tuple(self.faults),
@@ -306,12 +312,21 @@ class Round:
         sides, recovery_s = self.aim.sides(), self.script.recovery_s
         rejoined = spare.turns("rejoined", lane, after, retry_s=recovery_s)
         behind = self._cut("behind", sides.rest, (rejoined,), until=self._id("isolation"))
-        ahead = spare.turns("ahead", lane, (behind,), retry_s=recovery_s)
+        ahead = self._need_majority("ahead", spare, lane, sides.partners, behind)
         self._cut("isolation", sides.dropped, (ahead,), until=self._id("answered") + STARTED)
-        last = spare.turns("leads", lane, (behind + HEALED,), retry_s=recovery_s)
+        kept = [node for node in self.aim.others if node not in sides.dropped]
+        last = self._need_majority("leads", spare, lane, kept, behind + HEALED)
         for key in () if self.script.subject.blocks else self._held():
             last = key.ask(ASK_TARGET, lane, (last,))
         return spare.turns("answered", lane, (last,))
+
+    def _need_majority(self, name: str, spare: Key, lane: Lane, others: Sequence[str], after: str) -> str:
+        """Add a turn on `lane`. If it takes long, clients of the majority's `others` ask too, as `progress` needs."""
+        retry_s = max(self.script.recovery_s, self.script.timing.progress_s) + 2 * OVERDUE_S
+        turn = spare.turns(name, lane, (after,), retry_s=retry_s)
+        for number, other in enumerate(map(self._lane_at, others), 1):
+            spare.turns(f"{name}-too{number}", other, (after,), at_s=OVERDUE_S, retry_s=retry_s, until=(turn,))
+        return turn
 
     def _id(self, name: str) -> str:
         return name + self.suffix

@@ -17,8 +17,9 @@ from cluster.readiness import await_ready
 from cluster.systems.redis import Redis
 from fencepost.audit import runner as audits
 from fencepost.exits import UserError
-from fencepost.locktest.clusters import disk_faults
+from fencepost.locktest.clusters import disk_faults, faults, operator_commands
 from fencepost.locktest.clusters.cases import Plan, Planned
+from fencepost.locktest.clusters.pace import Failover, Pace
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.scenario import ScenarioError, container_fields, dump, load
 from fencepost.scenario.lock_test import LockTestSpec
@@ -161,3 +162,16 @@ async def test_an_upgraded_node_runs_the_new_image_on_its_anonymous_volume(tmp_p
     finally:
         await place.close()
         old.remove()
+
+
+def test_a_stuck_majority_is_judged_once_a_partition_has_shown_how_long_a_failover_takes(project):
+    plan, pace, planned = plan_of(), Pace(), Planned(operator_commands.INTERRUPTED, "leader")
+    pace.saw(faults.KILLED, 5, Failover(True, 1, 5))
+    assert "progress" not in plan.shared(planned, {}, pace).case.scenario.checks
+    pace.saw(faults.ISOLATE, 70, Failover(True, 60, 65))
+    scenario = plan.shared(planned, {}, pace).case.scenario
+    (project / "repro.yaml").write_text(dump(scenario))
+    assert "progress" in load(project / "repro.yaml").checks
+    asks = [one for one in scenario.workload.steps if one.id.startswith("leads")]
+    assert len({one.client % 3 for one in asks}) == 2
+    assert 60e9 < scenario.progress_ns < min(one.retry_ns for one in asks)
