@@ -347,7 +347,8 @@ def _cause(fault: ClusterFault, script: ClusterScript, claim: str, key: str | No
     placement = _placement(script, key)
     gone = placement is not None and placement.state is lock_states.GONE  # it has a fault of its own
     origin = "cluster" if placement is None or claim == fencing.CLAIM else placement.state.title
-    origin = faults.FORWARD.row if fault.shifts_clock and not gone else origin
+    # That fault may explain a lock that stays taken, but hardly a second holder that comes with a jump.
+    origin = faults.FORWARD.row if fault.shifts_clock and (not gone or claim in EXCLUSION) else origin
     return Cause(claim, origin, faultless=fault is faults.NONE and not gone, fault=fault.name)
 
 

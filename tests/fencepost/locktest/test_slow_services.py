@@ -12,11 +12,13 @@ from fencepost.scenario.reader import for_test
 from tests.fencepost.locktest.replay import replayed
 
 
-def test_patroni_loses_a_grant_of_its_isolated_primary(tmp_path):
-    result = replayed("patroni", tmp_path, only=("cluster.kill", "cluster.isolate", "cluster.long-split"))
-    (failure,) = result.failures
-    assert (result.exit_code, failure.claim) == (Exit.VIOLATED, "mutual-exclusion")
-    assert (failure.trigger.fault, failure.trigger.situation) == ("isolate", "a lock is being granted")
+def test_patroni_loses_a_grant_of_its_isolated_primary_and_follows_its_wall_clock(tmp_path):
+    result = replayed("patroni", tmp_path, only=("cluster.kill", "cluster.isolate", "cluster.clock-forward"))
+    assert result.exit_code == Exit.VIOLATED
+    assert [(one.claim, one.trigger.fault, one.trigger.situation) for one in result.parts] == [
+        ("mutual-exclusion", "isolate", "a lock is being granted"),
+        ("mutual-exclusion", "clock-forward", "server clock jumps"),
+    ]
     kills = [run.state for run in (*result.reruns, *result.cases) if run.name == "cluster.kill.leader"]
     assert kills == ["not exercised", "held"], "the first failover outlasted the leases, and only measured it"
 
