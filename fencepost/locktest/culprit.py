@@ -16,7 +16,7 @@ from checker.error_reasons import HELD, KILLED, Reason
 from checker.history import Operation
 from cluster.wire.log import Record
 from fencepost.locktest.blame import Blame, end_of, start_of
-from fencepost.locktest.cases.baseline_requests import INCIDENTAL
+from fencepost.locktest.cases.baseline_requests import HANDSHAKE, INCIDENTAL
 from nemesis.faults.clients import client_name
 
 #: Replies that say that a request changed nothing.
@@ -33,6 +33,8 @@ class Culprit(NamedTuple):
 
 
 def find(blame: Blame) -> Culprit | None:
+    if (recovery := _recovery(blame)) is not None:
+        return recovery
     if blame.request is not None:
         return Culprit(blame.call, blame.request)
     if blame.short_lease is not None:
@@ -47,6 +49,17 @@ def find(blame: Blame) -> Culprit | None:
         return None
     last = blame.cited[-1]
     return Culprit(last, waited=blame.finding.claim == acquire_timeouts.CLAIM and last.reason is not Reason.RAISED)
+
+
+def _recovery(blame: Blame) -> Culprit | None:
+    """Return the other request with which an acquire decided that it held the lock, after one had failed."""
+    failed, call = blame.request, blame.call
+    if failed is None or call is None or call not in blame.grants[-1:] or not blame.failed(failed, call):
+        return None
+    last = blame.last_request(call)
+    if last is None or last.label == failed.label or last.label in HANDSHAKE or last.index < failed.index:
+        return None
+    return Culprit(call, last, f"after {failed.label} had failed; the acquire then succeeded")
 
 
 def _of_overlap(blame: Blame) -> Culprit | None:

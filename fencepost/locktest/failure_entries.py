@@ -122,8 +122,8 @@ def _same_bug(first: _Entry, other: _Entry) -> bool:
         same_end = first.call == other.call if cause.late is None else first.step == other.step is not None
         if same_end and (first.kind, first.shape, first.cause.late) == (other.kind, other.shape, None):
             return True
-    if len(names) == 1 and cause.claim != claim:  # one request can have two bugs
-        return False
+    if cause.claim != claim and len(names) < 2 and (names or cause.late != first.cause.late):
+        return False  # one request can have two bugs
     return first.call == other.call and (len(names) > 1 or not first.labels.isdisjoint(other.labels))
 
 

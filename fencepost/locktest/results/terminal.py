@@ -94,7 +94,8 @@ def details(result: LockTestResult) -> Iterator[str]:
 def _details(result: LockTestResult) -> Iterator[str]:
     """Yield the failures, the other cases that did not pass, and the verdict again, which is what stays on screen."""
     for number, failure in enumerate(result.failures, 1):
-        yield f"{number}. {failure.headline} ({failure.severity}, {counted(len(failure.cases), 'case')})"
+        names = {name for part in failure.parts for name in part.cases}
+        yield f"{number}. {failure.headline} ({failure.severity}, {counted(len(names), 'case')})"
         yield from _rows(failure, result)
         yield ""
     yield from _listed("Too many holders, outside the lock's promises", result.overlaps)

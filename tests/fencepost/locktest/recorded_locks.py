@@ -57,6 +57,7 @@ LOCKS = {
     "round2-lock12": f"{UNSEEN}/round2/lock12.py -k wait-briefly",
     "round2-lock13": f"{UNSEEN}/round2/lock13.py -k reacquires",
     "round2-lock13-subsecond": f"{UNSEEN}/round2/lock13.py -k subsecond-lease",
+    "checks-existence": f"{SUBTLE}/checks_existence.py -k refused.SET.drop -k wait.SET.drop -k deadline",
     "whole-seconds": f"{SUBTLE}/mysql_row.py:WholeSeconds",
     "portalocker_115": f"{REPORTS}/portalocker_115.py -k wait",
     "walrus_110": f"{REPORTS}/walrus_110.py -k holder-killed -k fractional",

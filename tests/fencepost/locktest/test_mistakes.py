@@ -198,3 +198,9 @@ def test_no_innocent_call_is_blamed(claim, text, expected):
 def test_only_a_lease_that_ends_in_its_last_second_by_itself_is_short(tenths, meanwhile, short):
     text = f"{grant(0, 3000)}; {meanwhile}; {'> 3 PING; ' * tenths}{grant(1)}"
     assert (blame("mutual-exclusion", text).short_lease is not None) is short
+
+
+@pytest.mark.parametrize(("then", "blamed"), [("> 0 CLIENT; > 0 EXISTS 1", "EXISTS"), ("> 0 CLIENT", "SET")])
+def test_a_check_that_follows_a_failed_request_is_blamed_for_its_answer(then, blamed):
+    found = culprit.find(blame("mutual-exclusion", f"{grant(1)}; 0 acquire k; lost 0 SET; {then}; 0 ok"))
+    assert found.request.label == blamed

@@ -51,3 +51,8 @@ def test_an_unlimited_wait_that_gives_up_has_not_held(tmp_path):
 def test_a_short_lease_is_not_blamed_on_the_faults_that_outlast_it(tmp_path):
     (failure,) = replayed("whole-seconds", tmp_path).failures
     assert (failure.claim, failure.request) == ("mutual-exclusion", None)
+
+
+def test_two_bugs_at_one_request_are_two_entries(tmp_path):
+    unsafe, stuck = replayed("checks-existence", tmp_path).failures
+    assert (unsafe.claim, unsafe.source.frames[0].function, stuck.claim) == ("mutual-exclusion", "landed", "available")
