@@ -6,6 +6,7 @@ A cause is what a signature names, so accepting one failure never accepts anothe
 from __future__ import annotations
 
 from checker import Finding, Verdict
+from checker.claims import mutual_exclusion
 from checker.explain.finding_messages import FINDINGS_MAX
 from checker.severity import is_safety, worst_first
 from checker.timeline import Timeline
@@ -31,7 +32,9 @@ def causes_of(attempt: Attempt) -> dict[Cause, Finding]:
             if not any(_follows(finding, one) for one in earlier):
                 causes.setdefault(_cause(attempt, finding), finding)
             earlier.append(finding)
-        if attempt.case.cause_of is not None and len(findings) >= FINDINGS_MAX:  # there may be more, on any key
+        # There may be more, on any key. Those of `mutual-exclusion` make room for each further key.
+        listed = {one.key for one in findings} if claim == mutual_exclusion.CLAIM else findings
+        if attempt.case.cause_of is not None and len(listed) >= FINDINGS_MAX:
             causes.setdefault(attempt.case.cause_of(claim, None), findings[-1])
     return causes
 

@@ -8,6 +8,7 @@
   and many bugs of a cluster are races. It stays in doubt if an earlier case had too many holders only with forks.
 - If the leader is unknown, each node gets its turn. The leader can evade that by moving, which shows: no turn
   interrupted the other nodes. If half of the faults did interrupt them, there is a leader, and the rest are repeated.
+- A case of a slow service takes minutes, so a fault gets no more targets than it would if the leader were known.
 - With a time limit, a case that cannot finish is not started. Nor are its fault's lesser targets.
 """
 
@@ -53,6 +54,8 @@ RUNS_MAX = 3
 PASSES_MAX = 3
 #: How often the machine is checked for room.
 POLL_S = 1.0
+#: For how many boot times an idle cluster waits for room. A boot on a crowded machine takes about as many.
+RESTING_BOOTS = 4
 
 Wait = Callable[[], Awaitable[object]]
 
@@ -98,6 +101,8 @@ class _Lane:
     stack: contextlib.AsyncExitStack = field(default_factory=contextlib.AsyncExitStack)
     cluster: worker.Worker | None = None
     booting: bool = True
+    #: Whether it keeps its cluster idle until the machine has room again.
+    resting: bool = False
     #: The nodes that faults have taken from it, the latest last.
     lost: list[str] = field(default_factory=list)
     used: bool = False
@@ -141,7 +146,7 @@ class _Schedule:
         self._numbers = itertools.count(1)
         self._failovers: dict[Planned, Failover] = {}
         self._runs: Counter[Planned] = Counter()
-        self._repeats = 0
+        self._repeats = self._spared = 0
         self._violated: set[ClusterFault] = set()
         #: The faults that have been given further passes, and those that lacked evidence again in a repeat.
         self._extended: set[ClusterFault] = set()
@@ -167,6 +172,9 @@ class _Schedule:
         finally:
             alone.cancel()
             self._findings.notes.extend(self._pace.notes(self._plan.subject))
+            if self._spared:
+                cases = counted(self._spared, "cluster case")
+                self._findings.notes.append(f"{cases} with a tried fault on further nodes did not run; see --thorough")
         failure = self._refusal
         if failure is not None and self._capacity.limit:
             reason = failure.partition("\n")[0]
@@ -231,7 +239,7 @@ class _Schedule:
 
     async def _work(self, lane: _Lane) -> None:
         try:
-            while not self._capacity.is_exceeded(len(self._lanes)):
+            while await self._has_room(lane):
                 self._drop_unwanted()
                 measuring = self._pace.failover_s is None and any(
                     one.fault is faults.KILLED for one in self._queue.running
@@ -262,6 +270,16 @@ class _Schedule:
             self._stopping += 1
             await lane.discard()
             self._stopping -= 1
+
+    async def _has_room(self, lane: _Lane) -> bool:
+        """Return whether the lane may go on. A crowded machine often clears sooner than a new cluster would start."""
+        lane.resting, until_s = True, time.monotonic() + RESTING_BOOTS * self._pace.boot_s
+        while self._capacity.is_exceeded(1 + sum(not one.resting for one in self._lanes)):
+            if lane.cluster is None or not self._queue.ready() or time.monotonic() >= until_s:
+                return False
+            await asyncio.sleep(POLL_S)
+        lane.resting = False
+        return True
 
     def _drop_disk_cases(self, reason: str) -> None:
         self._disks.untested(reason)
@@ -344,6 +362,7 @@ class _Schedule:
             if short and self._runs[one] < RUNS_MAX and one.fault not in {*self._violated, *self._pace.given_up}:
                 self._repeat(one, keeps_turn=True)
         self._add_passes()
+        self._spare_further_nodes(planned.fault)
         for added in self._disks.cases([*self._queue, *self._queue.running], slow=self._pace.is_slow):
             self._selected[added] = case = self._plan.shared(added, {}).case
             self._findings.selected += 1
@@ -368,6 +387,17 @@ class _Schedule:
         self._queue.put_back(planned, keeps_turn=keeps_turn)
         if not planned.repeat:
             self._agenda.add(self._selected[planned])
+
+    def _spare_further_nodes(self, fault: ClusterFault) -> None:
+        """Drop a slow service's remaining targets once a fault has failed, or has had a leader and one other node."""
+        spec = self._plan.subject.spec
+        if not self._pace.is_slow or spec.thorough or spec.only:
+            return
+        seen = [failover for one, failover in self._failovers.items() if one.fault is fault]
+        if fault in self._violated or (len(seen) > 1 and any(one.interrupted for one in seen)):
+            for planned in self._queue.drop(lambda one: one.fault is fault and not self._runs[one]):
+                self._agenda.close(planned.name)
+                self._spared += 1
 
     def _add_passes(self) -> None:
         """Send the faults that have missed an unreported leader through the nodes again, until they hit it.

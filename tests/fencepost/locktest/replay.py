@@ -185,7 +185,8 @@ class Replay:
         if any(not id.endswith("writes") for id in {*run["script"]} ^ {*_script(dump(case.scenario))}):
             workload = replace(case.scenario.workload, clients=then.plan.clients)
             case = replace(case, requires=(), scenario=replace(case.scenario, workload=workload))
-        rules = judging.rules_of(case.scenario, then.tokens_span_keys, adapters.promises(case.scenario))
+        shown = replace(case.scenario, connects_to=then.promises and then.promises.connects_to)  # by earlier cases
+        rules = judging.rules_of(shown, then.tokens_span_keys, adapters.promises(case.scenario))
         rules = type(rules)(rules.claims, replace(rules.options, plan=then.plan))
         outcome = Outcome(case.scenario, folder, stored.judge(history, rules), run["failure"])
         write_json(folder.results, outcome.to_dict())

@@ -67,7 +67,7 @@ def run(tmp_path, monkeypatch):
     async def started(*_):
         yield SimpleNamespace(start=start, roles=roles, record=None)
 
-    async def run(only, histories, findings=None, jobs=1, others=None, **promises):
+    async def run(only, histories, findings=None, jobs=1, others=None, thorough=True, **promises):
         async def execute(case, _):
             await asyncio.sleep(0.005 * (jobs > 1))
             happened.append(case.name.removeprefix("cluster."))
@@ -75,7 +75,7 @@ def run(tmp_path, monkeypatch):
             return attempt(case, text, tmp_path / str(next(numbers)))
 
         subject, findings = (
-            subject_of(for_test("pottery", LockTestSpec(thorough=True, only=only))),
+            subject_of(for_test("pottery", LockTestSpec(thorough=thorough, only=only))),
             findings or Findings(),
         )
         subject = replace(subject, promises=replace(subject.promises, **promises))
@@ -195,6 +195,28 @@ async def test_cases_are_spread_over_several_clusters_and_each_runs_once(run):
     happened, findings = await run(("cluster.kill.n", "cluster.pause.n", "cluster.slow.n"), {}, jobs=3)
     assert 1 < happened.count("start") <= 3
     assert len(findings.runs) == len(findings.latest) == 9
+
+
+@pytest.mark.parametrize(("boot_s", "kept"), [(60, True), (0, False)])
+async def test_a_cluster_waits_for_a_crowded_machine_if_it_was_slow_to_start(run, monkeypatch, boot_s, kept):
+    looks = itertools.count()
+    monkeypatch.setattr(Capacity, "is_exceeded", lambda *_: 1 <= next(looks) <= 3)
+    monkeypatch.setattr(schedule._Schedule, "_needs_lane", lambda self: not self._lanes and self._queue.ready())
+    monkeypatch.setattr(Capacity, "has_room", lambda *_: True)
+    others = schedule.OtherCases(boot_s=boot_s)
+    monkeypatch.setattr(schedule.Pace, "booted", lambda *_: None)
+    happened, findings = await run(("cluster.kill.n",), {}, others=others)
+    assert (happened.count("start") == 1, len(findings.latest)) == (kept, 3)
+
+
+@pytest.mark.parametrize(
+    ("histories", "cases"),
+    [({"kill.*": failover(20)}, 2), ({"kill.n3": failover(20)}, 3), ({"kill.*": failover(3)}, 3)],
+)
+async def test_a_slow_service_gets_a_fault_on_a_leader_and_on_one_other_node(run, monkeypatch, histories, cases):
+    monkeypatch.setattr(Plan, "planned", lambda _: [Planned(faults.KILLED, f"n{number}") for number in (1, 2, 3)])
+    _, findings = await run((), histories, thorough=False)
+    assert (len(findings.latest), findings.agenda.open) == (cases, {})
 
 
 async def test_a_project_that_can_run_only_once_gets_one_cluster_after_the_other_cases(run, monkeypatch):

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from fencepost.exits import Exit
+from fencepost.locktest.clusters import lock_states
 from fencepost.locktest.clusters.cases import Plan, cluster_of
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.scenario.lock_test import LockTestSpec
@@ -33,3 +34,5 @@ def test_rabbitmq_splits_in_the_long_partition(tmp_path):
     result = replayed("rabbitmq", tmp_path, only=("cluster.long-split",))
     assert result.exit_code == Exit.VIOLATED
     assert {(one.claim, one.trigger.fault) for one in result.parts} == {("mutual-exclusion", "long-split")}
+    states = lock_states.HELD, lock_states.HEALED, lock_states.CONTENDED
+    assert {one.trigger.situation for one in result.parts} == {state.title for state in states}
