@@ -165,6 +165,11 @@ class Plan:
         """Whether the locks must survive in whichever majority is left."""
         return self.by_majority and set(self.subject.promises.survives) == set(EVERYTHING)
 
+    @property
+    def judges_progress(self) -> bool:
+        """Whether a stuck majority is a violation. On a shipped server, the library may be what is stuck."""
+        return self.resilient and self.base.deployment is not None and availability.CLAIM in self.base.checks
+
     def _answered(self) -> list[ClusterFault]:
         """Return the faults whose target must answer in the end or, where it cannot, those that are telling without."""
         found = [restarts.STOP, *keep_alives.faults(self.subject)]
@@ -226,9 +231,7 @@ class Plan:
         timing = (fault.round or Round).timing(timing, len(self.nodes))
         if not fault.target_answers:
             return timing
-        # A harmed node may also be stuck. On a shipped server, the library could be what keeps a client from it.
-        judged = self.base.deployment is not None and availability.CLAIM in self.base.checks
-        progress_s = pace.progress_s if pace is not None and judged else 0
+        progress_s = pace.progress_s if pace is not None and self.judges_progress else 0
         # Each of the ending's two partitions may cause an election.
         return replace(timing, restart_s=timing.restart_s + timing.recovery_s, progress_s=progress_s)
 

@@ -10,7 +10,7 @@ from cluster.faulty.power import CALLS
 from fencepost.locktest.clusters import disk_faults, failing_links, faults, operator_commands, restarts, sequences
 from fencepost.locktest.clusters.cases import Plan, usable
 from fencepost.locktest.clusters.faults import Aim, Outage, Phase, Specs
-from fencepost.locktest.clusters.pace import Pace
+from fencepost.locktest.clusters.pace import GIVE_UP_S, Pace
 from fencepost.locktest.clusters.rounds import ClusterScript, Placement
 from fencepost.locktest.clusters.sequences import Move
 from fencepost.scenario import Scenario, adapters
@@ -66,7 +66,8 @@ def _sequences(plan: Plan, draws: random.Random) -> ClusterScript:
     kinds = list(_kinds(plan, draws))
     kinds = draws.sample(kinds, draws.randint(min(2, len(kinds)), len(kinds)))
     timing = plan.timing(sequences.fault_of((), target_answers=plan.resilient), Pace())
-    script = ClusterScript(plan.subject, plan.base, timing)
+    # A search has not measured the service's failovers.
+    script = ClusterScript(plan.subject, plan.base, replace(timing, progress_s=GIVE_UP_S * plan.judges_progress))
     for _ in range(SEQUENCES):
         aims = [faults.aim_at(draws.choice(plan.nodes), plan.nodes) for _ in range(draws.randint(*MOVES))]
         moves: list[Move] = []

@@ -340,7 +340,8 @@ class Round:
     def _add(self, name: str, spec: FaultSpec, after: tuple[str, ...], at_s: float = 0, until: str = "") -> str:
         """Add a fault, and return its id. Without `until`, it is as short as a fault can be."""
         id = self._id(name)
-        ends, for_ns = ((until,), round(2 * self.script.recovery_s) * 10**9) if until else ((), FOR_NS_MIN)
+        limit_s = max(2 * self.script.recovery_s, self.script.timing.progress_s + 3 * OVERDUE_S)
+        ends, for_ns = ((until,), round(limit_s) * 10**9) if until else ((), FOR_NS_MIN)
         self.script.faults.append(replace(spec, id=id, after=after, at_ns=_ns(at_s), until=ends, for_ns=for_ns))
         return id
 
