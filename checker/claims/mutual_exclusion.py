@@ -265,6 +265,6 @@ def _last_lease(clash: Overlap, operations: _Cited) -> Operation | None:
 
 def _why(clash: Overlap, last: Operation, terms: LeaseTerms) -> str:
     lease = "" if last.lease_ns is None or terms.endless else f"lease {last.lease_ns / NANOSECONDS:g} s, "
-    if clash.until == clash.first.given_up:
+    if clash.until == clash.first.given_up != NEVER:
         return f"{lease}given up at {clash.until[0] / NANOSECONDS:.3f} s"
     return f"{lease}not released"

@@ -35,7 +35,9 @@ def test_many_findings_on_one_key_leave_room_for_other_keys():
 
 
 def test_a_session_has_no_lease_left():
-    assert "lease_left_s" not in finding("0 acquire a\n0 ok\n1 acquire a\n1 ok", lease="session").data
+    found = finding("0 acquire a\n0 ok\n1 acquire a\n1 ok", lease="session")
+    assert "lease_left_s" not in found.data
+    assert "given up" not in found.message
 
 
 def test_the_holder_is_the_client_that_was_answered_first_whatever_its_token():
