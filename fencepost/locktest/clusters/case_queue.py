@@ -45,9 +45,12 @@ class CaseQueue:
         return dropped
 
     def ready(self) -> list[Planned]:
-        """Return the cases that could start now. A further pass waits for its fault's result."""
-        busy = {one.fault for one in self.running}
-        return [one for one in self._waiting if not one.repeat or one.fault not in busy]
+        """Return the cases that could start now. A further pass waits for the result of the one before it."""
+
+        def waits(planned: Planned) -> bool:
+            return any(one.fault is planned.fault and one.repeat < planned.repeat for one in self.running)
+
+        return [one for one in self._waiting if not waits(one)]
 
     def take(self, lost: Sequence[str] = (), *, skewed: bool = False, measuring: bool = False) -> Planned | None:
         """Return the next case for a cluster, and count it as running; None if no case is ready.

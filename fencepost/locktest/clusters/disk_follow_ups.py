@@ -2,22 +2,36 @@
 
 from __future__ import annotations
 
+import math
+from dataclasses import replace
+
+from checker import Finding
+from checker.claims import mutual_exclusion
 from checker.timeline import Timeline
 from cluster.plurals import counted
 from fencepost.locktest.case_executor import Attempt
+from fencepost.locktest.cases.case_scenario import EVERY_CLAIM, Waiver
 from fencepost.locktest.clusters import disk_faults
-from fencepost.locktest.clusters.cases import Plan, Planned
+from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned
 from fencepost.locktest.guarantee_states import state_of
 from fencepost.locktest.results.result import State
+from fencepost.locktest.root_causes import violations
 from fencepost.locktest.run_log import Run
 
 UNUSED = "the nodes write nothing to their volumes or data directories; `data` names a container's data directory"
+FIXED_LEASE = Waiver(EVERY_CLAIM, "a lease that the servers may fix")
 
 
 def is_unused(planned: Planned, attempt: Attempt) -> bool:
     """Return whether a run shows that the service keeps nothing on the faulty disk."""
     history = attempt.history
     return planned.fault.on_disk and history is not None and disk_faults.is_unused(Timeline.of(history.events))
+
+
+def _overlap_s(finding: Finding) -> float:
+    """Return when the second holder got its grant; infinite if the finding does not say."""
+    rival = next((one for one in finding.operations if one.index == finding.data.get("rival")), None)
+    return (rival and rival.completed_s) or math.inf
 
 
 class DiskFollowUps:
@@ -33,6 +47,26 @@ class DiskFollowUps:
 
     def untested(self, reason: str) -> None:
         self._note(f"disks were not tested (no power failure, no stall): {reason}")
+
+    def judged(self, built: ClusterCase, attempt: Attempt) -> Attempt:
+        """Return the attempt, with a waiver if its stall only showed that the servers may ignore a longer lease.
+
+        Such a lock ends during the election. A stalled leader ends one only when most of the lease has passed.
+        """
+        lease_s, usual_s = built.script.subject.lease_s, self._plan.subject.lease_s
+        if lease_s <= usual_s or attempt.history is None or mutual_exclusion.CLAIM not in attempt.violated:
+            return attempt
+        start_s = min(one.start_s for one in Timeline.of(attempt.history.events).faults)
+        findings = violations(attempt, mutual_exclusion.CLAIM)
+        early = {one.key for one in findings if start_s < _overlap_s(one) < start_s + lease_s / 2}
+        if any(one.key not in early for one in findings):
+            return attempt
+        self._note(
+            f"the stalled disk was tried with a lease of {lease_s:g} s, and a lock ended within half of that, as it"
+            f" rightly would if the servers fix the lease at {usual_s:g} s. If they do not, this is a bug:"
+            f" --lease {disk_faults.STALL_LEASE_S_MAX}s reports it"
+        )
+        return replace(attempt, case=replace(attempt.case, waiver=FIXED_LEASE))
 
     def saw(self, planned: Planned, run: Run) -> None:
         fault, attempt = planned.fault, run.attempt

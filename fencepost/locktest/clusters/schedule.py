@@ -300,7 +300,7 @@ class _Schedule:
         roles = await cluster.roles()
         self._confirmations.fresh_roles = self._confirmations.fresh_roles or roles
         built = self._plan.shared(planned, roles, pace, fresh=not lane.used)
-        attempt = await self._executor.run(built.case, cluster.record)
+        attempt = self._disks.judged(built, await self._executor.run(built.case, cluster.record))
         lane.used |= fault is not faults.NONE
         lane.skewed |= fault.shifts_clock
         lane.lost += [built.script.rounds[0].aim.node] * fault.deposes

@@ -17,7 +17,7 @@ from cluster.errors import PlaceError
 from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases.baseline_cases import ACQUIRE
 from fencepost.locktest.cases.requirements import Evidence
-from fencepost.locktest.clusters import faults, schedule
+from fencepost.locktest.clusters import disk_faults, faults, schedule
 from fencepost.locktest.clusters.capacity import Capacity
 from fencepost.locktest.clusters.case_queue import CaseQueue
 from fencepost.locktest.clusters.cases import Plan, Planned
@@ -191,6 +191,11 @@ async def test_an_exempted_overlap_costs_a_cluster_only_after_a_long_fault(run, 
     assert happened.count("start") == starts
 
 
+def test_the_cases_of_a_further_pass_run_together_and_the_next_pass_waits():
+    queue = CaseQueue(Planned(faults.KILLED, node, number) for number in (2, 3) for node in ("n1", "n2"))
+    assert [(one := queue.take()) and one.repeat for _ in range(3)] == [2, 2, None]
+
+
 async def test_cases_are_spread_over_several_clusters_and_each_runs_once(run):
     happened, findings = await run(("cluster.kill.n", "cluster.pause.n", "cluster.slow.n"), {}, jobs=3)
     assert 1 < happened.count("start") <= 3
@@ -217,6 +222,16 @@ async def test_a_slow_service_gets_a_fault_on_a_leader_and_on_one_other_node(run
     monkeypatch.setattr(Plan, "planned", lambda _: [Planned(faults.KILLED, f"n{number}") for number in (1, 2, 3)])
     _, findings = await run((), histories, thorough=False)
     assert (len(findings.latest), findings.agenda.open) == (cases, {})
+
+
+@pytest.mark.parametrize(("lost_s", "failures"), [(2, 0), (9, 1)])
+async def test_a_lengthened_lease_that_ends_early_in_a_stall_may_be_fixed(run, monkeypatch, lost_s, failures):
+    monkeypatch.setattr(Plan, "planned", lambda _: [Planned(disk_faults.STALL, "n1")])
+    monkeypatch.setattr(Plan, "no_disks", None)
+    stall = [kill(action, "disk-stall") for action in ("inject", "injected")]
+    lines = ["1 acquire k1 lease_ms=12000\n1 ok\n@ 1", *stall, f"@ {1 + lost_s}\n2 acquire k1 lease_ms=12000\n2 ok"]
+    _, findings = await run((), {"disk-stall.n1": "\n".join(lines)}, lease="renewed")
+    assert (findings.runs[0].attempt.violated, len(findings.by_cause())) == (("mutual-exclusion",), failures)
 
 
 async def test_a_project_that_can_run_only_once_gets_one_cluster_after_the_other_cases(run, monkeypatch):

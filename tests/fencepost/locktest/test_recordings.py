@@ -24,13 +24,19 @@ CLUSTER_ROWS = ("failover", "clients split")
         ("etcd-lock", CLUSTER_ROWS),
         ("consul", CLUSTER_ROWS),
         ("kubernetes", CLUSTER_ROWS[:1]),
-        ("lockd-in-compose", CLUSTER_ROWS),
+        pytest.param("lockd-in-compose", (*CLUSTER_ROWS, "power failure", "disk stalled"), marks=pytest.mark.slow),
     ],
 )
 def test_a_correct_lock_passes(name, rows, tmp_path):
     result = replayed(name, tmp_path)
     assert (result.exit_code, result.overlaps) == (0, []), result.summary
     assert all(result.guarantees[row]["mutual-exclusion"] == "held" for row in ("no fault", *rows))
+
+
+def test_a_correct_service_passes_the_cluster_cases_on_one_of_its_nodes(tmp_path):
+    result = replayed("lockd-in-compose", tmp_path, only=(".lock1", "cluster.long-split", "cluster.power-all"))
+    assert (result.exit_code, result.overlaps) == (0, []), result.summary
+    assert all(result.guarantees[row]["mutual-exclusion"] == "held" for row in (*CLUSTER_ROWS, "power failure"))
 
 
 def test_zookeeper_is_safe_and_kazoo_keeps_its_ids(tmp_path):

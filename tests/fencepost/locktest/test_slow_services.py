@@ -30,6 +30,12 @@ def test_nodes_whose_leader_another_tier_elects_form_no_majority(adapter, votes)
     assert Plan(lock, cluster_of(lock)).by_majority is votes
 
 
+def test_pysyncobj_follows_its_wall_clocks_and_its_fixed_lease_may_end_in_a_stall(tmp_path):
+    result = replayed("pysyncobj", tmp_path, only=("cluster.clock-forward", "cluster.disk-stall"))
+    assert [(one.claim, one.trigger.fault) for one in result.parts] == [("mutual-exclusion", "clock-forward")]
+    assert [one.name for one in result.overlaps] == ["cluster.disk-stall.leader"]
+
+
 def test_rabbitmq_splits_in_the_long_partition(tmp_path):
     result = replayed("rabbitmq", tmp_path, only=("cluster.long-split",))
     assert result.exit_code == Exit.VIOLATED
