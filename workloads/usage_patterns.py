@@ -22,19 +22,26 @@ CANCEL_DELAYS_MS = (0, 0, 1, 0, 2, 0, 5, 0) * 3
 
 @dataclass(frozen=True, slots=True)
 class UsageCase:
-    """One scripted way of using a lock. If it has a `promise`, only a lock with that in its `safe_for` must pass."""
+    """One scripted way of using a lock. If it has a `promise`, only a lock with that in its `safe_for` must pass.
+
+    The grants in `contended` are asked for while the lock is held, and are released at once.
+    """
 
     name: str
     title: str
     steps: tuple[Step, ...]
     promise: str | None
+    contended: tuple[str, ...] = ()
 
 
-def cases(usages: Collection[str], safe_for: Collection[str], key: str, lease_ms: int) -> Iterator[UsageCase]:
+def cases(
+    usages: Collection[str], safe_for: Collection[str], key: str, lease_ms: int, *, blocks: bool = False
+) -> Iterator[UsageCase]:
     """Yield the usage cases to run on an adapter. The steps of each case run sequentially.
 
     `usages` are the kinds of call that the adapter supports, such as "thread" or "fork". `safe_for` are the patterns
-    that the library promises to handle, such as "nesting".
+    that the library promises to handle, such as "nesting". A lock that `blocks` never refuses, and unless it is
+    reentrant, its holder would wait for itself.
     """
 
     def acquire(grant: str, client: int = 0, wait_ms: int = 0, **usage: Any) -> Step:
@@ -55,16 +62,19 @@ def cases(usages: Collection[str], safe_for: Collection[str], key: str, lease_ms
         ordered = (replace(step, id=f"s{n + 1}", after=(f"s{n}",) if n else ()) for n, step in enumerate(steps))
         # A user who meant less by that word has to see what made this a failure.
         title += f" (the adapter's `safe_for` has `{promise}`)" * (promise in safe_for)
-        return UsageCase(name, title, tuple(ordered), promise)
+        held = any(step.grant == "outer" for step in steps)
+        return UsageCase(name, title, tuple(ordered), promise, ("inner", "rival") if held else ())
 
     reuse = "reuse" in usages
-    refused = [rival, acquire("refused"), release("refused"), rival_leaves]
-    yield case(
-        "reuse", "acquire again after a refusal", None, [*refused, acquire("next", reuse=reuse), release("next")]
-    )
-    yield case("nested", "the holder acquires again and releases once", "nesting", again(reuse=reuse))
-    if "instance" in usages:
-        yield case("second-object", "the holder acquires through a second client object", "nesting", again(instance=1))
+    if not blocks:
+        refused = [rival, acquire("refused"), release("refused"), rival_leaves]
+        steps = [*refused, acquire("next", reuse=reuse), release("next")]
+        yield case("reuse", "acquire again after a refusal", None, steps)
+    if not blocks or "nesting" in safe_for:
+        yield case("nested", "the holder acquires again and releases once", "nesting", again(reuse=reuse))
+        if "instance" in usages:
+            title = "the holder acquires through a second client object"
+            yield case("second-object", title, "nesting", again(instance=1))
     if "thread" in usages:
         yield case("threads", "a second thread or task acquires", "threads", again(thread=1, reuse=reuse))
     if "raise" in usages:

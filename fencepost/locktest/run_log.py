@@ -151,10 +151,18 @@ class Findings:
         return (cause.safety and any(run.conclusive for run in runs)) or any(map(self.confirmation, siblings))
 
     def passed_alone(self, name: str) -> bool:
-        """Return whether a case has run on a server of its own, and always passed there."""
-        alone = [run for run in self.runs if run.name == name and run.confirms is not None]
-        passed = (state_of(run.attempt)[0] in (State.HELD, State.NOT_PROMISED) for run in alone)
-        return not any(run.causes for run in alone) and any(passed)
+        """Return whether a case has run on a server of its own, and always passed there.
+
+        A lock may be unable to reach the case's situation. A run that misses it counts if those that failed did too.
+        """
+        runs = [run for run in self.runs if run.name == name]
+        alone = [run for run in runs if run.confirms is not None]
+        if not alone or any(run.causes for run in alone):
+            return False
+        if any(state_of(run.attempt)[0] in (State.HELD, State.NOT_PROMISED) for run in alone):
+            return True
+        missed = {run.attempt.missed for run in runs if run.causes}
+        return None not in missed and not missed.isdisjoint(run.attempt.unmet for run in alone)
 
     @property
     def disturbed(self) -> bool:

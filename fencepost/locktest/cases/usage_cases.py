@@ -110,10 +110,16 @@ def _usage(subject: LockUnderTest) -> Iterator[Case]:
 
     adapter = subject.adapter
     lease_s = max(LATE_S, subject.lease_s)
-    for usage in usage_patterns.cases(adapter.usages(), adapter.safe_for, KEY, round(lease_s * 1000)):
+    for usage in usage_patterns.cases(
+        adapter.usages(), adapter.safe_for, KEY, round(lease_s * 1000), blocks=subject.blocks
+    ):
         script = Script(subject, lease_s)
         for step in usage.steps:
-            script.add(step)
+            if not subject.blocks or step.grant not in usage.contended:
+                script.add(step)
+            elif step.do == "acquire":  # the holder must go on while this call waits
+                how = {name: getattr(step, name) for name in ("thread", "child", "instance", "reuse")}
+                script.probe(step.grant, step.client, **how)
         cancels = any(step.cancel_ms is not None for step in usage.steps)
         script.require(*[requirements.cancelled] * cancels)
         yield script.case(usage.name, USAGE, usage.title, waiver=waiver(usage.promise), optional=cancels)

@@ -113,3 +113,17 @@ def test_a_mistake_is_reported(right, wrong, complaint, tmp_path):
     (tmp_path / "my.yaml").write_text(EXAMPLE.replace(right, wrong))
     with pytest.raises(ScenarioError, match=complaint):
         load(tmp_path / "my.yaml")
+
+
+def test_no_usage_of_a_lock_that_can_only_block_waits_for_its_own_waiter():
+    subject = replace(subject_of(for_test("celery-once", LockTestSpec())), cannot_try=True)
+    cases = {case.name: case.scenario.workload.steps for case in standard_cases.cases(subject)}
+    assert cases.keys().isdisjoint(("reuse", "nested", "second-object"))
+    for name in ("threads", "fork-exit", "fork-acquire"):
+        steps = {step.id: step for step in cases[name]}
+        awaited, signals = set(), [next(one.id for one in cases[name] if (one.do, one.grant) == ("release", "outer"))]
+        while signals:
+            awaited.add(signal := signals.pop())
+            signals += steps[signal.removesuffix(".started")].after
+        assert "rival.started" in awaited
+        assert awaited.isdisjoint(("rival", "inner"))

@@ -74,8 +74,8 @@ def test_a_case_whose_event_did_not_happen_is_not_held(name, row, tmp_path):
 
 def test_cases_that_disturb_one_another_are_judged_alone(tmp_path):
     result = replayed("dbmutex", tmp_path)
-    assert [(one.claim, len(one.parts)) for one in result.failures] == [("mutual-exclusion", 1), ("available", 1)]
-    assert result.failures[0].cases == ("client-clock-forward-small",)
+    assert [one.claim for one in result.failures] == ["mutual-exclusion", "available"]
+    assert all(name.startswith("client-clock") for part in result.failures[0].parts for name in part.cases)
     assert ({one.name for one in result.reruns if one.disturbed} > {"beside-others"}, result.unconfirmed) == (True, [])
 
 
