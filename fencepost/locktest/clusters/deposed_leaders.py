@@ -12,24 +12,17 @@ from dataclasses import replace
 from checker import operations
 from checker.operations import OPEN
 from fencepost.locktest.cases.requirements import BLOCKED_NS, Evidence, Requirement
-from fencepost.locktest.clusters import lock_states
 from fencepost.locktest.clusters.faults import ISOLATE, ClusterFault
-from fencepost.locktest.clusters.rounds import SNAPSHOT_TURNS, Key, Placement, Round
+from fencepost.locktest.clusters.quiet_rounds import SNAPSHOT_S, QuietRound
+from fencepost.locktest.clusters.rounds import SNAPSHOT_TURNS, Key
 from fencepost.locktest.lock_under_test import LockUnderTest
 
-#: Many services decide on a timer whether to take a snapshot.
-SNAPSHOT_S = 1.2
 
-
-class DeposedRound(Round):
+class DeposedRound(QuietRound):
     """A round in which clients of the target all acquire one key at the moment of its isolation."""
 
     #: Each of these calls stays unanswered, and so needs its own lane.
     stale_writes = 3
-
-    @classmethod
-    def placements(cls, usual: list[Placement], subject: LockUnderTest) -> list[Placement]:
-        return [one for one in usual if one.state in (lock_states.HELD, lock_states.GRANTED, lock_states.RELEASED)]
 
     def requirements(self) -> Iterator[Requirement]:
         yield self._left_writes
@@ -60,10 +53,6 @@ class SnapshotRound(DeposedRound):
 
     stale_writes = 2 * SNAPSHOT_TURNS + 40
 
-    @classmethod
-    def placements(cls, usual: list[Placement], subject: LockUnderTest) -> list[Placement]:
-        return [one for one in usual if one.state is lock_states.HELD]
-
     def _outlast(self, spare: Key) -> str:
         key, script = Key(self, None, 1), self.script
         turns = key.turns("new-writes", key.rival, self.replaced, SNAPSHOT_TURNS, retry_s=script.timing.patience_s)
@@ -77,6 +66,7 @@ DEPOSED = replace(
     title="{} is isolated with unreplicated writes, returns, and must lead",
     # A client may avoid the isolated node, and a follower may reject writes at once.
     optional=True,
+    restarts=True,
     target_answers=True,
     first_role=True,
     round=DeposedRound,

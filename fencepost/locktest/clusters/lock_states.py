@@ -122,6 +122,14 @@ def _latest(key: Key) -> None:
     key.release(own, (key.ask(ASK_AFTER, key.rival, round.healed),))
 
 
+def _missed(key: Key) -> None:
+    round = key.round
+    lane = round.lane_after_failover(key.holder)
+    own = key.acquire("own", lane, round.replaced, retry_s=round.script.fault_s, until=(round.over,))
+    key.await_in_fault(own, lane)
+    key.release(own, (key.ask(ASK_AFTER, key.rival, (*round.healed, own)),))
+
+
 def _end(key: Key, *grants: str, after: Sequence[str] = ()) -> None:
     """Add the steps in which a third client asks for the lock after the fault, and its holder then releases it."""
     witness = key.ask("witness", key.witness, (*key.round.healed, *grants, *after))
@@ -179,9 +187,28 @@ CHECKED = LockState(
     _checked,
     _can_check,
 )
+#: Only quiet rounds have it. The target learns of its grant when it returns.
+MISSED = LockState(
+    "missed", "a lock is granted while a node is away", _missed, _can_refuse, lease_s=_past_recovery_s, outlasts=True
+)
 
 #: The simplest first: a failure is attributed to the first state that shows it.
-STATES = (HELD, LATEST, GRANTED, RENEWED, CHECKED, EXPIRING, LATE, RELEASED, WAITED_FOR, GONE, HEALED, RACED, CONTENDED)
+STATES = (
+    HELD,
+    LATEST,
+    MISSED,
+    GRANTED,
+    RENEWED,
+    CHECKED,
+    EXPIRING,
+    LATE,
+    RELEASED,
+    WAITED_FOR,
+    GONE,
+    HEALED,
+    RACED,
+    CONTENDED,
+)
 #: The states that are still there when a long fault ends.
 LASTING = (HELD, RENEWED, CONTENDED)
 
@@ -192,7 +219,9 @@ def placements(subject: LockUnderTest, *, short: bool = False, sharded: bool = F
     Without threads each key takes three processes, and a semaphore's takes a caller per permit, so those get fewer.
     So does a `short` test.
     """
-    states = [state for state in STATES if state.applies(subject) and state not in (RACED, HEALED, LATEST, CHECKED)]
+    states = [
+        state for state in STATES if state.applies(subject) and state not in (RACED, HEALED, LATEST, CHECKED, MISSED)
+    ]
     threads = "thread" in subject.adapter.usages()
     if subject.promises.permits > 1 or (short and not threads):
         states = [state for state in states if state in (HELD, GRANTED)]

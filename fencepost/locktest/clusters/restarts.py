@@ -13,6 +13,7 @@ from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.requirements import Evidence, Requirement
 from fencepost.locktest.clusters.faults import KILLED, ClusterFault
 from fencepost.locktest.clusters.pace import Timing
+from fencepost.locktest.clusters.quiet_rounds import QuietRound
 from fencepost.locktest.clusters.rounds import MARGIN_S, Key, Round
 from nemesis import kinds
 from nemesis.spec import FaultSpec
@@ -22,7 +23,7 @@ from nemesis.step_signals import HEALED
 GRACEFUL = "graceful restart"
 
 
-class StopRound(Round):
+class StopRound(QuietRound):
     def requirements(self) -> Iterator[Requirement]:
         yield _exited_in_time
         yield from super().requirements()

@@ -161,6 +161,9 @@ class ClusterScript:
 class Round:
     """One fault and the steps around it."""
 
+    #: Whether the fault goes on for a lease once the other nodes serve.
+    outlasts_lease = True
+
     def __init__(self, script: ClusterScript, fault: ClusterFault, aim: Aim, previous: tuple[str, ...]) -> None:
         self.script, self.fault, self.aim = script, fault, aim
         self.suffix = f"-{len(script.rounds) + 1}" if script.rounds else ""
@@ -355,7 +358,7 @@ class Round:
             served = spare.turns("served-again", lane, self.replaced, retry_s=patience_s)
         elif self.doubt_s:
             spare.turns("served-again", lane, self.replaced, at_s=self.doubt_s, retry_s=patience_s - self.doubt_s)
-        waited = spare.turns("lease-passed", lane, (served,), at_s=script.expiry_s + MARGIN_S)
+        waited = spare.turns("lease-passed", lane, (served,), at_s=self.outlasts_lease * (script.expiry_s + MARGIN_S))
         if self.fault.min_s:
             waited = spare.turns("long", lane, self.struck, at_s=self.fault.min_s)
         return spare.turns("over", lane, (waited, *self.awaited))

@@ -126,3 +126,13 @@ def test_each_call_that_may_keep_a_lock_is_made_through_two_nodes():
     steps = built(*keep_alives.faults(plan.subject), plan).script.steps
     kept = {(one.do, one.client % 3) for one in steps if one.do in ("renew", "lost") and one.until}
     assert kept == {(do, seat) for do in ("renew", "lost") for seat in (1, 2)}
+
+
+@pytest.mark.parametrize("fault", [restarts.STOP, deposed_leaders.DEPOSED], ids=lambda one: one.name)
+def test_a_snapshot_comes_before_the_fault_so_that_none_repairs_the_target(fault):
+    scenario = built(fault).case.scenario
+    steps = {one.id: one for one in scenario.workload.steps}
+    assert {id for id, one in steps.items() if one.turns > 1} == set(steps["held-own"].after)
+    assert steps["lease-passed"].at_ns == 0
+    assert "missed-outside-own" in steps["over"].after
+    assert steps["missed-outside-at-target"].client % 3 == 1
