@@ -21,7 +21,10 @@ CLUSTER_ROWS = ("failover", "clients split")
     ("name", "rows"),
     [
         ("CorrectWatchdog", ()),
-        ("etcd-lock", (*CLUSTER_ROWS, "power failure", "disk stalled", "graceful restart", "links fail", "node isolated")),
+        (
+            "etcd-lock",
+            (*CLUSTER_ROWS, "power failure", "disk stalled", "graceful restart", "links fail", "node isolated"),
+        ),
         ("consul", CLUSTER_ROWS),
         ("kubernetes", CLUSTER_ROWS[:1]),
         pytest.param("lockd-in-compose", (*CLUSTER_ROWS, "power failure", "disk stalled"), marks=pytest.mark.slow),
