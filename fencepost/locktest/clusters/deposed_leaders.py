@@ -11,18 +11,22 @@ from dataclasses import replace
 
 from checker import operations
 from checker.operations import OPEN
+from cluster import systems
 from fencepost.locktest.cases.requirements import BLOCKED_NS, Evidence, Requirement
 from fencepost.locktest.clusters.faults import ISOLATE, ClusterFault
 from fencepost.locktest.clusters.quiet_rounds import SNAPSHOT_S, QuietRound
 from fencepost.locktest.clusters.rounds import SNAPSHOT_TURNS, Key
 from fencepost.locktest.lock_under_test import LockUnderTest
 
+#: Each stale write stays unanswered, and so needs its own lane. Without threads, that is a process.
+FEW_WRITES = 3
+
 
 class DeposedRound(QuietRound):
     """A round in which clients of the target all acquire one key at the moment of its isolation."""
 
-    #: Each of these calls stays unanswered, and so needs its own lane.
-    stale_writes = 3
+    #: More than the new leader's writes, so that each of those conflicts with one.
+    stale_writes = 30
 
     def requirements(self) -> Iterator[Requirement]:
         yield self._left_writes
@@ -30,7 +34,11 @@ class DeposedRound(QuietRound):
 
     def _outlast(self, spare: Key) -> str:
         key = Key(self, None, 1)
-        self._stale = [key.turns(f"stale{one}", self.lane(0), self.struck) for one in range(1, self.stale_writes + 1)]
+        script = self.script
+        shipped = script.base.deployment is None and script.base.system in systems.names()
+        many = _can_crowd(script.subject) and (script.subject.thorough or not shipped)
+        numbers = range(1, 1 + (self.stale_writes if many else FEW_WRITES))
+        self._stale = [key.turns(f"stale{one}", self.lane(0), self.struck) for one in numbers]
         return super()._outlast(spare)
 
     def _left_writes(self, evidence: Evidence) -> str | None:
@@ -80,6 +88,9 @@ BY_SNAPSHOT = replace(
 
 
 def faults(subject: LockUnderTest, *, short: bool) -> list[ClusterFault]:
-    """Return the faults for a lock. Its many callers need threads, and must not queue for their key afterwards."""
-    crowd = "thread" in subject.adapter.usages() and not subject.blocks and not short
-    return [DEPOSED, *[BY_SNAPSHOT] * crowd]
+    return [DEPOSED, *[BY_SNAPSHOT] * (_can_crowd(subject) and not short)]
+
+
+def _can_crowd(subject: LockUnderTest) -> bool:
+    """Return whether the lock can have many callers: they need threads, and must not queue for their key afterwards."""
+    return "thread" in subject.adapter.usages() and not subject.blocks
