@@ -412,7 +412,7 @@ def _assumptions(item: Item) -> _Assumptions:
         return share
 
     bounds = "clock_error", "late", "leader_changes", "progress", "overtaking", "recovery"
-    fields = item.fields((*bounds, "settle", "connects_to"))
+    fields = item.fields((*bounds, "connects_to", "settle"))
     return _Assumptions(
         fields.get("clock_error", parse, 0.01),
         fields.get("late", value_parsers.duration_ns, None),

@@ -35,7 +35,7 @@ from fencepost.locktest.clusters import (
 from fencepost.locktest.clusters.faults import Aim, ClusterFault
 from fencepost.locktest.clusters.pace import Failover, Pace, Timing
 from fencepost.locktest.clusters.power_rounds import PowerRound
-from fencepost.locktest.clusters.rounds import ClusterScript, Placement, Round
+from fencepost.locktest.clusters.rounds import ClusterScript, Placement, Round, kind_of
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces, with_nodes
 from fencepost.scenario import Scenario, fault_plan
 from nemesis import kinds
@@ -214,7 +214,7 @@ class Plan:
             disk_faults.ALL: lock_states.LATEST,
         }.get(fault)
         usual = [one for one in self.placements if not fault.min_s or one.state in lock_states.LASTING]
-        usual = (fault.round or Round).placements(usual, self.subject)
+        usual = kind_of(fault).placements(usual, self.subject)
         return [*usual, Placement(own, inside=True)] if own is not None and own.applies(self.subject) else usual
 
     def _lock(self, fault: ClusterFault, pace: Pace | None) -> LockUnderTest:
@@ -228,7 +228,7 @@ class Plan:
         # Only a load balancer can reach a node that is cut off from its clients, and only a deployment has one.
         blind &= fault.row != faults.CLIENTS_SPLIT or self.base.deployment is not None
         timing = (pace or Pace()).timing(fault, spares_leader=follows, blind=blind)
-        timing = (fault.round or Round).timing(timing, len(self.nodes))
+        timing = kind_of(fault).timing(timing, len(self.nodes))
         if not fault.target_answers:
             return timing
         progress_s = pace.progress_s if pace is not None and self.judges_progress else 0
@@ -337,7 +337,7 @@ class Plan:
 
 
 def _kind(fault: ClusterFault) -> type[Round]:
-    return (fault.round or Round) if fault.outage is None else PowerRound
+    return kind_of(fault) if fault.outage is None else PowerRound
 
 
 def _placement(script: ClusterScript, key: str | None) -> Placement | None:

@@ -5,16 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum, auto
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.cases.server_cases import CLOCK_JUMP, FAILOVER, RESTART
 from nemesis.kinds import CLOCK, DELAY, KILL, PARTITION, PAUSE
 from nemesis.partition_shapes import majority
 from nemesis.spec import FaultSpec
-
-if TYPE_CHECKING:
-    from fencepost.locktest.clusters.rounds import Round
 
 #: The rows that cluster cases add to the table of guarantees.
 ISOLATED, PAUSED, SLOW, CLIENTS_SPLIT, PAIRS = "node isolated", "node paused", "node slow", "clients split", "two nodes"
@@ -143,8 +140,8 @@ class ClusterFault:
     first_role: bool = False
     #: Whether it needs a cluster of its own, which starts on the previous release.
     upgrades: bool = False
-    #: The class of its rounds, if it needs steps or evidence of its own.
-    round: type[Round] | None = None
+    #: The class of its rounds, if it needs steps or evidence of its own. See `rounds.kind_of`.
+    round: type | None = None
 
 
 def _cut(links: Iterable[tuple[str, str]]) -> list[FaultSpec]:

@@ -121,7 +121,7 @@ class ClusterScript:
         kind: type[Round] | None = None,
     ) -> Round:
         """Add a round after the previous one. Its fault starts `delay_s` seconds after the locks are set up."""
-        added = (kind or fault.round or Round)(self, fault, aim, self.rounds[-1].ends() if self.rounds else ())
+        added = (kind or kind_of(fault))(self, fault, aim, self.rounds[-1].ends() if self.rounds else ())
         added.write(placements, delay_s)
         self.rounds.append(added)
         return added
@@ -378,6 +378,12 @@ class Round:
             clients=tuple((client_name(number), seats[number % len(seats)]) for number in numbers),
             inside=tuple(client_name(number) for number in numbers if number % len(seats) == self.seat),
         )
+
+
+def kind_of(fault: ClusterFault) -> type[Round]:
+    kind = fault.round or Round
+    assert issubclass(kind, Round)
+    return kind
 
 
 class Key:
