@@ -62,7 +62,7 @@ def test_a_lock_without_expiry_has_no_lease_and_short_times_are_not_nothing(rele
     options = checker.Options(promises=Promises(lease="never"))
     found = explanation.first_violation(checker.check(events, ("mutual-exclusion",), options).to_dict())
     tale = explanation.explain_finding(*found, events)
-    assert "lease" not in found[1]["message"]
+    assert "lease" not in found[1]["message"].replace("released", "")
     assert format_seconds(tale.both[1] - tale.both[0]) == lasts
     assert len(tale.steps) == 2 + released
     assert "lease" not in repr((tale.headline, tale.steps, tale.meaning)).replace("release", "")
