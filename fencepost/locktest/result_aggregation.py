@@ -201,6 +201,8 @@ def _gaps(
     elif not missing and set(states) <= {State.NOT_EXERCISED, State.NOT_PROMISED}:
         yield "no case showed whether the lock excludes other clients"
     yield from missing.values()
+    for case in (run.attempt.case for run in findings.runs if not run.attempt.case.waiver.proven):
+        yield f"two clients held the lock when {case.title}, which only {case.waiver.reason} would explain"
 
 
 def _notes(findings: Findings, reruns: Sequence[CaseResult]) -> Iterator[str]:

@@ -70,11 +70,15 @@ class Cause(NamedTuple):
 
 
 class Waiver(NamedTuple):
-    """The claims that a lock need not keep in one case, and why. Nearly every lock needs a `usual` waiver."""
+    """The claims that a lock need not keep in one case, and why. Nearly every lock needs a `usual` waiver.
+
+    A waiver that is not `proven` may not apply, so the violation is no failure, but the test is incomplete.
+    """
 
     claims: frozenset[str] = frozenset()
     reason: str = ""
     usual: bool = False
+    proven: bool = True
 
     def unless(self, promised: bool) -> Waiver:
         return NO_WAIVER if promised else self

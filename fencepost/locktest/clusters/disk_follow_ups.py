@@ -19,7 +19,7 @@ from fencepost.locktest.root_causes import violations
 from fencepost.locktest.run_log import Run
 
 UNUSED = "the nodes write nothing to their volumes or data directories; `data` names a container's data directory"
-FIXED_LEASE = Waiver(EVERY_CLAIM, "a lease that the servers may fix")
+FIXED_LEASE = Waiver(EVERY_CLAIM, "a lease that the servers may fix", proven=False)
 
 
 def is_unused(planned: Planned, attempt: Attempt) -> bool:

@@ -98,7 +98,12 @@ def _details(result: LockTestResult) -> Iterator[str]:
         yield f"{number}. {failure.headline} ({failure.severity}, {counted(len(names), 'case')})"
         yield from _rows(failure, result)
         yield ""
-    yield from _listed("Too many holders, outside the lock's promises", result.overlaps)
+    # The reason of a case in any other state is about another claim.
+    overlaps = (
+        one if one.state is State.NOT_PROMISED else replace(one, reason=", ".join(one.exempted) or one.reason)
+        for one in result.overlaps
+    )
+    yield from _listed("Too many holders, outside the lock's promises", overlaps)
     for state, heading in _HEADINGS.items():
         cases = [case for case in result.cases if case.state is state]
         if state is State.UNKNOWN:  # a run with a violation can lack a verdict on another claim

@@ -36,6 +36,12 @@ def test_pysyncobj_follows_its_wall_clocks_and_its_fixed_lease_may_end_in_a_stal
     assert [one.name for one in result.overlaps] == ["cluster.disk-stall.leader"]
 
 
+def test_a_lease_that_may_be_fixed_does_not_make_two_holders_a_pass(tmp_path):
+    result = replayed("pysyncobj", tmp_path, only=("cluster.disk-stall",))
+    assert (result.failures, result.verdict) == ([], "unknown")
+    assert any("two clients" in problem for problem in result.problems)
+
+
 def test_rabbitmq_splits_in_the_long_partition(tmp_path):
     result = replayed("rabbitmq", tmp_path, only=("cluster.long-split",))
     assert result.exit_code == Exit.VIOLATED
