@@ -54,7 +54,9 @@ def _met_writes(step: str, evidence: Evidence) -> str | None:
     """Require that the step was granted locks, and was still calling when the fault had begun."""
     start = min((one.start for one in evidence.timeline.faults), default=OPEN)
     calls = evidence.calls(step)
-    met = any(one.outcome == "ok" for one in calls) and any(one.end > start for one in calls)
+    # `end` is open for a call of unknown outcome, even if it returned before the fault.
+    during = any(one.completion is None or one.completion.index > start for one in calls)
+    met = during and any(one.outcome == "ok" for one in calls)
     return None if met else "no client was writing during the fault"
 
 

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from checker.error_reasons import Reason
+from checker.operations import OPEN
 from fencepost.locktest.clusters import deposed_leaders, failing_links, keep_alives, restarts
 from fencepost.locktest.clusters.cases import Plan, Planned
 from fencepost.locktest.lock_under_test import subject_of, with_nodes
@@ -31,8 +32,9 @@ def built(fault, plan=None):
 
 
 def call(outcome, start_s, end_s, reason=None):
-    invoke, completion = SimpleNamespace(time=start_s * S), SimpleNamespace(time=end_s * S)
-    fields = {"f": "acquire", "outcome": outcome, "reason": reason, "index": start_s, "end": end_s}
+    invoke, completion = SimpleNamespace(time=start_s * S), SimpleNamespace(time=end_s * S, index=end_s)
+    fields = {"f": "acquire", "outcome": outcome, "reason": reason, "index": start_s}
+    fields["end"] = OPEN if outcome == "info" else end_s
     return SimpleNamespace(invoke=invoke, completion=completion, **fields)
 
 
@@ -106,7 +108,15 @@ def test_a_deposed_leader_must_have_left_a_write_unanswered(write, met):
     assert (requirement(evidence({"stale2": [write]})) is None) is met
 
 
-@pytest.mark.parametrize(("writes", "met"), [([call("ok", 1, 3)], True), ([call("ok", 0, 1)], False), ([], False)])
+@pytest.mark.parametrize(
+    ("writes", "met"),
+    [
+        ([call("ok", 1, 3)], True),
+        ([call("ok", 0, 1)], False),
+        ([call("ok", 0, 1), call("info", 1, 1)], False),
+        ([], False),
+    ],
+)
 def test_failing_links_must_meet_writes(writes, met):
     requirement = next(built(failing_links.RESET).script.rounds[0].requirements())
     assert (requirement(evidence({"busy": writes})) is None) is met
