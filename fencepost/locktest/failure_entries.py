@@ -105,7 +105,9 @@ def _same_bug(first: _Entry, other: _Entry) -> bool:
         return first.faultless and bool(first.runs) and cause.claim == claim
     if cause.kin == first.cause.kin or (cause.fault and cause.claim == claim and set(first.runs) & set(other.runs)):
         return True
-    if (first.line is not None and first.line == other.line) or (first.short_lease and other.short_lease):
+    # One line of waiting can both overrun a limit and miss a wake-up, which are two bugs.
+    same_line = first.line is not None and first.line == other.line and cause.claim == claim
+    if same_line or (first.short_lease and other.short_lease):
         return True
     names = [one.failure.mistake.name for one in (first, other) if one.failure.mistake is not None]
     if len(set(names)) > 1:
