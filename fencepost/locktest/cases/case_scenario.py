@@ -231,7 +231,7 @@ class Script:
 
     def add(self, step: Step) -> None:
         assert step.id is not None
-        self.steps.append(replace(step, after=self.last, at_ns=step.at_ns + _ns(self._delay_s)))
+        self.steps.append(replace(step, after=self.last, at_ns=step.at_ns + to_ns(self._delay_s)))
         self.last, self._delay_s = (step.id,), 0
 
     def acquire(self, id: str, client: int, **options: Any) -> None:
@@ -240,7 +240,7 @@ class Script:
 
     def take_turns(self, id: str, client: int, turns: int, hold_s: float, **options: Any) -> None:
         """Add a step that acquires `turns` times, and releases each grant after `hold_s` seconds."""
-        self.add(self._acquire(id, client, turns=turns, hold_ns=_ns(hold_s), **options))
+        self.add(self._acquire(id, client, turns=turns, hold_ns=to_ns(hold_s), **options))
 
     def _acquire(
         self,
@@ -256,13 +256,13 @@ class Script:
     ) -> Step:
         value = {"lease_ms": round((lease_s or self.lease_s) * 1000), "wait_ms": max(round(wait_s * 1000), UNLIMITED)}
         value |= {"shared": True} if shared else {}
-        return Step(0, client, "acquire", key, tuple(value.items()), id=id, retry_ns=_ns(retry_s), **usage)
+        return Step(0, client, "acquire", key, tuple(value.items()), id=id, retry_ns=to_ns(retry_s), **usage)
 
     def use(self, do: str, grant: str, *, id: str | None = None, retry_s: float = 0, **usage: Any) -> None:
         acquire = next(step for step in self.steps if step.id == grant)
         id = id or f"{do}-{grant}"
         lease = acquire.value[:1] if do == "renew" else ()
-        self.add(Step(0, acquire.client, do, acquire.key, lease, grant, id=id, retry_ns=_ns(retry_s), **usage))
+        self.add(Step(0, acquire.client, do, acquire.key, lease, grant, id=id, retry_ns=to_ns(retry_s), **usage))
 
     def release(self, grant: str) -> None:
         self.use("release", grant, retry_s=1)
@@ -354,7 +354,7 @@ class Script:
             self._abandoned.update(self.unreleased(target))
         target = (client_name(target),) if isinstance(target, int) else target
         spec = FaultSpec(
-            kind, target, at_ns=_ns(self._delay_s), for_ns=_ns(for_s or self.timeout_s), id=id, after=self.last
+            kind, target, at_ns=to_ns(self._delay_s), for_ns=to_ns(for_s or self.timeout_s), id=id, after=self.last
         )
         self.faults.append(replace(spec, options=tuple(sorted((options or {}).items())), **fields))
         self.last, self._delay_s = (id,), 0
@@ -421,8 +421,8 @@ class Script:
             wire=True,
             latency_ms=self.latency_ms,
         )
-        limit_ns = sum(step.at_ns + step.retry_ns + _ns(self._wait_s(step)) for step in self.steps)
-        limit_ns += sum(fault.for_ns for fault in self.faults) + _ns(self.lease_s + 2 * self.timeout_s)
+        limit_ns = sum(step.at_ns + step.retry_ns + to_ns(self._wait_s(step)) for step in self.steps)
+        limit_ns += sum(fault.for_ns for fault in self.faults) + to_ns(self.lease_s + 2 * self.timeout_s)
         scenario = replace(
             base,
             name=name,
@@ -440,5 +440,5 @@ class Script:
         return max(wait_ms / 1000, campaigns * (WAIT_S_MIN + self.lease_s))
 
 
-def _ns(seconds: float) -> int:
+def to_ns(seconds: float) -> int:
     return round(seconds * 1000) * 10**6

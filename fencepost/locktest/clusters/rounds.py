@@ -29,6 +29,7 @@ from checker.claims import progress
 from cluster import systems
 from cluster.systems.base import client_nodes
 from fencepost.locktest.cases import requirements
+from fencepost.locktest.cases.case_scenario import to_ns
 from fencepost.locktest.cases.requirements import Requirement
 from fencepost.locktest.clusters.faults import CLIENTS_SPLIT, Aim, ClusterFault, isolation
 from fencepost.locktest.clusters.pace import Timing
@@ -147,14 +148,14 @@ class ClusterScript:
         recoveries = sum(8 if one.fault.target_answers else 3 for one in self.rounds)
         base, progress_s = self.base, self.timing.progress_s
         if progress_s:
-            base = replace(base, checks=(*base.checks, progress.CLAIM), progress_ns=_ns(progress_s))
+            base = replace(base, checks=(*base.checks, progress.CLAIM), progress_ns=to_ns(progress_s))
         return replace(
             base,
             name=name,
             workload=workload,
             nemesis=tuple(self.faults),
-            time_limit_ns=_ns(len(self.rounds) * self.fault_s + recoveries * self.recovery_s),
-            recovery_ns=max(self.base.recovery_ns, _ns(self.recovery_s)),
+            time_limit_ns=to_ns(len(self.rounds) * self.fault_s + recoveries * self.recovery_s),
+            recovery_ns=max(self.base.recovery_ns, to_ns(self.recovery_s)),
         )
 
 
@@ -266,7 +267,7 @@ class Round:
             ("cut", fault.throughout, self._endings),
         ):
             for spec in specs(self.aim):
-                lasts_ns = _ns(script.recovery_s + script.fault_s)
+                lasts_ns = to_ns(script.recovery_s + script.fault_s)
                 early.append(id := name + self.suffix)
                 script.faults.append(replace(spec, id=id, after=self.warm, until=until, for_ns=lasts_ns, at_ns=0))
                 self.warm = (id,)
@@ -345,7 +346,7 @@ class Round:
         id = self._id(name)
         limit_s = max(2 * self.script.recovery_s, self.script.timing.progress_s + 3 * OVERDUE_S)
         ends, for_ns = ((until,), round(limit_s) * 10**9) if until else ((), FOR_NS_MIN)
-        self.script.faults.append(replace(spec, id=id, after=after, at_ns=_ns(at_s), until=ends, for_ns=for_ns))
+        self.script.faults.append(replace(spec, id=id, after=after, at_ns=to_ns(at_s), until=ends, for_ns=for_ns))
         return id
 
     def _outlast(self, spare: Key) -> str:
@@ -366,9 +367,9 @@ class Round:
     def _strike(self, after: tuple[str, ...], delay_s: float) -> None:
         script = self.script
         for id, spec in zip(self.fault_ids, self.fault.specs(self._aimed(script.clients)), strict=True):
-            lasts_ns = _ns(self.fault.for_s or script.fault_s)
+            lasts_ns = to_ns(self.fault.for_s or script.fault_s)
             script.faults.append(
-                replace(spec, id=id, after=after, at_ns=_ns(delay_s), until=self._endings, for_ns=lasts_ns)
+                replace(spec, id=id, after=after, at_ns=to_ns(delay_s), until=self._endings, for_ns=lasts_ns)
             )
             after, delay_s = (id,), 0
 
@@ -424,7 +425,7 @@ class Key:
     def _add(self, name: str, lane: Lane, do: str, after: Sequence[str], at_s: float = 0, **fields: Any) -> str:
         self._last = id = self.id(name)
         usage: dict[str, Any] = {"thread": lane.thread or None, "instance": lane.thread * (do == "acquire")}
-        step = Step(_ns(at_s), lane.client, do, self.name, id=id, after=tuple(after), **usage, **fields)
+        step = Step(to_ns(at_s), lane.client, do, self.name, id=id, after=tuple(after), **usage, **fields)
         self.round.script.steps.append(step)
         return id
 
@@ -447,7 +448,7 @@ class Key:
     ) -> str:
         """Add an acquire whose grant is kept."""
         self._grants[id := self.id(name)] = lane
-        fields = {"value": self._terms(wait_s), "grant": id, "retry_ns": _ns(retry_s), "until": until}
+        fields = {"value": self._terms(wait_s), "grant": id, "retry_ns": to_ns(retry_s), "until": until}
         return self._add(name, lane, "acquire", after, at_s, **fields)
 
     def turns(
@@ -463,7 +464,7 @@ class Key:
         until: tuple[str, ...] = (),
     ) -> str:
         """Add `count` acquires whose grants are released."""
-        fields = {"turns": count, "hold_ns": _ns(hold_s), "retry_ns": _ns(retry_s), "until": until}
+        fields = {"turns": count, "hold_ns": to_ns(hold_s), "retry_ns": to_ns(retry_s), "until": until}
         return self._add(name, lane, "acquire", after, at_s, value=self._terms(), **fields)
 
     def set_up(self) -> str:
@@ -499,7 +500,7 @@ class Key:
         return self._keep("lost", grant, ())
 
     def _keep(self, do: str, grant: str, value: tuple[tuple[str, int], ...]) -> str:
-        retry_ns, until = _ns(self.round.script.fault_s + self.recovery_s), (self.round.over,)
+        retry_ns, until = to_ns(self.round.script.fault_s + self.recovery_s), (self.round.over,)
         return self._add(do, self._grants[grant], do, (), value=value, grant=grant, retry_ns=retry_ns, until=until)
 
     def question(self, grant: str, after: Sequence[str]) -> None:
@@ -510,16 +511,12 @@ class Key:
 
     def release(self, grant: str, after: Sequence[str], *, at_s: float = 0) -> str:
         name = f"release-{grant.removeprefix(self._prefix).removesuffix(self.round.suffix)}"
-        retry_ns = _ns(self.round.script.fault_s + self.recovery_s)
+        retry_ns = to_ns(self.round.script.fault_s + self.recovery_s)
         until = (self.round.recovered,)
         return self._add(name, self._grants[grant], "release", after, at_s, grant=grant, retry_ns=retry_ns, until=until)
 
     def kill(self, lane: Lane) -> str:
         """Kill a caller's process once the round's fault is in effect."""
-        spec = FaultSpec(CLIENT_KILL, (client_name(lane.client),), at_ns=0, for_ns=_ns(0.5))
+        spec = FaultSpec(CLIENT_KILL, (client_name(lane.client),), at_ns=0, for_ns=to_ns(0.5))
         self.round.script.faults.append(replace(spec, id=self.id("kill"), after=self.round.struck))
         return self.id("kill")
-
-
-def _ns(seconds: float) -> int:
-    return round(seconds * 1000) * 10**6

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
+from fencepost.locktest.cases.case_scenario import to_ns
 from fencepost.locktest.clusters.failing_links import BusyRound
 from fencepost.locktest.clusters.faults import ClusterFault
 from fencepost.locktest.clusters.pace import Timing
@@ -48,17 +49,13 @@ class SequenceRound(BusyRound):
 
     def _strike(self, after: tuple[str, ...], delay_s: float) -> None:
         for id, spec in zip(self.fault_ids, self.fault.specs(self.aim), strict=True):
-            self.script.faults.append(replace(spec, id=id, after=after, at_ns=(spec.at_ns or 0) + _ns(delay_s)))
+            self.script.faults.append(replace(spec, id=id, after=after, at_ns=(spec.at_ns or 0) + to_ns(delay_s)))
             after, delay_s = (id + STARTED,), 0
 
 
 def fault_of(moves: Sequence[Move], *, target_answers: bool) -> ClusterFault:
-    specs = [replace(one.spec, at_ns=_ns(one.gap_s), for_ns=_ns(one.for_s)) for one in moves]
+    specs = [replace(one.spec, at_ns=to_ns(one.gap_s), for_ns=to_ns(one.for_s)) for one in moves]
     title = "faults follow one another"
     return ClusterFault(
         "sequence", "sequence", title, lambda _: specs, target_answers=target_answers, round=SequenceRound
     )
-
-
-def _ns(seconds: float) -> int:
-    return round(seconds * 1000) * 10**6
