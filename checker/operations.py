@@ -338,6 +338,11 @@ def _refuse(event: Event, problem: str) -> NoReturn:
     raise HistoryError(problem, line=event.index + 1)
 
 
+def confirms_hold(call: Operation) -> bool:
+    """Return whether the call asked about a grant, and was told that it is still held."""
+    return call.f == LOST and call.error == "held"
+
+
 def was_leading(call: Operation) -> bool:
     """Return whether the call is a release by an elected leader that had not been told to stop."""
     if call.f != "release" or call.completion is None:

@@ -25,6 +25,7 @@ from checker.claims import (
     read_write,
     recovery,
     release_answers,
+    renewing_checks,
     replica_agreement,
     semaphore_permits,
     unexpected_exceptions,
@@ -51,11 +52,11 @@ MEANING_WITHOUT_LEASE = ("Until the holder releases the lock, no other client ma
 
 
 def _mutual_exclusion(case: Case) -> ClaimResult:
-    claim, history, ordered = mutual_exclusion, case.settled.history, case.promises.tokens != "none"
+    checks = renewing_checks.RenewingChecks(case.settled.history, case.timeline, case.promises)
+    claim, history, ordered = mutual_exclusion, checks.history, case.promises.tokens != "none"
     decide = partial(claim.check, history, case.narrator, case.timeline, ordered=ordered, prefilter=case.prefilter)
-    return claim.with_exemptions(
-        history, case.exemptions, decide, partial(overlaps.find_overlaps, ordered=ordered, prefilter=True)
-    )
+    found = partial(overlaps.find_overlaps, ordered=ordered, prefilter=True)
+    return checks.explained(claim.with_exemptions(history, case.exemptions, decide, found))
 
 
 def _recovery(case: Case) -> ClaimResult:

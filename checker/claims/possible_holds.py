@@ -3,7 +3,8 @@
 - A grant lasts from the invoke of its acquire until its release is answered. Otherwise it lasts for its lifetime, plus
   a grace period, after its last acquire, renewal or attempted release. A lock that its client keeps alive lasts until
   that client stops doing so. A fixed lease is not extended by a release that returns `not-held` or has an unknown
-  outcome. Nor does a `not-held` release extend a grant that was already reported as lost.
+  outcome. Nor does a `not-held` release extend a grant that was already reported as lost. Asking whether a running
+  lease is still held may extend it, unless the answer is no.
 - An acquire of unknown outcome may have been granted until it ended or its wait was over, and lasts one lifetime from
   then. If the lock never expires, it gets only the grace period: no client could ever release it.
 - A waiter that gave up holds nothing. A cancelled acquire must not leave a lock behind, even if its session stays
@@ -24,7 +25,7 @@ from checker.error_reasons import Reason
 from checker.faults.exemptions import Exemptions, latest_expiry_ns
 from checker.faults.fault_scope import CLOCKS, FOREVER
 from checker.lock.grant_intervals import calls_by_grant, is_stray
-from checker.operations import LOST, Operation, refused, wait_end
+from checker.operations import LOST, Operation, confirms_hold, refused, wait_end
 from checker.timeline import NANOSECONDS
 
 
@@ -102,4 +103,7 @@ def _granted(grant: Operation, own: Sequence[Operation], exemptions: Exemptions,
     life = latest_expiry_ns(promises, lease_ns) + grace_ns
     calls = [one for one in own if one.f == "renew" and one.outcome == "info"]
     end = max(exemptions.expires_by(one, last.completion.time, life) for one in (last, *calls))
+    for one in own if promises.lease == "ends" else ():
+        if one.f == LOST and one.invoke.time < end and (confirms_hold(one) or one.outcome == "info"):
+            end = max(end, exemptions.expires_by(one, one.last_time, life))
     return Span(start, min(end, gone), grant, kept)

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from checker.error_reasons import Reason
 from checker.faults.fault_scope import FOREVER
 from checker.lock.grant_intervals import calls_by_grant
-from checker.operations import LOST, UNCONFIRMED, Operation, was_leading
+from checker.operations import LOST, UNCONFIRMED, Operation, confirms_hold, was_leading
 
 
 class KeyEvidence:
@@ -54,7 +54,7 @@ class KeyEvidence:
             if one.f == "renew":
                 latest = self._grants[: bisect_right(self._grants, one.index, key=lambda one: one.end)][-1:]
                 sure = sure and any(other is not grant and self._holds_at(other, one.end) for other in latest)
-            if sure and not self._election and (one.error == "held" if one.f == LOST else one.outcome == "ok"):
+            if sure and not self._election and (confirms_hold(one) if one.f == LOST else one.outcome == "ok"):
                 yield one
             if one.f == "release":
                 return

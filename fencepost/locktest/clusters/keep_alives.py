@@ -48,7 +48,7 @@ class KeptRound(Round):
 
 def _checked(key: Key, evidence: Evidence) -> str | None:
     """Require that `held` confirmed the lock. It need not extend the lease."""
-    confirmed = any(one.error == "held" for one in evidence.calls(key.id("lost")))
+    confirmed = any(map(operations.confirms_hold, evidence.calls(key.id("lost"))))
     return None if confirmed else "`held` never confirmed a lock"
 
 
