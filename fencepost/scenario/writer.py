@@ -114,7 +114,11 @@ def _line(name: str, value: Any) -> str:
 
 
 def _flow(value: Any, *, braces: bool = True) -> str:
-    text: str = yaml.safe_dump(value, default_flow_style=braces, sort_keys=False, allow_unicode=True, width=10_000)
+    # A test writes thousands of steps. libyaml is much faster, but escapes some characters and fails on surrogates.
+    dumper = yaml.SafeDumper if "\\" in ascii(value) else getattr(yaml, "CSafeDumper", yaml.SafeDumper)
+    text: str = yaml.dump(
+        value, None, dumper, default_flow_style=braces, sort_keys=False, allow_unicode=True, width=10_000
+    )
     return text
 
 

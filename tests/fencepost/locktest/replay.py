@@ -47,7 +47,7 @@ from fencepost.runs.results import judging
 from fencepost.runs.results.node_evidence import ORIGIN
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
-from fencepost.scenario import adapters, dump
+from fencepost.scenario import adapters
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test, override
 
@@ -182,7 +182,8 @@ class Replay:
         stored, history = StoredRun(folder), checker.read(folder.history)
         then = stored.planned_rules.options
         # No requirement refers to the writes that only fill the log.
-        if any(not id.endswith("writes") for id in {*run["script"]} ^ {*_script(dump(case.scenario))}):
+        script = {str(one.id) for one in (*(case.scenario.workload.steps or ()), *case.scenario.nemesis)}
+        if any(not id.endswith("writes") for id in {*run["script"]} ^ script):
             workload = replace(case.scenario.workload, clients=then.plan.clients)
             case = replace(case, requires=(), scenario=replace(case.scenario, workload=workload))
         shown = replace(case.scenario, connects_to=then.promises and then.promises.connects_to)  # by earlier cases
