@@ -87,6 +87,8 @@ class _Listener(asyncio.DatagramProtocol):
         with contextlib.suppress(OSError), socket.socket(type=socket.SOCK_DGRAM) as resolver:
             resolver.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, PROXY_MARK)
             resolver.setblocking(False)
+            # From the clients' address, a later query with the same port would follow this one's NAT entry to Docker.
+            resolver.bind((UPSTREAM, 0))
             resolver.connect(DOCKER_RESOLVER)
             resolver.send(query)
             async with asyncio.timeout(FORWARD_BUDGET_S):
