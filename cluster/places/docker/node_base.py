@@ -20,6 +20,8 @@ from cluster.places.processes.process_tree_clock import TreeClock, patching
 from cluster.redaction import redact
 
 STOP_BUDGET_S = 3
+#: Docker's default grace period, and the longest that still fits into one step of the nemesis.
+GRACE_S, GRACE_S_MAX = 10, 15
 END_BUDGET_S = 10.0
 STATE_POLL_S = 0.02
 
@@ -75,7 +77,16 @@ class ContainerNode:
         async with self._lock:
             await self._kill()
 
-    async def stop(self) -> None:
+    @property
+    def grace_s(self) -> int:
+        """The time that `docker stop` would give the container, up to `GRACE_S_MAX`."""
+        declared_s = None if self._container is None else self._container.attrs["Config"].get("StopTimeout")
+        if declared_s is None:
+            return GRACE_S
+        return GRACE_S_MAX if declared_s < 0 else min(int(declared_s), GRACE_S_MAX)
+
+    async def stop(self, grace_s: int | None = None) -> None:
+        budget_s = STOP_BUDGET_S if grace_s is None else grace_s
         async with self._lock:
             self._doomed = True
             state = await self.state()
@@ -83,7 +94,7 @@ class ContainerNode:
                 return
             if state is ProcessState.PAUSED:
                 await self._change("resumed", lambda container: container.unpause())
-            await self._change("stopped", lambda container: container.stop(timeout=STOP_BUDGET_S))
+            await self._change("stopped", lambda container: container.stop(timeout=budget_s))
             await self.drain_log()
 
     async def pause(self) -> None:

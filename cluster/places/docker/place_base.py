@@ -217,7 +217,8 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
         await engine.settle(SETTLE_BUDGET_S)
         problems: list[str] = []
         try:
-            for outcome in await asyncio.gather(*map(self.stop_node, self._nodes), return_exceptions=True):
+            stops = (node.stop() for node in self._nodes.values())
+            for outcome in await asyncio.gather(*stops, return_exceptions=True):
                 if isinstance(outcome, PlaceError):
                     problems.append(str(outcome))
         finally:

@@ -49,6 +49,24 @@ def test_names_mounts_jobs_and_faults_on_a_balancer(shop, compose, monkeypatch):
     assert left(shop) == []
 
 
+@pytest.mark.parametrize("compose", ["installed", "current"])
+def test_a_stopped_node_gets_its_grace_period(shop, compose, monkeypatch):
+    if compose == "current":
+        put_current_compose_first(monkeypatch)
+    slow_exit = "trap 'sleep 5; exit 0' TERM; python3 /app/server.py & wait"
+    node = yaml.safe_load((shop / "compose.yaml").read_text())["x-server"]
+    node |= {"command": ["sh", "-c", slow_exit], "profiles": [], "environment": node["environment"] | {"OWNER": "a"}}
+    keys = yaml.safe_load((shop / "compose.yaml").read_text())["services"]["keys"]
+    services = {"keys": keys, "a": node, "b": node | {"stop_grace_period": "1s"}}
+    (shop / "compose.yaml").write_text(yaml.safe_dump({"services": services}))
+    stops = "nemesis: [{fault: stop, target: [a, b], at: 1s, for: 1s}]"
+    (shop / "s.yaml").write_text((shop / "s.yaml").read_text().partition("nemesis:")[0] + stops)
+    team.fencepost(shop, "run", "s.yaml")
+    events = [json.loads(line) for line in (shop / "store/latest/history.jsonl").read_text().splitlines()]
+    (stop,) = (one["value"] for one in events if (one.get("value") or {}).get("action") == "injected")
+    assert ["SIGKILL" in account for account in stop["evidence"].split("; ")] == [False, True]
+
+
 def test_a_failed_hook_is_reported_and_leaves_nothing(shop, monkeypatch):
     put_current_compose_first(monkeypatch)
     hook = {"command": ["python3", "-c", "raise SystemExit('the migration ' + 'failed')"]}

@@ -253,7 +253,8 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         await self._names.set_dead(node, True)
 
     async def stop_node(self, node: str) -> None:
-        await super().stop_node(node)
+        target = self._node(node)
+        await target.stop(target.grace_s)
         await self._names.set_dead(node, True)
 
     async def directory(self) -> Directory:
