@@ -1,7 +1,8 @@
 """The cluster faults in which a leader accepts writes that it cannot replicate, is replaced, and returns.
 
 It must then discard them. It learns that from the new leader's log or, after many writes, from a snapshot. The harder
-case is a snapshot that ends among the stale entries, so there are more of those than of the new leader's.
+case is a snapshot that ends among the stale entries, so there are more of those than of the new leader's. If it returns
+to an election instead, its longer log must lose against a newer one.
 """
 
 from __future__ import annotations
@@ -12,11 +13,14 @@ from dataclasses import replace
 from checker import operations
 from checker.operations import OPEN
 from cluster import systems
-from fencepost.locktest.cases.requirements import BLOCKED_NS, Evidence, Requirement
+from fencepost.locktest.cases.requirements import BLOCKED_NS, Evidence, Requirement, granted
 from fencepost.locktest.clusters.faults import ISOLATE, ClusterFault
 from fencepost.locktest.clusters.quiet_rounds import SNAPSHOT_S, QuietRound
-from fencepost.locktest.clusters.rounds import SNAPSHOT_TURNS, Key
+from fencepost.locktest.clusters.rounds import SNAPSHOT_TURNS, Key, Lane
 from fencepost.locktest.lock_under_test import LockUnderTest
+from nemesis.kinds import KILL
+from nemesis.spec import FaultSpec
+from nemesis.step_signals import HEALED, STARTED
 
 #: Each stale write stays unanswered, and so needs its own lane. Without threads, that is a process.
 FEW_WRITES = 3
@@ -68,6 +72,26 @@ class SnapshotRound(DeposedRound):
         return super()._outlast(spare)
 
 
+class ElectionRound(DeposedRound):
+    """The same, but the target returns to a majority that has no leader, so that nothing has repaired its log.
+
+    Any of the other nodes may have taken over. So some are cut off, and the rest restart as followers.
+    """
+
+    def _outlast(self, spare: Key) -> str:
+        sides, kept = self.aim.sides(), self.aim.kept()
+        self.ending = spare.turns("parting", self._lane_at(kept[0]), (self.settled, *self.awaited))
+        cut = self._cut("isolation", sides.dropped, (self.ending,), until=self._id("answered") + STARTED)
+        self.awaited.append(self._add("restart", FaultSpec(KILL, kept), (cut,), until=self.fault_ids[-1] + HEALED))
+        return super()._outlast(spare)
+
+    def _depend_on_target(self, spare: Key, lane: Lane, after: tuple[str, ...]) -> str:
+        return self._ask_target(spare, lane, self._id("restart") + HEALED)
+
+    def _depended_on_target(self) -> Iterator[Requirement]:
+        yield granted(self._id("leads"), f"after an election that needed {self.aim.node}, its client")
+
+
 DEPOSED = replace(
     ISOLATE,
     name="deposed",
@@ -85,10 +109,16 @@ BY_SNAPSHOT = replace(
     title="{} is isolated with unreplicated writes, returns after a snapshot, and must lead",
     round=SnapshotRound,
 )
+BY_ELECTION = replace(
+    DEPOSED,
+    name="deposed-election",
+    title="{} is isolated with unreplicated writes, and returns as the others lose their leader",
+    round=ElectionRound,
+)
 
 
 def faults(subject: LockUnderTest, *, short: bool) -> list[ClusterFault]:
-    return [DEPOSED, *[BY_SNAPSHOT] * (_can_crowd(subject) and not short)]
+    return [DEPOSED] if short else [DEPOSED, BY_ELECTION, *[BY_SNAPSHOT] * _can_crowd(subject)]
 
 
 def _can_crowd(subject: LockUnderTest) -> bool:

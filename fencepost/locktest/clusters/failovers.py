@@ -85,7 +85,7 @@ def _outlasted(round: Round, evidence: Evidence, failover_s: float) -> str | Non
 
 def _span(round: Round, evidence: Evidence) -> tuple[int, int] | None:
     """Return when (ns) the last fault of the nodes before the round's ending started, and when its healing did."""
-    ending = min((one.index for one in evidence.calls(f"rejoined{round.suffix}")), default=math.inf)
+    ending = min((one.index for one in evidence.calls(round.ending)), default=math.inf)
     faults = [one for one in evidence.timeline.faults if one.kind not in _BESIDE and one.start < ending]
     if not faults:
         return None

@@ -53,6 +53,10 @@ class Aim(NamedTuple):
         partners = tuple(others[: quorum - 1])
         return Sides(partners, tuple(others[quorum - 1 :]), partners[: len(self.nodes) - quorum])
 
+    def kept(self) -> tuple[str, ...]:
+        """Return the other nodes of the second majority of `sides`."""
+        return tuple(node for node in self.others if node not in self.sides().dropped)
+
 
 class Sides(NamedTuple):
     """The other nodes, split so that two majorities in turn have as little more than the target in common as possible.

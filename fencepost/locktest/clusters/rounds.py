@@ -186,6 +186,8 @@ class Round:
         #: The signals that each end the fault: the second if an awaited step takes as long as another failover.
         self._endings = self.over, f"overdue{self.suffix}{STARTED}"
         self.healed: tuple[str, ...] = ()
+        #: The first step of stage 4, if the target must answer. Later faults do not belong to the failover.
+        self.ending = f"rejoined{self.suffix}"
         #: The step in which the target's client is served after the fault. A release that still fails then is given up.
         self.recovered = f"recovered{self.suffix}"
         #: The step in which a client of another node is first served after the fault has started.
@@ -215,12 +217,15 @@ class Round:
         """Yield the requirements for the steps that only some rounds have."""
         if not self.fault.target_answers:
             return
-        yield requirements.granted(self._id("ahead"), f"while {self.aim.node} was needed for a majority, its client")
-        yield requirements.granted(self._id("leads"), f"while only {self.aim.node} had the latest write, its client")
+        yield from self._depended_on_target()
         subject = self.script.subject
         ended = requirements.answered if subject.kept_alive else requirements.refused
         for key in () if subject.blocks else self._held():
             yield ended(key.id(ASK_TARGET), f"in the end, a competing client of {self.aim.node}")
+
+    def _depended_on_target(self) -> Iterator[Requirement]:
+        yield requirements.granted(self._id("ahead"), f"while {self.aim.node} was needed for a majority, its client")
+        yield requirements.granted(self._id("leads"), f"while only {self.aim.node} had the latest write, its client")
 
     def _held(self) -> list[Key]:
         return [key for key in self.keys if key.placement is not None and key.placement.state.outlasts]
@@ -318,8 +323,11 @@ class Round:
         behind = self._cut("behind", sides.rest, (rejoined,), until=self._id("isolation"))
         ahead = self._need_majority("ahead", spare, lane, sides.partners, behind)
         self._cut("isolation", sides.dropped, (ahead,), until=self._id("answered") + STARTED)
-        kept = [node for node in self.aim.others if node not in sides.dropped]
-        last = self._need_majority("leads", spare, lane, kept, behind + HEALED)
+        return self._ask_target(spare, lane, behind + HEALED)
+
+    def _ask_target(self, spare: Key, lane: Lane, after: str) -> str:
+        """Add the steps of the target's client while the dropped nodes are cut off, and return the last."""
+        last = self._need_majority("leads", spare, lane, self.aim.kept(), after)
         for key in () if self.script.subject.blocks else self._held():
             last = key.ask(ASK_TARGET, lane, (last,))
         return spare.turns("answered", lane, (last,))

@@ -62,7 +62,7 @@ def test_a_failure_on_the_shared_cluster_is_confirmed_alone(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("service", "bug", "case"), [("backup", "b1", "cluster.lagging"), ("quorum", "b3", "cluster.long-split")]
+    ("service", "bug", "case"), [("backup", "b1", "cluster.deposed-election"), ("quorum", "b3", "cluster.long-split")]
 )
 def test_services_of_other_designs_fail_only_with_their_bug(service, bug, case, tmp_path):
     folder = black_box.PROJECT.with_name("unseen_locks") / "clusters" / service

@@ -69,7 +69,23 @@ def test_only_the_target_has_the_latest_write_when_its_clients_ask(fault, nodes)
         assert "isolation.healed" in steps[f"{held}-after"].after, "the holder must still hold its lock"
 
 
-@pytest.mark.parametrize("fault", [restarts.ROLLING, deposed_leaders.BY_SNAPSHOT], ids=lambda one: one.name)
+@pytest.mark.parametrize("nodes", [3, 5])
+def test_a_deposed_leader_returns_to_a_bare_majority_in_which_no_node_can_lead(nodes):
+    plan = plan_of(nodes=nodes, thorough=True)
+    assert deposed_leaders.BY_ELECTION in {one.fault for one in plan.planned()}
+    scenario = built(deposed_leaders.BY_ELECTION, plan).case.scenario
+    specs, steps = ({one.id: one for one in parts} for parts in (scenario.nemesis, scenario.workload.steps))
+    majority = {node for node in plan.nodes if ("n2", node) not in specs["isolation"].cuts}
+    assert (len(majority), set(specs["restart"].target)) == (nodes // 2 + 1, majority - {"n2"})
+    assert "missed-outside-own" in steps["parting"].after
+    assert (specs["isolation"].after, specs["restart"].after) == (("parting",), ("isolation",))
+    assert "restart" in steps["over"].after, "no leader may reach the target before the election"
+    assert steps["missed-outside-at-target"].client % nodes == 1
+
+
+@pytest.mark.parametrize(
+    "fault", [restarts.ROLLING, deposed_leaders.BY_SNAPSHOT, deposed_leaders.BY_ELECTION], ids=lambda one: one.name
+)
 def test_a_confirmation_can_be_reproduced_from_its_yaml(fault, tmp_path):
     scenario = plan_of().alone(Planned(fault, None), None, {}).scenario
     (tmp_path / "repro.yaml").write_text(dump(scenario))
