@@ -77,11 +77,10 @@ class ContainerNode:
         async with self._lock:
             await self._kill()
 
-    @property
-    def grace_s(self) -> int:
-        """The time that `docker stop` would give the container, up to `GRACE_S_MAX`."""
-        declared_s = None if self._container is None else self._container.attrs["Config"].get("StopTimeout")
-        if declared_s is None:
+    async def grace_s(self) -> int:
+        """Return the time that `docker stop` would give the container, up to `GRACE_S_MAX`."""
+        settings = {} if self._container is None else await self._containers.inspect(self._container, "Config")
+        if (declared_s := settings.get("StopTimeout")) is None:
             return GRACE_S
         return GRACE_S_MAX if declared_s < 0 else min(int(declared_s), GRACE_S_MAX)
 

@@ -53,18 +53,18 @@ def test_names_mounts_jobs_and_faults_on_a_balancer(shop, compose, monkeypatch):
 def test_a_stopped_node_gets_its_grace_period(shop, compose, monkeypatch):
     if compose == "current":
         put_current_compose_first(monkeypatch)
-    slow_exit = "trap 'sleep 5; exit 0' TERM; python3 /app/server.py & wait"
-    node = yaml.safe_load((shop / "compose.yaml").read_text())["x-server"]
-    node |= {"command": ["sh", "-c", slow_exit], "profiles": [], "environment": node["environment"] | {"OWNER": "a"}}
-    keys = yaml.safe_load((shop / "compose.yaml").read_text())["services"]["keys"]
-    services = {"keys": keys, "a": node, "b": node | {"stop_grace_period": "1s"}}
-    (shop / "compose.yaml").write_text(yaml.safe_dump({"services": services}))
-    stops = "nemesis: [{fault: stop, target: [a, b], at: 1s, for: 1s}]"
-    (shop / "s.yaml").write_text((shop / "s.yaml").read_text().partition("nemesis:")[0] + stops)
-    team.fencepost(shop, "run", "s.yaml")
+    project = yaml.safe_load((shop / "compose.yaml").read_text())
+    slow_exit = {"command": ["sh", "-c", "trap 'sleep 5; exit 0' TERM; python3 /app/server.py & wait"]}
+    project["services"]["node"] |= slow_exit
+    project["services"]["balancer"] |= slow_exit | {"stop_grace_period": "1s"}
+    (shop / "compose.yaml").write_text(yaml.safe_dump(project))
+    stops = [{"fault": "stop", "target": [name], "at": "1s", "for": "1s"} for name in ("node-2", "balancer")]
+    (shop / "s.yaml").write_text(yaml.safe_dump(yaml.safe_load((shop / "s.yaml").read_text()) | {"nemesis": stops}))
+    assert team.fencepost(shop, "run", "s.yaml")[0] == 0
     events = [json.loads(line) for line in (shop / "store/latest/history.jsonl").read_text().splitlines()]
-    (stop,) = (one["value"] for one in events if (one.get("value") or {}).get("action") == "injected")
-    assert ["SIGKILL" in account for account in stop["evidence"].split("; ")] == [False, True]
+    injected = [one["value"] for one in events if (one.get("value") or {}).get("action") == "injected"]
+    killed = {one["targets"][0]: "SIGKILL" in one["evidence"] for one in injected}
+    assert killed == {"node-2": False, "balancer": True}
 
 
 def test_a_failed_hook_is_reported_and_leaves_nothing(shop, monkeypatch):

@@ -254,7 +254,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
 
     async def stop_node(self, node: str) -> None:
         target = self._node(node)
-        await target.stop(target.grace_s)
+        await target.stop(await target.grace_s())
         await self._names.set_dead(node, True)
 
     async def directory(self) -> Directory:
