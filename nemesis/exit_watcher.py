@@ -14,7 +14,7 @@ from checker.claims.node_exits import EXIT
 from checker.faults.traits import traits
 from checker.history import NEMESIS
 from cluster.errors import PlaceError
-from cluster.places.base import Place, ProcessState, SupportsProcessIds, SupportsRestartPolicies
+from cluster.places.base import Place, ProcessState, SupportsHealthCheck, SupportsProcessIds, SupportsRestartPolicies
 from nemesis.nemesis import ActiveFault, Recorder
 
 #: A poll of a container may be a request to its engine.
@@ -78,6 +78,13 @@ class ExitWatcher:
         faults = (one.fault for one in self._active())
         return self._suspended or any(node in one.targets and traits(one.kind).may_end_process for one in faults)
 
+    async def _place_failed(self) -> bool:
+        """Return whether the place took the node with it. An engine that stops may end the node before its agent."""
+        if not isinstance(self._place, SupportsHealthCheck):
+            return False
+        await asyncio.sleep(POLL_S)
+        return await self._place.lost() is not None
+
     async def _report(self, node: str) -> None:
         value: dict[str, object] = {"node": node, "says": await self._place.account(node)}
         restarts = False
@@ -85,6 +92,8 @@ class ExitWatcher:
             ended = await self._place.exit_of(node)
             restarts = ended.restarts and self._restarts[node] < RESTARTS_MAX
             value |= {"clean": ended.clean, "restarted": restarts, "earlier_faults": self._shared}
+        if await self._place_failed():
+            return
         self._record(NEMESIS, "info", EXIT, value=value)
         self._reported.add(node)
         if restarts and not self._held(node):

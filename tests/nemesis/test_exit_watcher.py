@@ -2,6 +2,8 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 
+import pytest
+
 from cluster.places.base import Exit, ProcessState
 from nemesis.exit_watcher import RESTARTS_MAX, ExitWatcher
 
@@ -41,6 +43,16 @@ async def exits(place, *kinds, looks=RESTARTS_MAX + 3):
 
 async def test_a_dead_node_is_reported_once_unless_a_fault_holds_it_down():
     assert [len(await exits(Dead(), kind)) for kind in ("partition", "kill", "power-cut")] == [1, 0, 0]
+
+
+@pytest.mark.parametrize(("loss", "reported"), [(None, 1), ("the engine was stopped", 0)])
+async def test_a_node_that_ends_with_its_place_did_not_exit_by_itself(loss, reported, monkeypatch):
+    class Checked(Dead):
+        async def lost(self):
+            return loss
+
+    monkeypatch.setattr("nemesis.exit_watcher.POLL_S", 0)
+    assert len(await exits(Checked())) == reported
 
 
 async def test_a_restart_policy_is_applied_a_few_times():
