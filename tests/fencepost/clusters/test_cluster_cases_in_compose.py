@@ -55,8 +55,8 @@ def test_a_failure_on_the_shared_cluster_is_confirmed_alone(tmp_path):
     assert correct["guarantees"]["server restart"]["fencing"] == "held"
     (failure,) = broken["failures"]
     # A token that is granted twice can also release another client's lock, which is then the worst symptom.
-    assert "fencing" in {one["claim"] for one in (failure, *failure["also"])}
-    assert failure["cases"] == ["cluster.restart-all"]
+    (fencing,) = (one for one in (failure, *failure["also"]) if one["claim"] == "fencing")
+    assert fencing["cases"] == ["cluster.restart-all"]
     assert failure["folder"].endswith(".alone")
 
 
