@@ -1,7 +1,7 @@
 """What a `fencepost test` still has to run, and how much time it has for that.
 
-A case is listed once, however often it is repeated, so the total stays the same from the moment that it is known.
-Only the cuts before a cluster's disk calls join it later, because a case has to record those calls first.
+A case is listed once, however often it is repeated, so the total does not grow from the moment that it is known. The
+cuts before a cluster's disk calls are known only once a case has recorded those calls, so room is reserved for them.
 Cases that are still open when the test ends were left out.
 """
 
@@ -27,6 +27,8 @@ class Agenda:
     estimates: list[Callable[[], float | None]] = field(default_factory=list)
     #: Whether those parts run at the same time.
     concurrent: bool = False
+    #: How many more cases may yet be listed.
+    reserved: int = 0
     _listed: set[str] = field(default_factory=set)
 
     def add(self, case: Case) -> None:
@@ -47,6 +49,10 @@ class Agenda:
             self.drop(later)
 
     @property
+    def total(self) -> int:
+        return len(self._listed) + self.reserved
+
+    @property
     def spare_s(self) -> float:
         return self.deadline_s - time.monotonic()
 
@@ -64,7 +70,7 @@ class Agenda:
         closed = len(self._listed) - len(self.open)
         if not self.complete:
             return f"{counted(closed, 'case')} done, recording the lock's requests"
-        done = f"{closed} of {counted(len(self._listed), 'case')}"
+        done = f"{closed} of {counted(self.total, 'case')}"
         if not self.open:
             return f"{done}, finishing"
         if (left_s := self.left_s()) is None:

@@ -81,6 +81,14 @@ class DiskFollowUps:
             elif run.causes:
                 self._note("no power cut before single disk calls was tried where a plain one had already failed")
 
+    def most(self, pending: list[Planned], *, slow: bool) -> int:
+        """Return how many more cases there can be, unless the test is thorough."""
+        recordings = {*self._recordings, *(one for one in pending if one.fault in self._plan.recording)}
+        return len(recordings) * self._each(slow=slow)
+
+    def _each(self, *, slow: bool) -> int:
+        return 0 if slow and not self._plan.subject.spec.only else disk_faults.CALLS_MAX
+
     def cases(self, pending: list[Planned], *, slow: bool) -> list[Planned]:
         """Return the cases that the recordings call for. `pending` are the cases that have yet to finish.
 
@@ -103,7 +111,7 @@ class DiskFollowUps:
                 )
                 if spec.selects((case := Planned(fault, planned.target)).name)
             ]
-            most = 0 if slow and not spec.only else disk_faults.CALLS_MAX
+            most = self._each(slow=slow)
             if not spec.thorough and (extra := len(cases) - most) > 0:
                 untried = f"{counted(extra, 'kind')} of disk call in {planned.name}"
                 self._note(f"the power was not cut before {untried}; --thorough tries them all")

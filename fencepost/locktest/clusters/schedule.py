@@ -157,6 +157,7 @@ class _Schedule:
         findings.selected += len(self._selected)
         for case in self._selected.values():
             self._agenda.add(case)
+        self._agenda.reserved = self._disks.most(selected, slow=False)
         self._agenda.estimates.append(self._left_s)
 
     async def run(self) -> None:
@@ -171,6 +172,7 @@ class _Schedule:
                 await self._run_lanes()
         finally:
             alone.cancel()
+            self._agenda.reserved = 0
             self._findings.notes.extend(self._pace.notes(self._plan.subject))
             if self._spared:
                 cases = counted(self._spared, "cluster case")
@@ -233,6 +235,7 @@ class _Schedule:
 
     def _left_s(self) -> float:
         now, waiting = time.monotonic(), [self._seconds(one) for one in self._queue]
+        waiting += [self._pace.case_s] * (self._agenda.reserved // 2)  # most services make fewer kinds of disk call
         busy = [max(0, lane.busy_until_s - now) for lane in self._lanes]
         lanes = max(len(self._lanes), self._capacity.expected)
         return max([(sum(waiting) + sum(busy)) / lanes, *waiting, *busy])
@@ -363,11 +366,13 @@ class _Schedule:
                 self._repeat(one, keeps_turn=True)
         self._add_passes()
         self._spare_further_nodes(planned.fault)
-        for added in self._disks.cases([*self._queue, *self._queue.running], slow=self._pace.is_slow):
+        pending = [*self._queue, *self._queue.running]
+        for added in self._disks.cases(pending, slow=self._pace.is_slow):
             self._selected[added] = case = self._plan.shared(added, {}).case
             self._findings.selected += 1
             self._agenda.add(case)
             self._queue.add(added)
+        self._agenda.reserved = min(self._agenda.reserved, self._disks.most(pending, slow=self._pace.is_slow))
 
     def _is_worth_repeating(self, planned: Planned, run: Run) -> bool:
         if run.attempt.unmet is not None:

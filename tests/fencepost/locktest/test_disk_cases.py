@@ -62,6 +62,7 @@ def run(tmp_path, monkeypatch):
     async def run(only, histories=(), *, unsupported=None, mounts=True, **promises):
         async def execute(case, _):
             happened.append(name := case.name.removeprefix("cluster."))
+            run.totals.append(findings.agenda.total)
             text = next((text for pattern, text in dict(histories).items() if fnmatchcase(name, pattern)), power_cut())
             return attempt(case, text, tmp_path / str(next(numbers)))
 
@@ -71,6 +72,7 @@ def run(tmp_path, monkeypatch):
         await schedule.run(lock(only=only, **promises), executor, findings, lambda _: True, jobs=1)
         return happened, findings
 
+    run.totals = []
     monkeypatch.setattr(schedule.worker, "started", started)
     monkeypatch.setattr(schedule, "POLL_S", 0.001)
     monkeypatch.setattr("fencepost.locktest.clusters.cases.systems.names", lambda: ())
@@ -85,6 +87,13 @@ async def test_each_recorded_kind_of_call_gets_one_case_and_the_log_one_in_each_
         *(f"power-catch-up.before-{call}.follower" for call in ("sync-wal", "create-N.tmp", "sync-N.tmp", "write-pid")),
         *(f"power-one.before-sync-wal.{role}" for role in ("leader", "follower")),
     }
+
+
+async def test_the_total_does_not_grow_when_recorded_calls_get_their_cases(run):
+    happened, findings = await run(("power",))
+    assert any(".before-" in name for name in happened)
+    assert run.totals == sorted(run.totals, reverse=True)
+    assert findings.agenda.total == len(findings.latest)
 
 
 async def test_one_cut_can_be_selected_by_its_name(run):
