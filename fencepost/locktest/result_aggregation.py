@@ -29,6 +29,8 @@ from fencepost.runs.results.caveats import caveats
 _REQUEST_ROWS = tuple(fault.row for fault in request_cases.FAULTS)
 _ROWS = (baseline_cases.NO_FAULT, *_REQUEST_ROWS, *standard_cases.ROWS, *server_cases.ROWS)
 _MISJUDGED = "it was judged by a promise that the lock does not keep"
+#: A busy machine spoils many runs alike.
+DOUBTS_SHOWN = 3
 _DISTURBED = (
     "clients of one lock end the grants of other locks that have a longer lease, or whose clients have another clock;"
     " the cases that this broke were run again, each on a server of its own"
@@ -218,9 +220,11 @@ def _notes(findings: Findings, reruns: Sequence[CaseResult]) -> Iterator[str]:
         yield _DISTURBED
     if findings.skipped and findings.contradiction is None:
         yield f"{counted(findings.skipped, 'case')} would only repeat a failure without a fault; --keep-going runs them"
-    for rerun in reruns:
-        if rerun.doubts_safety:
-            yield f"{rerun.title}: one run has no verdict ({rerun.folder}): {rerun.reason}"
+    doubtful = [rerun for rerun in reruns if rerun.doubts_safety]
+    for rerun in doubtful[:DOUBTS_SHOWN]:
+        yield f"{rerun.title}: one run has no verdict ({rerun.folder}): {rerun.reason}"
+    if others := doubtful[DOUBTS_SHOWN:]:
+        yield f"no verdict in {counted(len(others), 'more run')} either; `reruns` in test.json has them all"
     proofs = (run for run in findings.runs if run.conclusive and any(cause.safety for cause in run.causes))
     for run in proofs:
         if not any(map(findings.confirmation, run.causes)):

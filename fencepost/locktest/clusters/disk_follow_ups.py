@@ -73,7 +73,7 @@ class DiskFollowUps:
         self.work |= fault.on_disk
         if fault.row != disk_faults.POWER_FAILURE or (fault.outage is not None and fault.outage.call is not None):
             return
-        if run.causes:
+        if any(cause.safety for cause in run.causes):
             self._note(disk_faults.ADVICE)
         if fault in self._plan.recording and attempt.history is not None:
             if state_of(attempt)[0] is State.HELD:
