@@ -55,11 +55,15 @@ def _earlier(event: Event, timeline: Timeline) -> list[Fault]:
     return [fault for fault in timeline.with_attempts().faults if fault.start < event.index]
 
 
+def _is_recent(fault: Fault, event: Event) -> bool:
+    return fault.end_s is None or event.time / NANOSECONDS - fault.end_s <= GIVING_UP_S
+
+
 def _exemption(event: Event, timeline: Timeline) -> str | None:
     value, faults = event.value or {}, _earlier(event, timeline)
     for fault in (fault for fault in faults if value["node"] in fault.targets):
-        recent = fault.end_s is None or event.time / NANOSECONDS - fault.end_s <= GIVING_UP_S
-        if traits(fault.kind).group in ("files", "members") or (fault.kind in ("disk-full", "disk-error") and recent):
+        failed_writes = fault.kind in ("disk-full", "disk-error") and _is_recent(fault, event)
+        if failed_writes or traits(fault.kind).group in ("files", "members"):
             return f"which it may after {fault.kind}"
     if value.get("clean") and value.get("restarted") and (faults or value.get("earlier_faults")):
         return "after a fault, and was restarted as its restart policy demands"
@@ -68,7 +72,10 @@ def _exemption(event: Event, timeline: Timeline) -> str | None:
 
 def _finding(event: Event, timeline: Timeline) -> Finding:
     node, (how, log), faults = (event.value or {})["node"], _account(event), _earlier(event, timeline)
-    last = next((fault for fault in reversed(faults) if node in fault.targets), faults[-1] if faults else None)
+    own = [fault for fault in faults if node in fault.targets]
+    # A node that dies as it starts owes that to what ended it, not to a partition that began meanwhile.
+    ended = [fault for fault in own if traits(fault.kind).may_end_process and _is_recent(fault, event)]
+    last = (ended or own or faults or [None])[-1]
     restarted = last is not None and node in last.targets and traits(last.kind).may_end_process
     when = "without a fault" if last is None else f"after the {last.kind} at {last.start_s:.1f} s"
     headline = f"node {node} {'did not stay up' if restarted else 'exited by itself'} {when}: {how}"
