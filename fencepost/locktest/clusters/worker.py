@@ -20,6 +20,7 @@ from pathlib import Path
 from subprocess import DEVNULL
 from typing import Any
 
+from checker.claims import node_exits
 from checker.claims.catalog import EXCLUSION
 from checker.history import Event
 from cluster.errors import PlaceError
@@ -176,15 +177,15 @@ class _Cluster:
         return {}
 
     async def record(self, scenario: Scenario, folder: RunFolder) -> None:
-        """Run a case. A violation skips the final phase, and too many holders also the remaining rounds."""
+        """Run a case. A violation skips the final phase; too many holders or a crash, also the remaining rounds."""
         interrupts, self._recovery_s = Interrupts(), scenario.recovery_ns / 1e9
 
         def observe(event: Event) -> None:
             value = event.value or {}
             steps_over = event.f == "phase" and value.get("name") == "recovery"
-            if steps_over or (self.service is None and value.get("action") == "healed"):
+            if steps_over or (self.service is None and (value.get("action") == "healed" or event.f == node_exits.EXIT)):
                 violated = StoredRun(folder).judge().violated
-                if any(steps_over or claim in EXCLUSION for claim in violated):
+                if any(steps_over or claim in (*EXCLUSION, node_exits.CLAIM) for claim in violated):
                     interrupts.stop_early("the steps showed a violation")
 
         fork_launcher.current.set(self.launcher)
