@@ -15,7 +15,7 @@ from dataclasses import replace
 from checker.faults.exemptions import RENEWED_WITH_LEFT
 from checker.promises import EVERYTHING, Promises
 from checker.timeline import NANOSECONDS, Timeline
-from cluster.faulty.power import SYNC, WRITE, Keeps
+from cluster.faulty.power import CREATE, RENAME, SYNC, UNLINK, WRITE, Keeps
 from cluster.places import fuse_mount
 from cluster.places.base import Capability
 from fencepost.locktest.cases.case_scenario import EVERY_CLAIM, Waiver
@@ -162,17 +162,28 @@ def recorded(timeline: Timeline) -> tuple[dict[str, int], int]:
     return calls, 1000 * min(60, math.ceil(3 + 2 * (cut.start_ns - began_ns) / NANOSECONDS))
 
 
+def commits(call: str) -> bool:
+    """Return whether a call changes which files a restart reads. Each phase has an order of its own for those."""
+    return call.startswith((RENAME, UNLINK))
+
+
 def chosen(calls: Mapping[str, int], covered: Collection[str], *, thorough: bool) -> list[str]:
-    """Return the calls to cut before. A default test leaves out those that another phase has `covered`.
+    """Return the calls to cut before. A default test leaves out those that are `covered` already.
 
     It keeps the most frequent sync, which is that of the log. It also leaves out the writes to a file that is synced:
-    a cut before that sync loses them too, and leaves the node more time to confirm them.
+    a cut before that sync loses them too, and leaves the node more time to confirm them. The same cut stands for the
+    creation of a temporary file, which it leaves empty.
     """
     if thorough:
         return list(calls)
     log = max((call for call in calls if call.startswith(SYNC)), key=lambda call: calls[call], default=None)
     new = (call for call in calls if call not in covered or call == log)
-    return [call for call in new if not call.startswith(WRITE) or call.replace(WRITE, SYNC, 1) not in calls]
+    return [call for call in new if not _has_stand_in(call, calls)]
+
+
+def _has_stand_in(call: str, calls: Collection[str]) -> bool:
+    kind, _, path = call.partition(" ")
+    return f"{SYNC} {path}" in calls and (kind == WRITE or (kind == CREATE and f"{RENAME} {path}" in calls))
 
 
 def cuts_before(

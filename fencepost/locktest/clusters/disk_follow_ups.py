@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections import defaultdict
 from dataclasses import replace
 
 from checker import Finding
@@ -13,6 +14,7 @@ from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases.case_scenario import EVERY_CLAIM, Waiver
 from fencepost.locktest.clusters import disk_faults
 from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned
+from fencepost.locktest.clusters.faults import ClusterFault
 from fencepost.locktest.guarantee_states import state_of
 from fencepost.locktest.results.result import State
 from fencepost.locktest.root_causes import violations
@@ -41,8 +43,9 @@ class DiskFollowUps:
         self._plan, self._notes = plan, notes
         #: Whether a cluster has run on the faulty disks.
         self.work = False
-        #: The calls that have a case, and the recording cases whose calls have not been given theirs yet.
-        self._covered: set[str] = set()
+        #: The calls that have a case, by the fault that recorded them.
+        self._covered: defaultdict[ClusterFault, set[str]] = defaultdict(set)
+        #: The recording cases whose calls have not been given theirs yet.
         self._recordings: dict[Planned, tuple[dict[str, int], int]] = {}
 
     def untested(self, reason: str) -> None:
@@ -100,9 +103,7 @@ class DiskFollowUps:
         spec, found = self._plan.subject.spec, list[Planned]()
         for planned in sorted(self._recordings, key=lambda one: one.fault is not disk_faults.CATCH_UP):
             calls, within_ms = self._recordings.pop(planned)
-            # A command uses the usual files in ways of its own.
-            covered = set[str]() if planned.fault.outage and planned.fault.outage.command else self._covered
-            chosen = disk_faults.chosen(calls, covered, thorough=spec.thorough)
+            chosen = disk_faults.chosen(calls, self._covered_for(planned.fault), thorough=spec.thorough)
             cases = [
                 case
                 for call in chosen
@@ -116,9 +117,15 @@ class DiskFollowUps:
                 untried = f"{counted(extra, 'kind')} of disk call in {planned.name}"
                 self._note(f"the power was not cut before {untried}; --thorough tries them all")
                 del cases[most:]
-            covered.update(str(case.fault.outage.call) for case in cases if case.fault.outage)
+            self._covered[planned.fault].update(str(case.fault.outage.call) for case in cases if case.fault.outage)
             found += {case.name: case for case in cases}.values()
         return found
+
+    def _covered_for(self, fault: ClusterFault) -> set[str]:
+        """Return the calls that need no further case. A command uses the usual files in ways of its own."""
+        phases = (disk_faults.CATCH_UP, disk_faults.ONE)
+        elsewhere = (call for phase in phases if fault in phases for call in self._covered[phase])
+        return {*self._covered[fault], *(call for call in elsewhere if not disk_faults.commits(call))}
 
     def _note(self, note: str) -> None:
         if note not in self._notes:

@@ -89,6 +89,16 @@ async def test_each_recorded_kind_of_call_gets_one_case_and_the_log_one_in_each_
     }
 
 
+async def test_taking_a_snapshot_and_receiving_one_are_each_cut_before_their_renames(run):
+    calls = dict.fromkeys(("create N.tmp", "write N.tmp", "sync N.tmp", "rename N.tmp", "unlink old"), 1)
+    happened, _ = await run(("power-catch-up", "power-one"), {"*": power_cut(calls={"sync wal": 80, **calls})})
+    cuts = [name.rpartition(".")[0] for name in happened if "before" in name and "wal" not in name]
+    assert sorted(cuts) == [
+        *(f"power-catch-up.before-{call}" for call in ("rename-N.tmp", "sync-N.tmp", "unlink-old")),
+        *(f"power-one.before-{call}" for call in ("rename-N.tmp", "unlink-old")),
+    ]
+
+
 async def test_the_total_does_not_grow_when_recorded_calls_get_their_cases(run):
     happened, findings = await run(("power",))
     assert any(".before-" in name for name in happened)
