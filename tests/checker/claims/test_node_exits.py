@@ -13,11 +13,10 @@ def history(*entries):
     ]
 
 
-def fault(kind, node):
-    value = {"fault": "f1", "targets": [node], "evidence": "seen"}
-    return [
-        (at_s, kind, value | {"action": action}) for at_s, action in ((1, "inject"), (1, "injected"), (2, "healed"))
-    ]
+def fault(kind, node, start_s=1):
+    value = {"fault": f"f{start_s}", "targets": [node], "evidence": "seen"}
+    actions = (start_s, "inject"), (start_s, "injected"), (start_s + 1, "healed")
+    return [(at_s, kind, value | {"action": action}) for at_s, action in actions]
 
 
 def exited(at_s=3, **more):
@@ -34,6 +33,8 @@ CLEAN = {"clean": True, "restarted": True}
         (history(exited()), "exit"),
         (history(exited(**CLEAN)), "exit"),
         (history(fault("power-cut", "n1"), exited()), "restart"),
+        (history(fault("power-cut", "n1"), fault("partition", "n1", 2), exited()), "restart"),
+        (history(fault("power-cut", "n1"), fault("partition", "n1", 50), exited(60)), "exit"),
         (history(fault("kill", "n2"), exited()), "exit"),
         (history(fault("partition", "n1"), exited(clean=False, restarted=True)), "exit"),
         (history(fault("partition", "n1"), exited(clean=True, restarted=False)), "exit"),
