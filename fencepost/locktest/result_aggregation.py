@@ -225,7 +225,7 @@ def _notes(findings: Findings, reruns: Sequence[CaseResult]) -> Iterator[str]:
         yield f"{rerun.title}: one run has no verdict ({rerun.folder}): {rerun.reason}"
     if others := doubtful[DOUBTS_SHOWN:]:
         yield f"no verdict in {counted(len(others), 'more run')} either; `reruns` in test.json has them all"
-    proofs = (run for run in findings.runs if run.conclusive and any(cause.safety for cause in run.causes))
+    proofs = (run for run in findings.runs if run.conclusive and any(cause.proves_itself for cause in run.causes))
     for run in proofs:
         if not any(map(findings.confirmation, run.causes)):
             yield f"{run.name} was not repeated on a fresh cluster, so its repro may need several runs"

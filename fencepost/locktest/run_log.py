@@ -28,7 +28,7 @@ class Run:
     """A run of a case, with the first finding of each cause that it shows.
 
     `confirms` is the cause that the run was to repeat, on a server of its own and with separately started clients. A
-    `conclusive` run needs no such repetition for its safety violations.
+    `conclusive` run needs no such repetition for its safety violations and crashes.
     """
 
     attempt: Attempt
@@ -148,7 +148,8 @@ class Findings:
         """Return whether a cause is beyond doubt. Repeating one violation of a claim confirms the others of its run."""
         runs = [run for run in self.runs if cause in run.causes]
         siblings = {one for run in runs for one in run.causes if one.claim == cause.claim}
-        return (cause.safety and any(run.conclusive for run in runs)) or any(map(self.confirmation, siblings))
+        proven = cause.proves_itself and any(run.conclusive for run in runs)
+        return proven or any(map(self.confirmation, siblings))
 
     def passed_alone(self, name: str) -> bool:
         """Return whether a case has run on a server of its own, and always passed there.

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
 from checker.bounds import CALL_S, STUCK_S
+from checker.claims import node_exits
 from checker.claims.catalog import CATALOG, EXCLUSION
 from checker.operations import UNLIMITED
 from checker.severity import is_safety
@@ -62,6 +63,11 @@ class Cause(NamedTuple):
     @property
     def safety(self) -> bool:
         return is_safety(self.claim)
+
+    @property
+    def proves_itself(self) -> bool:
+        """Whether one occurrence is proof. A slow machine may explain a late answer, but not a node's exit."""
+        return self.safety or self.claim == node_exits.CLAIM
 
     @property
     def kin(self) -> Cause:

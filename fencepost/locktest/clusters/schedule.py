@@ -4,8 +4,8 @@
   how many lanes there are. If a further cluster does not start, as with fixed addresses, there stay fewer.
 - A violation or an unclear result may mean that the cluster's state is damaged, so the lane's next case gets a new one.
 - Each case is sized by the `Pace` that the earlier ones have measured, and is repeated if it turns out too short.
-- Too many holders, or another safety violation, is a failure even if no fresh cluster repeats it: the history is proof,
-  and many bugs of a cluster are races. It stays in doubt if an earlier case had too many holders only with forks.
+- A safety violation or a node's exit is a failure even if no fresh cluster repeats it: the history is proof, and many
+  bugs of a cluster are races. It stays in doubt if an earlier case had too many holders only with forks.
 - If the leader is unknown, each node gets its turn. The leader can evade that by moving, which shows: no turn
   interrupted the other nodes. If half of the faults did interrupt them, there is a leader, and the rest are repeated.
 - A case of a slow service takes minutes, so a fault gets no more targets than it would if the leader were known.

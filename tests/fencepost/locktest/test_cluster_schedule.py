@@ -110,6 +110,12 @@ async def test_two_holders_are_a_failure_even_if_no_fresh_cluster_repeats_them(r
     assert examples(findings) == [None]
 
 
+async def test_so_is_a_node_that_exits(run):
+    exited = FINE + '\nnemesis exit {"node": "n1", "says": "n1 exited with code 1"}'
+    _, findings = await run(("cluster.kill.n1",), {"kill.n1": exited})
+    assert [cause.claim for cause in findings.confirmed_causes()] == ["crashes"]
+
+
 async def test_a_later_case_still_provides_the_short_run(run):
     histories = dict.fromkeys(("kill.n1", "pause.n1", "pause.held.alone"), TWO_HOLDERS)
     _, findings = await run(("cluster.kill.n1", "cluster.pause.n1"), histories)
