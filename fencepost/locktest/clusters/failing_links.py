@@ -14,7 +14,7 @@ from checker.operations import OPEN
 from fencepost.locktest.cases.requirements import Evidence, Requirement
 from fencepost.locktest.clusters import lock_states
 from fencepost.locktest.clusters.faults import ClusterFault
-from fencepost.locktest.clusters.rounds import Key, Placement, Round
+from fencepost.locktest.clusters.rounds import Key, Lane, Placement, Round
 from fencepost.locktest.lock_under_test import LockUnderTest
 from nemesis import kinds
 from nemesis.spec import FaultSpec
@@ -43,11 +43,17 @@ class BusyRound(Round):
         return super()._outlast(spare)
 
     def _keep_busy(self) -> None:
-        busy, script = Key(self, None, 1), self.script
-        # Some libraries raise if the lease has ended, however often the release is retried.
-        retry_s = script.expiry_s if script.subject.promises.lease == "ends" else script.fault_s + script.recovery_s
-        until = tuple(id + HEALED for id in self.fault_ids[-1:])
-        busy.turns("busy", self.lane(0), self.warm, TURNS_MAX, retry_s=retry_s, until=until)
+        keep_writing(self, self.lane(0), self.warm, until=tuple(id + HEALED for id in self.fault_ids[-1:]))
+
+
+def keep_writing(
+    round: Round, lane: Lane, after: tuple[str, ...], until: tuple[str, ...], at_s: float = 0, hold_s: float = 0
+) -> None:
+    """Add the step `busy`, which takes turns on a key of its own."""
+    busy, script = Key(round, None, 1), round.script
+    # Some libraries raise if the lease has ended, however often the release is retried.
+    retry_s = script.expiry_s if script.subject.promises.lease == "ends" else script.fault_s + script.recovery_s
+    busy.turns("busy", lane, after, TURNS_MAX, at_s=at_s, hold_s=hold_s, retry_s=retry_s, until=until)
 
 
 def _met_writes(step: str, evidence: Evidence) -> str | None:

@@ -1,7 +1,7 @@
 """The cluster faults that stop nodes as an operator does: a graceful stop, and a rolling restart.
 
 A node that gets SIGTERM runs code that a kill never reaches. It hands over its leadership, closes sessions, and saves
-state that it trusts at its next start.
+state that it trusts at its next start. That is hardest during writes, when some are stored but not yet applied.
 """
 
 from __future__ import annotations
@@ -11,9 +11,10 @@ from dataclasses import replace
 
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.requirements import Evidence, Requirement
+from fencepost.locktest.clusters.failing_links import keep_writing
 from fencepost.locktest.clusters.faults import KILLED, ClusterFault
 from fencepost.locktest.clusters.pace import Timing
-from fencepost.locktest.clusters.quiet_rounds import QuietRound
+from fencepost.locktest.clusters.quiet_rounds import SNAPSHOT_S, QuietRound
 from fencepost.locktest.clusters.rounds import MARGIN_S, Key, Round
 from nemesis import kinds
 from nemesis.spec import FaultSpec
@@ -21,12 +22,19 @@ from nemesis.step_signals import HEALED
 
 #: The row that these faults add to the table of guarantees.
 GRACEFUL = "graceful restart"
+#: The writes begin this long before a stop, and hold their lock this long, so that they are too few for a snapshot.
+WRITING_S, HOLD_S = 0.3, 0.03
 
 
 class StopRound(QuietRound):
     def requirements(self) -> Iterator[Requirement]:
         yield _exited_in_time
         yield from super().requirements()
+
+    def _strike(self, after: tuple[str, ...], delay_s: float) -> None:
+        at_s = delay_s + SNAPSHOT_S - WRITING_S
+        keep_writing(self, self.lane(1), after, tuple(self.fault_ids), at_s, HOLD_S)
+        super()._strike(after, delay_s)
 
 
 class RollingRound(Round):
@@ -86,7 +94,6 @@ STOP = replace(
     # A container's first process ignores SIGTERM unless it has a handler.
     optional=True,
     target_answers=True,
-    first_role=True,
     round=StopRound,
 )
 ROLLING = ClusterFault(

@@ -103,6 +103,16 @@ def test_a_rolling_restart_has_one_node_down_at_a_time():
         assert (f"n{back.client % 3 + 1}",) == earlier.target
 
 
+def test_a_leader_and_a_follower_are_each_stopped_during_writes_that_end_with_the_stop():
+    plan = plan_of(thorough=True)
+    assert [one.target for one in plan.planned() if one.fault is restarts.STOP] == ["leader", "follower"]
+    scenario = built(restarts.STOP, plan).case.scenario
+    (stop,) = (one for one in scenario.nemesis if one.fault == "stop")
+    (busy,) = (one for one in scenario.workload.steps if one.id == "busy")
+    assert (busy.after, busy.until) == (stop.after, (stop.id,))
+    assert 0 < busy.at_ns < stop.at_ns
+
+
 @pytest.mark.parametrize(("said", "met"), [("n2 exited with code 0", True), ("n2 was terminated by SIGKILL", False)])
 def test_a_stop_that_ends_with_a_kill_is_not_graceful(said, met):
     requirement = next(built(restarts.STOP).script.rounds[0].requirements())
@@ -158,7 +168,7 @@ def test_each_call_that_may_keep_a_lock_is_made_through_two_nodes():
 def test_a_snapshot_comes_before_the_fault_so_that_none_repairs_the_target(fault):
     scenario = built(fault).case.scenario
     steps = {one.id: one for one in scenario.workload.steps}
-    assert {id for id, one in steps.items() if one.turns > 1} == set(steps["held-own"].after)
+    assert {id for id, one in steps.items() if one.turns > 1} - {"busy"} == set(steps["held-own"].after)
     assert steps["lease-passed"].at_ns == 0
     assert "missed-outside-own" in steps["over"].after
     assert steps["missed-outside-at-target"].client % 3 == 1
