@@ -9,10 +9,17 @@ import os
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterator
 
+from checker.events import NEMESIS, Event
+from checker.timeline import BUSY
+
 #: The machine is busy while timers are later than LAG_S_MAX, and for CALM_S after a process has waited for a CPU.
 LAG_S_MAX, CALM_S = 0.02, 1.5
 #: Other programs may keep the machine busy for good. So this many cases per core start after PATIENCE_S anyway.
 CASES_PER_CORE, UNFORKED_CASES_PER_CORE, PATIENCE_S = 5, 2, 1.0
+#: A call without an answer for this long, before its case's first fault, shows that the server is overwhelmed.
+UNANSWERED_NS = 10**9
+#: So many fewer cases then start on a busy machine. Each case that shows no such call gives one back.
+BACK_OFF = 3
 
 
 class Slots:
@@ -58,6 +65,7 @@ class Admission:
         self._starting = asyncio.Semaphore(cores + 1)
         self._running, self._floor = 0, cores * (CASES_PER_CORE if forks else UNFORKED_CASES_PER_CORE)
         self._starved_s = -math.inf
+        self._withheld = 0
         self._boots = 0
         #: Limits the servers that are started for single runs.
         self.servers = asyncio.Semaphore(cores * UNFORKED_CASES_PER_CORE)
@@ -66,6 +74,30 @@ class Admission:
     def starved(self) -> None:
         """Note that a client, a node or the harness has waited for a CPU."""
         self._starved_s = asyncio.get_running_loop().time()
+
+    @contextlib.contextmanager
+    def watching(self) -> Iterator[Callable[[Event], None]]:
+        """Yield an observer of one case's events.
+
+        The clients of an overwhelmed server retry, so it does not recover until it gets fewer cases.
+        """
+        invoked: dict[int | str, int] = {}
+        faulted = overwhelmed = False
+
+        def observe(event: Event) -> None:
+            nonlocal faulted, overwhelmed
+            if event.process == NEMESIS:
+                faulted |= "action" in (event.value or {})
+                if event.f == BUSY:
+                    self.starved()
+            elif event.type == "invoke":
+                invoked[event.process] = event.time
+            elif event.type == "info" and not (faulted or overwhelmed):
+                overwhelmed = event.time - invoked.get(event.process, event.time) >= UNANSWERED_NS
+                self._withheld = min(self._withheld + overwhelmed * BACK_OFF, self._floor - self._cores)
+
+        yield observe
+        self._withheld = max(0, self._withheld - (not overwhelmed))
 
     @contextlib.contextmanager
     def booting(self) -> Iterator[None]:
@@ -115,10 +147,13 @@ class Admission:
                 await asyncio.sleep(CALM_S)
             yield
 
+    def _most_when_busy(self) -> int:
+        return self._cores if self._boots else self._floor - self._withheld
+
     async def _spare_capacity(self) -> None:
         time = asyncio.get_running_loop().time
         deadline = time() + PATIENCE_S
-        while (before := time()) < deadline or self._running >= (self._cores if self._boots else self._floor):
+        while (before := time()) < deadline or self._running >= self._most_when_busy():
             await asyncio.sleep(LAG_S_MAX)
             if time() - before < 2 * LAG_S_MAX and time() - self._starved_s > CALM_S:
                 return

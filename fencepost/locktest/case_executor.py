@@ -15,7 +15,6 @@ from pathlib import Path
 import checker
 from checker.history import Event
 from checker.severity import is_safety
-from checker.timeline import BUSY
 from cluster.errors import PlaceError
 from cluster.systems.base import redirects_clients
 from fencepost.atomic_files import write_json
@@ -147,8 +146,7 @@ class Executor:
 
         def observe(event: Event) -> None:
             has_started()
-            if event.f == BUSY:
-                self.admission.starved()
+            watch(event)
             steps_over = event.f == "phase" and (event.value or {}).get("name") == "recovery"
             if steps_over and StoredRun(folder).judge().violated:
                 interrupts.stop_early("the steps showed a violation")
@@ -161,7 +159,8 @@ class Executor:
                 if shared:
                     run.service.clients.monitor_interval_s = SHARED_MONITOR_INTERVAL_S
                     run.service.starvation = self._starvation
-                await run.run()
+                with self.admission.watching() as watch:
+                    await run.run()
             except (PhaseError, PlaceError) as problem:
                 return str(problem)
         return None

@@ -5,13 +5,14 @@ import os
 
 import pytest
 
+from checker.events import NEMESIS, Event
 from cluster import places
 from fencepost.locktest import admission
 
 CASES = 100
 
 
-async def most_at_once(starving):
+async def most_at_once(starving, events=()):
     gate, running, counts = admission.Admission(), set(), []
 
     async def case(number):
@@ -19,10 +20,13 @@ async def most_at_once(starving):
             has_started()
             running.add(number)
             counts.append(len(running))
-            for _ in range(60):
-                await asyncio.sleep(0.5)
-                if starving:
-                    gate.starved()
+            with gate.watching() as observe:
+                for event in events:
+                    observe(event)
+                for _ in range(60):
+                    await asyncio.sleep(0.5)
+                    if starving:
+                        gate.starved()
             running.remove(number)
 
     if starving:
@@ -38,6 +42,16 @@ def test_a_busy_machine_runs_all_cases_but_few_at_once(starving, most, monkeypat
         seen, ran = runner.run(most_at_once(starving))
     assert ran == CASES
     assert most <= seen <= most + 2  # three may start together
+
+
+@pytest.mark.parametrize(("fault", "took_s", "backs_off"), [(False, 3, True), (False, 0, False), (True, 3, False)])
+def test_a_server_whose_calls_time_out_without_a_fault_gets_fewer_cases(fault, took_s, backs_off, monkeypatch):
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _: {0, 1})
+    events = [Event(0, 0, NEMESIS, "info", "drop-reply", value={"action": "inject"})] * fault
+    events += [Event(1, 0, 0, "invoke", "acquire"), Event(2, took_s * 10**9, 0, "info", "acquire")]
+    with asyncio.Runner(loop_factory=places.loop_factory("sim")) as runner:
+        seen, ran = runner.run(most_at_once(True, events))
+    assert (ran, seen < admission.CASES_PER_CORE) == (CASES, backs_off)
 
 
 def test_a_starved_case_is_repeated_once_few_others_run(monkeypatch):
