@@ -53,11 +53,11 @@ def test_a_failure_on_the_shared_cluster_is_confirmed_alone(tmp_path):
     codes, (correct, broken) = on_both_images(tmp_path, "test", ADAPTER, "-k", "cluster.restart-all")
     assert codes == [0, 1]
     assert correct["guarantees"]["server restart"]["fencing"] == "held"
-    (failure,) = broken["failures"]
-    # A token that is granted twice can also release another client's lock, which is then the worst symptom.
-    (fencing,) = (one for one in (failure, *failure["also"]) if one["claim"] == "fencing")
+    # By chance, a token that is granted twice also releases another client's lock, which breaks further claims.
+    parts = [part for failure in broken["failures"] for part in (failure, *failure["also"])]
+    (fencing,) = (one for one in parts if one["claim"] == "fencing")
     assert fencing["cases"] == ["cluster.restart-all"]
-    assert failure["folder"].endswith(".alone")
+    assert all(one["folder"].endswith(".alone") for one in parts)
 
 
 @pytest.mark.slow
