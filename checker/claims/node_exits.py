@@ -75,7 +75,7 @@ def _finding(event: Event, timeline: Timeline) -> Finding:
     own = [fault for fault in faults if node in fault.targets]
     # A node that dies as it starts owes that to what ended it, not to a partition that began meanwhile.
     ended = [fault for fault in own if traits(fault.kind).may_end_process and _is_recent(fault, event)]
-    last = (ended or own or faults or [None])[-1]
+    last = next(reversed(ended or own or faults), None)
     restarted = last is not None and node in last.targets and traits(last.kind).may_end_process
     when = "without a fault" if last is None else f"after the {last.kind} at {last.start_s:.1f} s"
     headline = f"node {node} {'did not stay up' if restarted else 'exited by itself'} {when}: {how}"

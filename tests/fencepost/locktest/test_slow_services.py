@@ -36,6 +36,13 @@ def test_pysyncobj_follows_its_wall_clocks_and_its_fixed_lease_may_end_in_a_stal
     assert [one.name for one in result.overlaps] == ["cluster.disk-stall.leader"]
 
 
+@pytest.mark.slow
+def test_the_whole_test_of_pysyncobj_fails_only_for_its_clocks(tmp_path):
+    result = replayed("pysyncobj", tmp_path)
+    found = {(one.claim, one.trigger.fault) for one in result.parts}
+    assert found == {("mutual-exclusion", "clock-forward"), ("mutual-exclusion", "clock-back")}
+
+
 def test_a_lease_that_may_be_fixed_does_not_make_two_holders_a_pass(tmp_path):
     result = replayed("pysyncobj", tmp_path, only=("cluster.disk-stall",))
     assert (result.failures, result.verdict) == ([], "unknown")
