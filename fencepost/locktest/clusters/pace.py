@@ -137,7 +137,8 @@ class Pace:
         patience_s = GIVE_UP_S if fault.fails_over and not self.is_hopeless(fault) else min(failover_s, GIVE_UP_S)
         doubt_s = 1.25 * (measured_s or 0) if blind and deposes and not (fault.silences or self.direct) else 0
         patience_s = max(patience_s, fault.min_s, doubt_s + FAILOVER_S_MIN / 2)
-        seconds = patience_s, max(failover_s, fault.min_s), doubt_s, restart_s, self.recovery_s
+        # TCP doubles its pauses, so a connection may stay silent for as long again as it was cut.
+        seconds = patience_s, max(failover_s, fault.min_s), doubt_s, restart_s, self.recovery_s + fault.min_s
         return Timing(*map(math.ceil, seconds))
 
     def was_too_short(self, failover: Failover, timing: Timing) -> bool:

@@ -156,3 +156,8 @@ def test_the_suggested_lease_is_long_enough_that_the_outage_exempts_nothing():
     subject = replace(plan_of("mongodb").subject, promises=Promises(lease="renewed"))
     (note,) = Pace(5, restart_s=12).notes(subject)
     assert int(re.search(r"--lease (\d+)s", note)[1]) * RENEWED_WITH_LEFT > 12
+
+
+def test_connections_get_as_long_again_to_recover_from_the_long_partition():
+    short, long = (Pace().timing(one).recovery_s for one in (faults.SPLIT, faults.LONG_SPLIT))
+    assert long - short == faults.LONG_S
