@@ -204,9 +204,11 @@ class Scheduler:
             if self._needs_repeat(attempt := run.attempt):
                 if attempt.unmet is not None and self._subject.promises.lease == "ends" and not case.own_server:
                     case = case.slowed()
-                crowded = state_of(attempt)[0] is State.UNKNOWN and starved(attempt)
-                async with self._executor.admission.quiet() if crowded else contextlib.nullcontext():
+                if not _was_crowded_out(attempt):
                     run = await self._once(case)
+                if _was_crowded_out(run.attempt):
+                    async with self._executor.admission.quiet():
+                        run = await self._once(case)
         for one in later:  # `_start` lists those again that do run
             self._agenda.drop(one)
         if run.causes:
@@ -284,6 +286,10 @@ class Scheduler:
                 task.cancel()
         elif any(one.wrong and not one.confirmed and is_safety(one.answer.claim) for one in findings.basics):
             await self._try_neighbours()
+
+
+def _was_crowded_out(attempt: Attempt) -> bool:
+    return state_of(attempt)[0] is State.UNKNOWN and starved(attempt)
 
 
 def starved(attempt: Attempt) -> bool:

@@ -13,9 +13,10 @@ from rich.console import Console
 from fencepost.exits import Exit
 from fencepost.locktest import runner, scheduler
 from fencepost.locktest.admission import Admission, Slots
+from fencepost.locktest.results.result import State
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.run_folder import RunFolder
-from tests.fencepost.locktest.scripted_lock import SLOW, TWO_HOLDERS, Executor, subject
+from tests.fencepost.locktest.scripted_lock import SLOW, TWO_HOLDERS, Executor, result_of, subject
 
 
 @pytest.mark.parametrize(("breadth", "order"), [(1, "abcaab"), (math.inf, "abcaba")])
@@ -29,6 +30,25 @@ async def test_the_first_case_of_each_row_goes_ahead(breadth, order):
 
     await asyncio.gather(*map(case, "aaabbc"))
     assert "".join(started) == order
+
+
+def test_a_repeat_that_starves_is_run_once_more_when_few_others_run(tmp_path, monkeypatch):
+    runs, states = [], {1: State.HELD, 2: State.UNKNOWN, 3: State.HELD}
+
+    class Counting(Executor):
+        admission = SimpleNamespace(quiet=lambda: runs.append("quiet") or contextlib.nullcontext())
+
+        async def run(self, case):
+            runs.extend(["run"] * (case.name == "contend-free"))
+            return await super().run(case)
+
+    def state_of(attempt):
+        return states[runs.count("run")] if attempt.case.name == "contend-free" else State.HELD, ""
+
+    monkeypatch.setattr(scheduler, "starved", lambda attempt: attempt.case.name == "contend-free")
+    monkeypatch.setattr(scheduler, "state_of", state_of)
+    result_of(tmp_path, {}, only=("contend-free",), executor=Counting)
+    assert runs == ["run", "run", "quiet", "run"]
 
 
 @pytest.fixture
