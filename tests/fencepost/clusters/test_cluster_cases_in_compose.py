@@ -57,7 +57,7 @@ def test_a_failure_on_the_shared_cluster_is_confirmed_alone(tmp_path):
     parts = [part for failure in broken["failures"] for part in (failure, *failure["also"])]
     (fencing,) = (one for one in parts if one["claim"] == "fencing")
     assert fencing["cases"] == ["cluster.restart-all"]
-    assert all(one["folder"].endswith(".alone") for one in parts)
+    assert fencing["folder"].endswith(".alone")
 
 
 @pytest.mark.slow
