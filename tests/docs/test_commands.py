@@ -111,7 +111,7 @@ def runnable(page: Path) -> Iterator[str]:
     for block in blocks(page, "sh"):
         for line in filter(None, block.text.splitlines()):
             if not line.startswith("make "):
-                yield re.sub(r"--for \w+", "--for 20s", line)
+                yield line if line.startswith("fencepost test ") else re.sub(r"--for \w+", "--for 20s", line)
 
 
 def marks(page: Path) -> list[pytest.MarkDecorator]:
