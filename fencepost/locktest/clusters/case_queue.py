@@ -20,7 +20,7 @@ class CaseQueue:
     def __init__(self, planned: Iterable[Planned], first: Collection[str] = ()) -> None:
         """The cases named in `first` go ahead of all others."""
         self._waiting = list(planned)
-        self._first = first
+        self._first = set(first)
         self._turns: Counter[ClusterFault] = Counter()
         self.running: list[Planned] = []
 
@@ -29,6 +29,9 @@ class CaseQueue:
 
     def add(self, planned: Planned) -> None:
         self._waiting.append(planned)
+
+    def hurry(self, planned: Planned) -> None:
+        self._first.add(planned.name)
 
     def put_back(self, planned: Planned, *, keeps_turn: bool) -> None:
         """Queue a case again: ahead of its fault's other cases if it `keeps_turn`, and else behind them."""

@@ -360,6 +360,8 @@ class _Schedule:
             resized = run.attempt.unmet is not None and timing.failover_s > built.script.timing.failover_s
             if resized or self._is_worth_repeating(planned, run):
                 self._repeat(planned, keeps_turn=resized)
+                if run.attempt.unmet is None and math.isfinite(self._agenda.deadline_s):
+                    self._queue.hurry(planned)  # without a verdict it decides the test, so it must not be left out
         for one, failover in list(self._failovers.items()):
             short = self._pace.was_too_short(failover, self._plan.timing(one.fault, self._pace))
             if short and self._runs[one] < RUNS_MAX and one.fault not in {*self._violated, *self._pace.given_up}:

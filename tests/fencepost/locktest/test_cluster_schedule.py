@@ -298,6 +298,14 @@ async def test_a_node_without_which_the_others_never_serve_is_essential_and_wait
     assert waits_s[0] == waits_s[1] > 120 > 30 > waits_s[2]
 
 
+async def test_under_a_time_limit_a_case_without_a_verdict_is_repeated_before_further_targets(run, monkeypatch):
+    findings, unclear = Findings(), [True]
+    findings.agenda.deadline_s = time.monotonic() + 3600
+    monkeypatch.setattr(schedule._Schedule, "_is_worth_repeating", lambda *_: bool(unclear and unclear.pop()))
+    happened, _ = await run(("cluster.pause.n",), {}, findings)
+    assert happened[1:3] == ["pause.n1", "pause.n1"]
+
+
 async def test_a_case_that_cannot_finish_in_time_is_left_out_and_shorter_ones_run(run):
     findings = Findings()
     findings.agenda.deadline_s = time.monotonic() + 60
