@@ -132,7 +132,7 @@ def test_every_command_runs(page: Path) -> None:
     for line in runnable(page):
         done = subprocess.run(line, shell=True, capture_output=True, text=True, check=False)
         print(f"$ {line}\n{done.stdout}{done.stderr}[{done.returncode}]")
-        assert done.returncode in ({0, 1} if re.match(r"\S*fencepost (?!audit)", line) else {0}), line
+        assert done.returncode in ({0, 1} if re.match(r"(env \S+ )?\S*fencepost (?!audit)", line) else {0}), line
         assert "Traceback" not in done.stderr, line
 
 
