@@ -2,7 +2,7 @@
 
 A case is listed once, however often it is repeated, so the total does not grow from the moment that it is known. The
 cuts before a cluster's disk calls are known only once a case has recorded those calls, so room is reserved for them.
-Cases that are still open when the test ends were left out.
+Only a thorough test can exceed that. Cases that are still open when the test ends were left out.
 """
 
 from __future__ import annotations
