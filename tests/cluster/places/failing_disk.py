@@ -18,22 +18,24 @@ async def fails_on_demand(place: Place, written: Callable[[], int]) -> None:
 
     async def writes() -> None:
         before = written()
-        await eventually(lambda: written() > before, "the node writes")
+        await eventually(lambda: written() > before + 1, "the node writes a line after it has synced one")
 
     assert (await await_ready(place, place.nodes, PATIENCE_S)).complete
     await writes()
     await place.break_disk("n1", DiskMode.STALL)
-    while not (await place.disk_report("n1")).waiting:
+    while not (stalled := await place.disk_report("n1")).waiting:
         await asyncio.sleep(0.01)
     before = written()
     await asyncio.sleep(0.3)
     assert written() == before
-    await place.break_disk("n1", DiskMode.VOLATILE, 500)
+    # The stall has blocked either a write or the sync after it. In the second case the last line is not durable.
+    synced = before - bool(stalled.unsynced_bytes)
+    await place.break_disk("n1", DiskMode.VOLATILE, round(PATIENCE_S * 1000))  # no sync ends before the kill
     while not (await place.disk_report("n1")).unsynced_bytes:
         await asyncio.sleep(0.005)
     await place.kill_node("n1")
     assert (await place.disk_report("n1")).unsynced_bytes > 0
-    assert written() == before
+    assert written() == synced
     await place.break_disk("n1", None)
     await place.start_node("n1")
     await writes()
