@@ -15,6 +15,8 @@ from cluster.systems.server import LAST_REPLY
 ATTEMPT_TIMEOUT_S = 1.0
 #: Between attempts, so that a node that refuses connections is not asked in a tight loop.
 ATTEMPT_INTERVAL_S = 0.05
+#: Attempts that take requests to a container engine would slow down a long boot. So their interval grows with the wait.
+INTERVAL_SHARE, INTERVAL_S_MAX = 0.1, 1.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +39,11 @@ class Readiness:
         return f"not ready after {self.seconds:.2f}s:\n" + "\n".join(self.missing.values())
 
 
+def pause_s(waited_s: float) -> float:
+    """Return the pause before the next probe of a container that has been awaited for `waited_s`."""
+    return min(max(INTERVAL_SHARE * waited_s, ATTEMPT_INTERVAL_S), INTERVAL_S_MAX)
+
+
 async def await_ready(place: Place, nodes: Collection[str], budget_s: float) -> Readiness:
     """Probe the nodes concurrently until each has served a request or died, or `budget_s` has passed.
 
@@ -44,18 +51,19 @@ async def await_ready(place: Place, nodes: Collection[str], budget_s: float) -> 
     """
     clock = asyncio.get_running_loop().time
     started = clock()
+    checked = place if isinstance(place, SupportsHealthChecks) else None
 
     async def wait_for(node: str) -> str | None:
         replies: list[str] = []
         LAST_REPLY.set(replies)  # each node is awaited in its own task
         unhealthy = None
         while (left := started + budget_s - clock()) > 0:
-            unhealthy = await place.unhealthy(node) if isinstance(place, SupportsHealthChecks) else None
+            unhealthy = None if checked is None else await checked.unhealthy(node)
             if await place.system.ready(place.address(node), min(ATTEMPT_TIMEOUT_S, left)) and unhealthy is None:
                 return None
             if await place.state(node) is ProcessState.DEAD:
                 break
-            await asyncio.sleep(ATTEMPT_INTERVAL_S)
+            await asyncio.sleep(ATTEMPT_INTERVAL_S if checked is None else pause_s(clock() - started))
         reasons = [unhealthy, *(f"its last reply: {reply}" for reply in replies)]
         return redact("\n".join([await place.account(node), *(f"{node}: {reason}" for reason in reasons if reason)]))
 

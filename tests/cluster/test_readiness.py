@@ -1,10 +1,11 @@
 from __future__ import annotations
 
 import asyncio
+from itertools import pairwise
 from pathlib import Path
 
 from cluster.places.local import LocalPlace
-from cluster.readiness import await_ready
+from cluster.readiness import await_ready, pause_s
 from tests.cluster.standin import Standin
 from tests.patience import PATIENCE_S
 
@@ -46,3 +47,11 @@ async def test_a_node_that_cannot_start_is_not_waited_for(tmp_path: Path) -> Non
         assert "no licence found" in readiness.missing["n1"]
     finally:
         await place.close()
+
+
+def test_a_long_boot_takes_few_probes_and_its_end_is_noticed_soon() -> None:
+    probes = [0.0]
+    while probes[-1] < 60:
+        probes.append(probes[-1] + pause_s(probes[-1]))
+    assert len(probes) < 100
+    assert all(later - earlier <= min(1.01, 0.06 + earlier / 10) for earlier, later in pairwise(probes))

@@ -56,6 +56,8 @@ def connect() -> docker.DockerClient:
     selected = {} if named else cli_context.selected()
     try:
         client = docker.from_env(**options) if named else docker.DockerClient(**selected, **options)
+        # No proxy applies to a local socket, and looking for one takes a fifth of each request's CPU time.
+        client.api.trust_env = not client.api.base_url.startswith("http+docker://local")
         client.ping()
     except Exception as problem:  # a malformed address and ssh:// raise unrelated types
         raise PlaceError(

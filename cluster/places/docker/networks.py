@@ -26,6 +26,7 @@ from cluster.places.agents.network_agent import AGENT_PORT, PORT_VARIABLE, SECRE
 from cluster.places.base import LOOPBACK
 from cluster.places.docker.container_settings import Containers, describe_state
 from cluster.places.docker.engine import AGENT_ROLE
+from cluster.readiness import pause_s
 from cluster.systems.base import Address
 
 AGENT_MEMORY = "96m"
@@ -33,7 +34,6 @@ AGENT_PROCESSES_MAX = 64
 
 #: An agent starts in a second, or in more than twenty on a busy machine.
 AGENT_BUDGET_S = 90.0
-AGENT_POLL_S = 0.05
 #: If there is a route, the kernel answers at once.
 DIRECT_BUDGET_S = 1.0
 
@@ -167,16 +167,16 @@ async def _create_network(containers: Containers, use: str, **options: Any) -> N
 
 
 async def _await_agent(containers: Containers, agents: Agents, node: str, container: Container) -> None:
-    deadline = time.monotonic() + AGENT_BUDGET_S
+    began = time.monotonic()
     while True:
         try:
             await agents.check(node)
         except PlaceError as problem:
             state = await containers.inspect(container)
-            if not state["Running"] or time.monotonic() > deadline:
+            if not state["Running"] or time.monotonic() - began > AGENT_BUDGET_S:
                 log = await containers.engine.call("cannot read an agent's log", container.logs, tail=LOG_TAIL_LINES)
                 raise PlaceError(f"the agent of {node} {describe_state(state)}: {problem}; {log.decode()}") from problem
-            await asyncio.sleep(AGENT_POLL_S)
+            await asyncio.sleep(pause_s(time.monotonic() - began))
         else:
             return
 
