@@ -2,6 +2,8 @@
 
 python -m bench.clusters [MUTANT...] [-k PATTERN] [--jobs N] [--store DIR] [--against REVISION]
 
+With `--against`, this checkout runs twice: with the cases of that revision, and with all of its own.
+
 "Every kind" is when one case of each kind of fault had ended: of each row of the result, and of each cluster fault. The
 long partition counts as a split. Memory is the peak proportional set size of the harness, its clients and the
 containers' processes. A test takes minutes, so this has no `main` and is not part of `make bench`.
@@ -12,7 +14,6 @@ from __future__ import annotations
 import argparse
 import contextlib
 import io
-import itertools
 import json
 import os
 import subprocess
@@ -73,8 +74,10 @@ def _every_kind_s(result: dict[str, Any], began_s: float) -> float:
     return max(first.values(), default=0)
 
 
-def row(client: docker.DockerClient, mutant: str, options: Sequence[str], store: Path, tree: Path) -> list[str]:
-    """Return the figures of one test, run by the code in `tree`."""
+def row(
+    client: docker.DockerClient, mutant: str, options: Sequence[str], store: Path, tree: Path
+) -> tuple[list[str], list[str]]:
+    """Return the figures of one test, run by the code in `tree`, and the names of its cases."""
     command = [sys.executable, "-m", "fencepost", "test", "lockd_client", "--json", "--quiet", f"--store={store}"]
     command += options
     with image(client, mutant) as name, tempfile.TemporaryFile("w+") as output:
@@ -93,7 +96,13 @@ def row(client: docker.DockerClient, mutant: str, options: Sequence[str], store:
     failures = "; ".join(f"`{one['claim']}`: {one['title']}" for one in result.get("failures", ()))
     figures: tuple[float, ...] = len(result.get("cases", ())), process.returncode, _every_kind_s(result, began), seconds
     figures += peak / 1e6, sum(loads) / len(loads)
-    return [f"`{mutant}`", *(f"{figure:.0f}" for figure in figures), failures]
+    names = [case["name"] for case in result.get("cases", ())]
+    return [f"`{mutant}`", *(f"{figure:.0f}" for figure in figures), failures], names
+
+
+def _selecting(names: Sequence[str]) -> list[str]:
+    """Return the options that select these cases. The basic checks, `try.1` and so on, are selected as one."""
+    return [f"-k{name}" for name in dict.fromkeys("try" if one.startswith("try.") else one for one in names)]
 
 
 def compare() -> None:
@@ -108,11 +117,18 @@ def compare() -> None:
     head = ["code", "image", "cases", "exit code", "every kind, s", "whole, s", "MB", "mean load", "failures"]
     print(f"| {' | '.join(head)} |\n{'|---' * len(head)}|")
     with contextlib.closing(engine.connect()) as client, baseline.checkout(options.against) as earlier:
-        trees = {"this checkout": baseline.ROOT} | ({} if earlier is None else {options.against: earlier})
-        for mutant, (code, tree) in itertools.product(options.mutants, trees.items()):
+
+        def measure(code: str, tree: Path, mutant: str, selection: Sequence[str] = ()) -> list[str]:
             with tempfile.TemporaryDirectory() as scratch:
                 store = ((options.store or Path(scratch)) / mutant).resolve()
-                print(f"| {code} | {' | '.join(row(client, mutant, words, store, tree))} |", flush=True)
+                figures, names = row(client, mutant, [*words, *selection], store, tree)
+            print(f"| {code} | {' | '.join(figures)} |", flush=True)
+            return names
+
+        for mutant in options.mutants:
+            if earlier is not None and (names := measure(options.against, earlier, mutant)) and not options.only:
+                measure("this checkout, those cases", baseline.ROOT, mutant, _selecting(names))
+            measure("this checkout", baseline.ROOT, mutant)
 
 
 if __name__ == "__main__":
