@@ -35,7 +35,7 @@ class BusyRound(Round):
         return list(dict.fromkeys([*usual, *[contended] * (subject.promises.permits == 1)]))
 
     def requirements(self) -> Iterator[Requirement]:
-        yield partial(_met_writes, self._id("busy"))
+        yield partial(met_writes, self._id("busy"))
         yield from super().requirements()
 
     def _outlast(self, spare: Key) -> str:
@@ -56,7 +56,7 @@ def keep_writing(
     busy.turns("busy", lane, after, TURNS_MAX, at_s=at_s, hold_s=hold_s, retry_s=retry_s, until=until)
 
 
-def _met_writes(step: str, evidence: Evidence) -> str | None:
+def met_writes(step: str, evidence: Evidence) -> str | None:
     """Require that the step was granted locks, and was still calling when the fault had begun."""
     start = min((one.start for one in evidence.timeline.faults), default=OPEN)
     calls = evidence.calls(step)

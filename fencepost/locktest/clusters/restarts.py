@@ -8,10 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.requirements import Evidence, Requirement
-from fencepost.locktest.clusters.failing_links import keep_writing
+from fencepost.locktest.clusters.failing_links import keep_writing, met_writes
 from fencepost.locktest.clusters.faults import KILLED, ClusterFault
 from fencepost.locktest.clusters.pace import Timing
 from fencepost.locktest.clusters.quiet_rounds import SNAPSHOT_S, QuietRound
@@ -29,6 +30,7 @@ WRITING_S, HOLD_S = 0.3, 0.03
 class StopRound(QuietRound):
     def requirements(self) -> Iterator[Requirement]:
         yield _exited_in_time
+        yield partial(met_writes, self._id("busy"))
         yield from super().requirements()
 
     def _strike(self, after: tuple[str, ...], delay_s: float) -> None:

@@ -54,6 +54,7 @@ ROLES = 3
 OVERDUE_S = 4
 #: The id of the step in which a client of the target asks for a held lock, while the majority depends on the target.
 ASK_TARGET = "at-target"
+_REJOINED = "rejoined"
 
 
 class Lane(NamedTuple):
@@ -187,7 +188,7 @@ class Round:
         self._endings = self.over, f"overdue{self.suffix}{STARTED}"
         self.healed: tuple[str, ...] = ()
         #: The first step of stage 4, if the target must answer. Later faults do not belong to the failover.
-        self.ending = f"rejoined{self.suffix}"
+        self.ending = self._id(_REJOINED)
         #: The step in which the target's client is served after the fault. A release that still fails then is given up.
         self.recovered = f"recovered{self.suffix}"
         #: The step in which a client of another node is first served after the fault has started.
@@ -319,7 +320,7 @@ class Round:
     def _depend_on_target(self, spare: Key, lane: Lane, after: tuple[str, ...]) -> str:
         """Add the steps in which only the target has the latest write, and return the last. `lane` is on the target."""
         sides, recovery_s = self.aim.sides(), self.script.recovery_s
-        rejoined = spare.turns("rejoined", lane, after, retry_s=recovery_s)
+        rejoined = spare.turns(_REJOINED, lane, after, retry_s=recovery_s)
         behind = self._cut("behind", sides.rest, (rejoined,), until=self._id("isolation"))
         ahead = self._need_majority("ahead", spare, lane, sides.partners, behind)
         self._cut("isolation", sides.dropped, (ahead,), until=self._id("answered") + STARTED)

@@ -143,8 +143,9 @@ def test_a_deposed_leader_must_have_left_a_write_unanswered(write, met):
         ([], False),
     ],
 )
-def test_failing_links_must_meet_writes(writes, met):
-    requirement = next(built(failing_links.RESET).script.rounds[0].requirements())
+@pytest.mark.parametrize(("fault", "place"), [(failing_links.RESET, 0), (restarts.STOP, 1)], ids=["reset", "stop"])
+def test_failing_links_and_a_stop_must_meet_writes(fault, place, writes, met):
+    requirement = list(built(fault).script.rounds[0].requirements())[place]
     assert (requirement(evidence({"busy": writes})) is None) is met
 
 

@@ -24,7 +24,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.scenario import writer
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
-from tests.fencepost.locktest.scripted_lock import FINE, TWO_HOLDERS, attempt
+from tests.fencepost.locktest.scripted_lock import FINE, SLOW, TWO_HOLDERS, attempt
 from tests.needed import needs
 
 CALLS = {"write wal": 90, "sync wal": 80, "create N.tmp": 2, "write N.tmp": 2, "sync N.tmp": 2, "write pid": 1}
@@ -121,6 +121,12 @@ async def test_no_call_is_tried_where_a_plain_power_cut_fails(run):
     happened, findings = await run(("power-catch-up",), {"*": power_cut(TWO_HOLDERS)})
     assert not [name for name in happened if "before" in name]
     assert disk_faults.ADVICE in findings.notes
+
+
+async def test_deferred_syncs_are_not_suggested_for_a_lock_that_is_only_unavailable(run):
+    _, findings = await run(("power-all",), {"*": power_cut(SLOW)})
+    assert [cause.safety for cause in findings.by_cause()] == [False]
+    assert disk_faults.ADVICE not in findings.notes
 
 
 async def test_a_lock_that_declares_deferred_syncs_may_be_lost(run):
