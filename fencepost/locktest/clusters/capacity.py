@@ -135,6 +135,11 @@ class Capacity:
         fits &= machine.free_bytes() >= (booting + 2) * self.memory_bytes
         return fits and not self.is_exceeded(running + 1)
 
+    def may_go_on(self, running: int) -> bool:
+        """Return whether the last of the `running` clusters may begin a case. The load average lags by a minute."""
+        idle = running <= self.limit and self.cores <= IDLE_SHARE * self._machine.idle_cores()
+        return idle or not self.is_exceeded(running)
+
     def is_exceeded(self, running: int) -> bool:
         """Return whether one of the `running` clusters should stop, because there is less room than there was."""
         crowded = running * self.cores > self._machine.cores or self._machine.is_overloaded()

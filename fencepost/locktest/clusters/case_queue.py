@@ -4,6 +4,7 @@
 - If the leader is unknown, a cluster's next target is the node that it has gone longest without losing. The leader
   moves away from a fault, so a fixed order would keep missing it.
 - A shifted clock spoils a cluster for other faults. So those faults stay together, and their later cases come last.
+- Faulty disks take a new cluster. So within a turn, the disk faults go first to one that has them or has yet to start.
 - While a kill is measuring the first failover, cases that would have to be repeated with its result let others pass.
 """
 
@@ -55,19 +56,23 @@ class CaseQueue:
 
         return [one for one in self._waiting if not waits(one)]
 
-    def take(self, lost: Sequence[str] = (), *, skewed: bool = False, measuring: bool = False) -> Planned | None:
+    def take(
+        self, lost: Sequence[str] = (), *, skewed: bool = False, measuring: bool = False, on_disk: bool = False
+    ) -> Planned | None:
         """Return the next case for a cluster, and count it as running; None if no case is ready.
 
         `lost` has the nodes that faults have taken from that cluster, the latest last. `skewed` is whether one of its
-        clocks has been shifted. `measuring` is whether the first failover is being measured.
+        clocks has been shifted. `measuring` is whether the first failover is being measured. `on_disk` is whether it
+        suits the disk faults.
         """
         elsewhere = not skewed and any(one.fault.shifts_clock for one in self.running)
 
-        def rank(planned: Planned) -> tuple[bool, bool, int, bool]:
+        def rank(planned: Planned) -> tuple[bool, bool, int, bool, bool]:
             fault, turn = planned.fault, self._turns[planned.fault]
             turn += fault.outage is not None and fault.outage.call is not None  # one of many like it
             unsized = measuring and fault.deposes and not fault.min_s and not turn
-            return fault.shifts_clock and turn > 0, unsized, turn, elsewhere if fault.shifts_clock else skewed
+            misplaced = elsewhere if fault.shifts_clock else skewed
+            return fault.shifts_clock and turn > 0, unsized, turn, misplaced, fault.on_disk != on_disk
 
         if not (ready := self.ready()):
             return None

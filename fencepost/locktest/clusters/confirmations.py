@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from checker.claims import fencing
+from checker.claims.catalog import EXCLUSION
 from fencepost.locktest.case_executor import Executor
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.clusters import lock_states, worker
@@ -47,9 +48,16 @@ class Confirmations:
             if turn.locked() and self._findings.is_confirmed(cause):
                 continue  # only a shorter example is missing, and another lane is looking for one
             async with turn:
-                await self._repeat(shown, planned, built)
+                await self._repeat(shown, planned, built, self._most(cause, run))
 
-    async def _repeat(self, shown: Sequence[Shown], planned: Planned, built: ClusterCase) -> None:
+    def _most(self, cause: Cause, run: Run) -> int:
+        """Return how many runs a cause gets. Too many holders end a repetition before most other violations show."""
+        if not self._pace.is_slow:
+            return CONFIRMATIONS_MAX
+        overshadowed = not cause.safety and any(one.claim in EXCLUSION for one in run.causes)
+        return 1 if overshadowed else SLOW_CONFIRMATIONS_MAX
+
+    async def _repeat(self, shown: Sequence[Shown], planned: Planned, built: ClusterCase, most: int) -> None:
         """Try the simplest lock state on one key, the next one, the simplest on several keys, and then all states.
 
         The simplest state may have shown the bug only by chance, such as after an earlier fault.
@@ -60,9 +68,7 @@ class Confirmations:
         alone = [(first, 1, order), *second, *[(first, 1, reverse)] * planned.fault.deposes]
         for tried, copies, nodes in (*alone, (first, RACE_COPIES, order), (Shown(first.cause, None), 1, order)):
             done = any(self._findings.confirmation(one.cause) for one in shown)
-            if done or self._counts[first.cause.kin] >= (
-                SLOW_CONFIRMATIONS_MAX if self._pace.is_slow else CONFIRMATIONS_MAX
-            ):
+            if done or self._counts[first.cause.kin] >= most:
                 return
             self._counts[first.cause.kin] += 1
             case = self._plan.alone(planned, tried.placement, self.fresh_roles, copies, nodes, self._pace)

@@ -56,6 +56,8 @@ PASSES_MAX = 3
 POLL_S = 1.0
 #: For how many boot times an idle cluster waits for room. A boot on a crowded machine takes about as many.
 RESTING_BOOTS = 4
+#: Idle clusters go on this many checks apart. Cases need most CPU at their start, and would starve one another.
+RESUME_POLLS = 4
 
 Wait = Callable[[], Awaitable[object]]
 
@@ -143,6 +145,8 @@ class _Schedule:
         self._lanes: list[_Lane] = []
         #: How many former lanes still have their cluster's addresses and memory.
         self._stopping = 0
+        #: When the next resting lane may go on.
+        self._resume_s = 0.0
         self._numbers = itertools.count(1)
         self._failovers: dict[Planned, Failover] = {}
         self._runs: Counter[Planned] = Counter()
@@ -247,7 +251,10 @@ class _Schedule:
                 measuring = self._pace.failover_s is None and any(
                     one.fault is faults.KILLED for one in self._queue.running
                 )
-                if (planned := self._queue.take(lane.lost, skewed=lane.skewed, measuring=measuring)) is None:
+                # The first clusters measure the service, which faulty disks would slow down.
+                on_disk = self._pace.failover_s is not None if lane.cluster is None else lane.on_disk
+                planned = self._queue.take(lane.lost, skewed=lane.skewed, measuring=measuring, on_disk=on_disk)
+                if planned is None:
                     return
                 try:
                     built, run = await self._attempt(planned, lane)
@@ -276,11 +283,19 @@ class _Schedule:
 
     async def _has_room(self, lane: _Lane) -> bool:
         """Return whether the lane may go on. A crowded machine often clears sooner than a new cluster would start."""
+
+        def running() -> int:
+            return 1 + sum(not one.resting for one in self._lanes)
+
         lane.resting, until_s = True, time.monotonic() + RESTING_BOOTS * self._pace.boot_s
-        while self._capacity.is_exceeded(1 + sum(not one.resting for one in self._lanes)):
-            if lane.cluster is None or not self._queue.ready() or time.monotonic() >= until_s:
+        if self._capacity.is_exceeded(running()):
+            if lane.cluster is None:
                 return False
-            await asyncio.sleep(POLL_S)
+            while time.monotonic() < self._resume_s or not self._capacity.may_go_on(running()):
+                if not self._queue.ready() or time.monotonic() >= until_s:
+                    return False
+                await asyncio.sleep(POLL_S)
+            self._resume_s = time.monotonic() + RESUME_POLLS * POLL_S
         lane.resting = False
         return True
 

@@ -28,7 +28,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.checker import script
-from tests.fencepost.locktest.scripted_lock import FINE, TWO_HOLDERS, attempt, subject
+from tests.fencepost.locktest.scripted_lock import FINE, SLOW, TWO_HOLDERS, attempt, subject
 
 
 def kill(action, kind="kill", id="f1"):
@@ -195,6 +195,26 @@ async def test_an_exempted_overlap_costs_a_cluster_only_after_a_long_fault(run, 
     monkeypatch.setattr(schedule, "state_of", lambda _: (State.NOT_PROMISED, "exempted"))
     happened, _ = await run(("cluster.kill.n1", "cluster.slow.n1"), {"kill.n1": failover(lasted_s - 4)})
     assert happened.count("start") == starts
+
+
+@pytest.mark.parametrize("on_disk", [False, True])
+def test_within_a_turn_a_cluster_takes_the_faults_that_suit_its_disks(on_disk):
+    queue = CaseQueue(Planned(fault, node) for node in ("n1", "n2") for fault in (faults.MUTE, disk_faults.STALL))
+    assert [queue.take(on_disk=on_disk).fault.on_disk for _ in range(2)] == [on_disk, not on_disk]
+
+
+@pytest.mark.parametrize(("idle", "goes_on"), [(0.1, False), (1, True)])
+def test_a_resting_cluster_takes_idle_cores_before_the_load_average_falls(idle, goes_on):
+    capacity = Capacity(machine(cores=2, idle=idle, overloaded=True))
+    assert (capacity.may_go_on(3), capacity.has_room(2)) == (goes_on, False)
+
+
+@pytest.mark.parametrize(("beside", "runs"), [(TWO_HOLDERS.replace("k1", "k2"), 1), ("", 3)], ids=["unsafe", "alone"])
+async def test_a_slow_service_repeats_a_lesser_violation_once_if_its_run_had_two_holders(
+    run, monkeypatch, beside, runs
+):
+    _, findings = await run(("cluster.kill.n1", "cluster.kill.n2"), {"*n1": failover(20), "*n2": f"{beside}\n{SLOW}"})
+    assert sum(one.confirms is not None and not one.confirms.safety for one in findings.runs) == runs
 
 
 def test_the_cases_of_a_further_pass_run_together_and_the_next_pass_waits():
