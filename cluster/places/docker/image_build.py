@@ -62,7 +62,7 @@ def ensure(client: docker.DockerClient, say: Notify) -> str:
     if not has_image(client, image):
         with _one_builder(image):
             if not has_image(client, image):
-                say(f"the image {image} is missing; building it (first use only)")
+                say(f"building {image}, which runs lockd and the agents for network faults (first use only)")
                 return build(client, say)
     return image
 
