@@ -210,9 +210,7 @@ def test_a_resting_cluster_takes_idle_cores_before_the_load_average_falls(idle, 
 
 
 @pytest.mark.parametrize(("beside", "runs"), [(TWO_HOLDERS.replace("k1", "k2"), 1), ("", 3)], ids=["unsafe", "alone"])
-async def test_a_slow_service_repeats_a_lesser_violation_once_if_its_run_had_two_holders(
-    run, monkeypatch, beside, runs
-):
+async def test_a_slow_service_repeats_a_lesser_violation_once_if_its_run_had_two_holders(run, beside, runs):
     _, findings = await run(("cluster.kill.n1", "cluster.kill.n2"), {"*n1": failover(20), "*n2": f"{beside}\n{SLOW}"})
     assert sum(one.confirms is not None and not one.confirms.safety for one in findings.runs) == runs
 

@@ -13,15 +13,25 @@ from fencepost.scenario.reader import for_test
 from tests.fencepost.locktest.replay import replayed
 
 
+def faults_of(result):
+    return {(one.claim, one.trigger.fault) for one in result.parts}
+
+
 def test_patroni_loses_a_grant_of_its_isolated_primary_and_follows_its_wall_clock(tmp_path):
-    result = replayed("patroni", tmp_path, only=("cluster.kill", "cluster.isolate", "cluster.clock-forward"))
+    result = replayed("patroni", tmp_path, only=("cluster.kill.leader", "cluster.split", "cluster.clock-forward"))
     assert result.exit_code == Exit.VIOLATED
     assert [(one.claim, one.trigger.fault, one.trigger.situation) for one in result.parts] == [
-        ("mutual-exclusion", "isolate", "a lock is being granted"),
+        ("mutual-exclusion", "split", "a lock is being granted"),
         ("mutual-exclusion", "clock-forward", "server clock jumps"),
     ]
     kills = [run.state for run in (*result.reruns, *result.cases) if run.name == "cluster.kill.leader"]
     assert kills == ["not exercised", "held"], "the first failover outlasted the leases, and only measured it"
+
+
+def test_patroni_with_synchronous_replication_keeps_that_grant(tmp_path):
+    result = replayed("patroni-sync", tmp_path, only=("cluster.kill.leader", "cluster.isolate.leader"))
+    assert (result.exit_code, result.overlaps) == (0, [])
+    assert [result.guarantees[row]["mutual-exclusion"] for row in ("failover", "node isolated")] == ["held"] * 2
 
 
 @pytest.mark.parametrize(("adapter", "votes"), [("patroni/patroni_lease.py", False), ("pysyncobj/raft_lock.py", True)])
@@ -37,10 +47,16 @@ def test_pysyncobj_follows_its_wall_clocks_and_its_fixed_lease_may_end_in_a_stal
 
 
 @pytest.mark.slow
-def test_the_whole_test_of_pysyncobj_fails_only_for_its_clocks(tmp_path):
-    result = replayed("pysyncobj", tmp_path)
-    found = {(one.claim, one.trigger.fault) for one in result.parts}
-    assert found == {("mutual-exclusion", "clock-forward"), ("mutual-exclusion", "clock-back")}
+@pytest.mark.parametrize(
+    ("name", "faults"),
+    [
+        ("pysyncobj", ("clock-forward", "clock-back")),
+        ("patroni", ("split", "isolate", "clock-forward")),
+        ("patroni-sync", ("clock-forward", "clock-back")),
+    ],
+)
+def test_a_whole_test_fails_only_for_the_known_weaknesses(name, faults, tmp_path):
+    assert faults_of(replayed(name, tmp_path)) == {("mutual-exclusion", fault) for fault in faults}
 
 
 def test_a_lease_that_may_be_fixed_does_not_make_two_holders_a_pass(tmp_path):
@@ -52,6 +68,6 @@ def test_a_lease_that_may_be_fixed_does_not_make_two_holders_a_pass(tmp_path):
 def test_rabbitmq_splits_in_the_long_partition(tmp_path):
     result = replayed("rabbitmq", tmp_path, only=("cluster.long-split",))
     assert result.exit_code == Exit.VIOLATED
-    assert {(one.claim, one.trigger.fault) for one in result.parts} == {("mutual-exclusion", "long-split")}
+    assert faults_of(result) == {("mutual-exclusion", "long-split")}
     states = lock_states.HELD, lock_states.HEALED, lock_states.CONTENDED
     assert {one.trigger.situation for one in result.parts} == {state.title for state in states}
