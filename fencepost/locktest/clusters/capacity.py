@@ -11,7 +11,7 @@ from __future__ import annotations
 import contextlib
 import os
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -29,6 +29,8 @@ OVERLOAD = 8
 CORES, MEMORY_BYTES = 0.4, 1 << 30
 #: What must be idle for a cluster to start while another does.
 BOOT_CORES = 0.5
+#: The first boot, beside the request cases, would otherwise make the estimated time far too long.
+EFFECTIVE_MIN = 1.0
 #: The files with a control group's memory limit and its use, in version 2 and version 1.
 _CGROUP_MEMORY = (("memory.max", "memory.current"), ("memory/memory.limit_in_bytes", "memory/memory.usage_in_bytes"))
 
@@ -122,6 +124,14 @@ class Capacity:
         fair = int(FAIR_SHARE * machine.cores / max(self.cores, 0.01))
         most = machine.cores - self.beside if machine.is_overloaded() else machine.cores + 1
         return max(1, min(self.limit, fair - self.beside, most))
+
+    def effective(self, running: int, elapsed_s: float, cases_s: Sequence[float]) -> float:
+        """Return how many cases run at once on average, given the durations of those that ended in `elapsed_s`.
+
+        That is fewer than there are clusters, which also start, rest and repeat failures.
+        """
+        clusters = max(running, self.expected)
+        return clusters if len(cases_s) <= clusters else min(clusters, max(EFFECTIVE_MIN, sum(cases_s) / elapsed_s))
 
     def has_room(self, running: int, booting: int = 0) -> bool:
         """Return whether a cluster may join the `running` ones, of which `booting` do not hold their memory yet."""

@@ -147,6 +147,8 @@ class _Schedule:
         self._stopping = 0
         #: When the next resting lane may go on.
         self._resume_s = 0.0
+        #: When the cluster cases began, and how long each finished one took.
+        self._began_s, self._cases_s = time.monotonic(), list[float]()
         self._numbers = itertools.count(1)
         self._failovers: dict[Planned, Failover] = {}
         self._runs: Counter[Planned] = Counter()
@@ -166,6 +168,7 @@ class _Schedule:
 
     async def run(self) -> None:
         await self._others.turn()
+        self._began_s = time.monotonic()
         self._pace.direct = all(map(_uses_own_nodes, self._findings.runs))
         self._capacity.beside = int(self._agenda.concurrent)
         alone = asyncio.create_task(self._try_again_alone())
@@ -241,7 +244,7 @@ class _Schedule:
         now, waiting = time.monotonic(), [self._seconds(one) for one in self._queue]
         waiting += [self._pace.case_s] * (self._agenda.reserved // 2)  # most services make fewer kinds of disk call
         busy = [max(0, lane.busy_until_s - now) for lane in self._lanes]
-        lanes = max(len(self._lanes), self._capacity.expected)
+        lanes = self._capacity.effective(len(self._lanes), now - self._began_s, self._cases_s)
         return max([(sum(waiting) + sum(busy)) / lanes, *waiting, *busy])
 
     async def _work(self, lane: _Lane) -> None:
@@ -336,6 +339,7 @@ class _Schedule:
                 # Whatever its role, the other nodes depend on the target.
                 attempt = replace(attempt, case=replace(attempt.case, essential=True))
         pace.saw(fault, attempt.seconds, failover)
+        self._cases_s.append(attempt.seconds)
         self._agenda.close(planned.name)
         return built, self._findings.add(attempt, conclusive=not self._distrusts_forks())
 

@@ -215,6 +215,11 @@ async def test_a_slow_service_repeats_a_lesser_violation_once_if_its_run_had_two
     assert sum(one.confirms is not None and not one.confirms.safety for one in findings.runs) == runs
 
 
+@pytest.mark.parametrize(("cases_s", "at_once"), [([50] * 2, 4), ([50] * 12, 2), ([5] * 12, 1), ([500] * 12, 4)])
+def test_the_time_left_follows_how_many_cases_have_run_at_once(cases_s, at_once):
+    assert Capacity(machine(cores=2)).effective(4, 300, cases_s) == at_once
+
+
 def test_the_cases_of_a_further_pass_run_together_and_the_next_pass_waits():
     queue = CaseQueue(Planned(faults.KILLED, node, number) for number in (2, 3) for node in ("n1", "n2"))
     assert [(one := queue.take()) and one.repeat for _ in range(3)] == [2, 2, None]
