@@ -170,10 +170,19 @@ class Plan:
         """Whether a stuck majority is a violation. On a shipped server, the library may be what is stuck."""
         return self.resilient and self.base.deployment is not None and availability.CLAIM in self.base.checks
 
+    def _telling(self) -> list[ClusterFault]:
+        """Return the faults whose target should answer in the end, but that are telling without that."""
+        found = [restarts.STOP, *keep_alives.faults(self.subject)]
+        return [*found, upgrades.UPGRADE, *operator_commands.faults(self.base)]
+
+    def needs_ending(self, fault: ClusterFault) -> bool:
+        """Return whether a fault shows little without the partitions that make its target answer."""
+        telling = {one.name for one in self._telling()}
+        return fault.outage is not None or (fault.target_answers and fault.name not in telling)
+
     def _answered(self) -> list[ClusterFault]:
         """Return the faults whose target must answer in the end or, where it cannot, those that are telling without."""
-        found = [restarts.STOP, *keep_alives.faults(self.subject)]
-        found += [upgrades.UPGRADE, *operator_commands.faults(self.base)]
+        found = self._telling()
         if not self.resilient:
             return [replace(one, target_answers=False) for one in found]
         deposed = deposed_leaders.faults(self.subject, short=self._short)
@@ -217,6 +226,11 @@ class Plan:
         usual = kind_of(fault).placements(usual, self.subject)
         return [*usual, Placement(own, inside=True)] if own is not None and own.applies(self.subject) else usual
 
+    def _fault(self, planned: Planned, pace: Pace | None) -> ClusterFault:
+        fault = planned.fault
+        plain = pace is not None and pace.splits and fault.target_answers and not self.needs_ending(fault)
+        return replace(fault, target_answers=False) if plain else fault
+
     def _lock(self, fault: ClusterFault, pace: Pace | None) -> LockUnderTest:
         if fault is not disk_faults.STALL:
             return self.subject
@@ -237,7 +251,7 @@ class Plan:
 
     def shared(self, planned: Planned, roles: Roles, pace: Pace | None = None, *, fresh: bool = True) -> ClusterCase:
         """Return the case with all lock states, for a cluster whose nodes now have these `roles`."""
-        fault, aim = planned.fault, self.aim(planned.target, roles)
+        fault, aim = self._fault(planned, pace), self.aim(planned.target, roles)
         script = ClusterScript(
             self._lock(fault, pace), self.base, self.timing(fault, pace, follows=aim.follows), fresh=fresh
         )
@@ -285,7 +299,7 @@ class Plan:
         It has one lock state on `copies` keys, or all states if `placement` is None. A fresh cluster may elect any
         leader, so each node gets its turn, in this `order`.
         """
-        fault = planned.fault
+        fault = self._fault(planned, pace)
         placements = self._placements(fault)
         if placement is not None and fault.outage is None:  # a sharded service has several copies already
             placements = [placement] * max(self.placements.count(placement), 1 if placement.state.symmetric else copies)

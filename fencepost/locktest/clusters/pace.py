@@ -76,6 +76,9 @@ class Pace:
     direct: bool = False
     #: Whether a partition has caused a failover. That can take far longer than after a kill.
     partitioned: bool = False
+    #: Whether a partition alone has given a slow service too many holders. The partitions with which other cases end
+    #: would then take minutes to repeat that, and blame it on their faults.
+    splits: bool = False
     #: How often each fault has waited for `GIVE_UP_S` without a failover.
     given_up: Counter[ClusterFault] = field(default_factory=Counter)
     #: The seconds that each case took, apart from its failover.
@@ -151,6 +154,11 @@ class Pace:
         if self.is_slow:
             took = f"the slowest failover took {self.failover_s:.0f} s and a start {self.boot_s:.0f} s"
             yield f"{took}, so the cluster cases were lengthened to match"
+        if self.splits:
+            yield (
+                "a partition alone gave too many holders, so later cases did not end with partitions, and those that"
+                " need them did not run; see --thorough"
+            )
         expiry_s = subject.expiry_s(subject.lease_s)
         outages = {"failover": self.failover_s or 0, "restart": self.restart_s}
         if subject.kept_alive and (longer := {name: took_s for name, took_s in outages.items() if took_s > expiry_s}):

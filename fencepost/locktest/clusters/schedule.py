@@ -386,7 +386,9 @@ class _Schedule:
             if short and self._runs[one] < RUNS_MAX and one.fault not in {*self._violated, *self._pace.given_up}:
                 self._repeat(one, keeps_turn=True)
         self._add_passes()
-        self._spare_further_nodes(planned.fault)
+        if self._pace.is_slow and not (self._plan.subject.spec.thorough or self._plan.subject.spec.only):
+            self._spare_further_nodes(planned.fault)
+            self._spare_endings()
         pending = [*self._queue, *self._queue.running]
         for added in self._disks.cases(pending, slow=self._pace.is_slow):
             self._selected[added] = case = self._plan.shared(added, {}).case
@@ -416,14 +418,20 @@ class _Schedule:
 
     def _spare_further_nodes(self, fault: ClusterFault) -> None:
         """Drop a slow service's remaining targets once a fault has failed, or has had a leader and one other node."""
-        spec = self._plan.subject.spec
-        if not self._pace.is_slow or spec.thorough or spec.only:
-            return
         seen = [failover for one, failover in self._failovers.items() if one.fault is fault]
         if fault in self._violated or (len(seen) > 1 and any(one.interrupted for one in seen)):
             for planned in self._queue.drop(lambda one: one.fault is fault and not self._runs[one]):
                 self._agenda.close(planned.name)
                 self._spared += 1
+
+    def _spare_endings(self) -> None:
+        """Drop a slow service's cases that need further partitions, once a partition alone has broken its locks."""
+        cuts = {one.name for one in (faults.ISOLATE, faults.SPLIT, faults.LONG_SPLIT)}
+        shown = self._findings.confirmed_causes()
+        if self._plan.resilient and any(one.fault in cuts and one.claim in EXCLUSION for one in shown):
+            self._pace.splits = True
+            for planned in self._queue.drop(lambda one: self._plan.needs_ending(one.fault)):
+                self._agenda.close(planned.name)
 
     def _add_passes(self) -> None:
         """Send the faults that have missed an unreported leader through the nodes again, until they hit it.

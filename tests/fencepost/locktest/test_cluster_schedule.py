@@ -13,11 +13,12 @@ from types import SimpleNamespace
 import pytest
 
 from checker.history import History
+from checker.promises import EVERYTHING
 from cluster.errors import PlaceError
 from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases.baseline_cases import ACQUIRE
 from fencepost.locktest.cases.requirements import Evidence
-from fencepost.locktest.clusters import disk_faults, faults, schedule
+from fencepost.locktest.clusters import disk_faults, faults, restarts, schedule
 from fencepost.locktest.clusters.capacity import Capacity
 from fencepost.locktest.clusters.case_queue import CaseQueue
 from fencepost.locktest.clusters.cases import Plan, Planned
@@ -251,6 +252,20 @@ async def test_a_slow_service_gets_a_fault_on_a_leader_and_on_one_other_node(run
     monkeypatch.setattr(Plan, "planned", lambda _: [Planned(faults.KILLED, f"n{number}") for number in (1, 2, 3)])
     _, findings = await run((), histories, thorough=False)
     assert (len(findings.latest), findings.agenda.open) == (cases, {})
+
+
+@pytest.mark.parametrize(("seconds", "broken", "ends"), [(20, True, False), (20, False, True), (3, True, True)])
+async def test_a_slow_service_that_a_partition_breaks_gets_no_partitions_after_other_faults(
+    run, monkeypatch, seconds, broken, ends
+):
+    order = faults.KILLED, faults.ISOLATE, restarts.STOP, restarts.ROLLING
+    monkeypatch.setattr(Plan, "planned", lambda _: [Planned(fault, "n1") for fault in order])
+    monkeypatch.setattr(Plan, "resilient", True)
+    histories = {"kill.*": failover(seconds)} | ({"isolate.*": TWO_HOLDERS} if broken else {})
+    _, findings = await run((), histories, thorough=False, survives=EVERYTHING)
+    kinds = {one.name: {spec.fault for spec in one.attempt.case.scenario.nemesis} for one in findings.latest}
+    assert ("partition" in kinds["cluster.stop.n1"], "cluster.rolling-restart.n1" in kinds) == (ends, ends)
+    assert findings.agenda.open == {}
 
 
 @pytest.mark.parametrize(("lost_s", "failures"), [(2, 0), (9, 1)])
