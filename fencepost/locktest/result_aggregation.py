@@ -228,6 +228,8 @@ def _notes(findings: Findings, reruns: Sequence[CaseResult]) -> Iterator[str]:
     proofs = (run for run in findings.runs if run.conclusive and any(cause.proves_itself for cause in run.causes))
     for run in proofs:
         if not any(map(findings.confirmation, run.causes)):
-            yield f"{run.name} was not repeated on a fresh cluster, so its repro may need several runs"
+            damage = f"; or the cause is damage from an earlier case on its cluster: {', '.join(run.earlier)}"
+            unrepeated = f"{run.name} was not repeated on a fresh cluster, so its repro may need several runs"
+            yield unrepeated + damage * bool(run.earlier)
     if count := sum(starved(one) and not one.violated for one in findings.attempts):
         yield f"the machine was too busy during {counted(count, 'case')}, which can hide a violation; lower --jobs"

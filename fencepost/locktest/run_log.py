@@ -28,13 +28,15 @@ class Run:
     """A run of a case, with the first finding of each cause that it shows.
 
     `confirms` is the cause that the run was to repeat, on a server of its own and with separately started clients. A
-    `conclusive` run needs no such repetition for its safety violations and crashes.
+    `conclusive` run needs no such repetition for its safety violations and crashes. `earlier` names the cases whose
+    faults its cluster had been through.
     """
 
     attempt: Attempt
     causes: Mapping[Cause, Finding]
     confirms: Cause | None = None
     conclusive: bool = False
+    earlier: tuple[str, ...] = ()
 
     @property
     def name(self) -> str:
@@ -84,8 +86,15 @@ class Findings:
     #: What the schedulers have to tell the user.
     notes: list[str] = field(default_factory=list)
 
-    def add(self, attempt: Attempt, *, confirms: Cause | None = None, conclusive: bool = False) -> Run:
-        self.log.append(run := Run(attempt, root_causes.causes_of(attempt), confirms, conclusive))
+    def add(
+        self,
+        attempt: Attempt,
+        *,
+        confirms: Cause | None = None,
+        conclusive: bool = False,
+        earlier: tuple[str, ...] = (),
+    ) -> Run:
+        self.log.append(run := Run(attempt, root_causes.causes_of(attempt), confirms, conclusive, earlier))
         return run
 
     @property

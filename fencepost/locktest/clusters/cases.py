@@ -161,6 +161,12 @@ class Plan:
         return equals and not _is_sharded(self.base)
 
     @property
+    def _is_balanced(self) -> bool:
+        """Whether a load balancer may send clients to a node as soon as that has restarted."""
+        tiers = () if self.base.deployment is None else self.base.deployment.tiers
+        return self.by_majority and any(tier.role is Role.BALANCER for tier in tiers)
+
+    @property
     def resilient(self) -> bool:
         """Whether the locks must survive in whichever majority is left."""
         return self.by_majority and set(self.subject.promises.survives) == set(EVERYTHING)
@@ -228,6 +234,9 @@ class Plan:
 
     def _fault(self, planned: Planned, pace: Pace | None) -> ClusterFault:
         fault = planned.fault
+        if fault is faults.KILLED and self._is_balanced:
+            # The other nodes answer until the balancer has taken the target back, which nothing here can observe.
+            return replace(fault, aftermath_s=(pace or Pace()).timing(fault).restart_s)
         plain = pace is not None and pace.splits and fault.target_answers and not self.needs_ending(fault)
         return replace(fault, target_answers=False) if plain else fault
 
@@ -244,7 +253,7 @@ class Plan:
         timing = (pace or Pace()).timing(fault, spares_leader=follows, blind=blind)
         timing = kind_of(fault).timing(timing, len(self.nodes))
         if not fault.target_answers:
-            return timing
+            return replace(timing, restart_s=timing.restart_s + fault.aftermath_s * fault.restarts)
         progress_s = pace.progress_s if pace is not None and self.judges_progress else 0
         # Each of the ending's two partitions may cause an election.
         return replace(timing, restart_s=timing.restart_s + timing.recovery_s, progress_s=progress_s)

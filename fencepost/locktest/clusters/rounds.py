@@ -306,7 +306,9 @@ class Round:
         spare.turns("overdue", inside, (self.settled,), at_s=overdue_s, until=(self.over,))
         if fault.aftermath_s:
             last = spare.turns("resumed", inside, (*healed, last), retry_s=script.recovery_s)
-            last = spare.turns("aftermath", inside, (last,), at_s=fault.aftermath_s)
+            # A balancer may leave the connections of earlier callers where they are.
+            lane, retry_s = (self.lane(0), script.recovery_s) if fault.restarts else (inside, 0)
+            last = spare.turns("aftermath", lane, (last,), at_s=fault.aftermath_s, retry_s=retry_s)
         if fault.target_answers:
             last = self._depend_on_target(spare, inside, (*healed, last))
             healed, inside = self.healed, self._lane_at(self.aim.sides().dropped[0])

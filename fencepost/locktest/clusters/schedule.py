@@ -107,7 +107,8 @@ class _Lane:
     resting: bool = False
     #: The nodes that faults have taken from it, the latest last.
     lost: list[str] = field(default_factory=list)
-    used: bool = False
+    #: The cases with a fault that it has had.
+    used: list[str] = field(default_factory=list)
     skewed: bool = False
     #: Whether its nodes have faulty disks, which are slower. They get them for the first case that needs them.
     on_disk: bool = False
@@ -117,7 +118,7 @@ class _Lane:
     busy_until_s: float = 0
 
     async def discard(self) -> None:
-        self.cluster, self.booting, self.lost, self.used, self.skewed = None, True, [], False, False
+        self.cluster, self.booting, self.lost, self.used, self.skewed = None, True, [], [], False
         await self.stack.aclose()
 
 
@@ -322,7 +323,8 @@ class _Schedule:
         self._confirmations.fresh_roles = self._confirmations.fresh_roles or roles
         built = self._plan.shared(planned, roles, pace, fresh=not lane.used)
         attempt = self._disks.judged(built, await self._executor.run(built.case, cluster.record))
-        lane.used |= fault is not faults.NONE
+        earlier = tuple(lane.used)
+        lane.used += [planned.name] * (fault is not faults.NONE)
         lane.skewed |= fault.shifts_clock
         lane.lost += [built.script.rounds[0].aim.node] * fault.deposes
         if disk_follow_ups.is_unused(planned, attempt):
@@ -341,7 +343,7 @@ class _Schedule:
         pace.saw(fault, attempt.seconds, failover)
         self._cases_s.append(attempt.seconds)
         self._agenda.close(planned.name)
-        return built, self._findings.add(attempt, conclusive=not self._distrusts_forks())
+        return built, self._findings.add(attempt, conclusive=not self._distrusts_forks(), earlier=earlier)
 
     async def _start(self, lane: _Lane) -> worker.Worker:
         folder = RunFolder(self._executor.folder.path / "clusters" / str(next(self._numbers)))

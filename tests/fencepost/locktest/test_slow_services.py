@@ -6,7 +6,8 @@ import pytest
 
 from fencepost.exits import Exit
 from fencepost.locktest.clusters import lock_states
-from fencepost.locktest.clusters.cases import Plan, cluster_of
+from fencepost.locktest.clusters.cases import Plan, Planned, cluster_of
+from fencepost.locktest.clusters.faults import KILLED
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
@@ -38,6 +39,20 @@ def test_patroni_with_synchronous_replication_keeps_that_grant(tmp_path):
 def test_nodes_whose_leader_another_tier_elects_form_no_majority(adapter, votes):
     lock = subject_of(for_test(str(Path(__file__).with_name("deployments") / adapter), LockTestSpec()))
     assert Plan(lock, cluster_of(lock)).by_majority is votes
+
+
+@pytest.mark.parametrize(("adapter", "waits"), [("patroni/patroni_lease.py", True), ("pysyncobj/raft_lock.py", False)])
+def test_behind_a_balancer_a_new_caller_asks_once_a_killed_node_may_be_back(adapter, waits):
+    lock = subject_of(for_test(str(Path(__file__).with_name("deployments") / adapter), LockTestSpec()))
+    plan = Plan(lock, cluster_of(lock))
+    plan.by_majority = True
+    script = plan.shared(Planned(KILLED, "leader"), {}).script
+    steps = {one.id: one for one in script.steps}
+    assert ("aftermath" in steps["held-after"].after) is waits
+    if waits:
+        late = steps["aftermath"]
+        assert [one.id for one in script.steps if (one.client, one.thread) == (late.client, late.thread)] == [late.id]
+        assert 10e9 < late.at_ns <= script.timing.restart_s / 2 * 1e9, "the held lock must outlast the wait"
 
 
 def test_pysyncobj_follows_its_wall_clocks_and_its_fixed_lease_may_end_in_a_stall(tmp_path):
