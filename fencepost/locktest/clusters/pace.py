@@ -72,6 +72,8 @@ class Pace:
     boot_s: float = 0
     #: How long no lock was granted after all nodes had been killed; 0 until that is known.
     restart_s: float = 0
+    #: Whether that restart excused a second holder, as even one that is shorter than the lease can.
+    restart_excused: bool = False
     #: Whether each client has been seen to use only its own node, so that no reply can come from another.
     direct: bool = False
     #: Whether a partition has caused a failover. That can take far longer than after a kill.
@@ -160,8 +162,9 @@ class Pace:
                 " need them did not run; see --thorough"
             )
         expiry_s = subject.expiry_s(subject.lease_s)
-        outages = {"failover": self.failover_s or 0, "restart": self.restart_s}
-        if subject.kept_alive and (longer := {name: took_s for name, took_s in outages.items() if took_s > expiry_s}):
+        longer = {"failover": self.failover_s} if self.failover_s and self.failover_s > expiry_s else {}
+        longer |= {"restart": self.restart_s} if self.restart_s > expiry_s * (not self.restart_excused) else {}
+        if subject.kept_alive and longer:
             took = " and ".join(f"a {name} took {took_s:.0f} s" for name, took_s in longer.items())
             # A shorter lease may be due for renewal when the outage begins, which exempts its loss.
             lease_s = math.ceil(1.25 * max(longer.values()) / RENEWED_WITH_LEFT)

@@ -335,6 +335,7 @@ class _Schedule:
             failover = built.failover(evidence)
             if fault is faults.RESTART_ALL:
                 pace.restart_s = failovers.outage_s(built.script.rounds[0], evidence)
+                pace.restart_excused = state_of(attempt)[0] is State.NOT_PROMISED
         if failover is not None:
             self._failovers[planned] = failover
             if math.isinf(failover.seconds) and planned.target and self._plan.must_fail_over(fault):

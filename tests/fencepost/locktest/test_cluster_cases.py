@@ -152,6 +152,12 @@ def test_a_renewed_lease_that_is_shorter_than_the_failover_is_noted(lease, failo
     assert len(list(Pace(restart_s=failover_s).notes(subject))) == notes
 
 
+@pytest.mark.parametrize("excused", [False, True])
+def test_a_restart_that_is_shorter_than_the_lease_is_noted_if_it_excused_a_second_holder(excused):
+    subject = replace(plan_of("mongodb").subject, promises=Promises(lease="renewed"))
+    assert len(list(Pace(restart_s=2, restart_excused=excused).notes(subject))) == excused
+
+
 def test_the_suggested_lease_is_long_enough_that_the_outage_exempts_nothing():
     subject = replace(plan_of("mongodb").subject, promises=Promises(lease="renewed"))
     (note,) = Pace(5, restart_s=12).notes(subject)
