@@ -151,6 +151,7 @@ def test_heal_undoes_what_a_killed_harness_left(killed: Path, tmp_path: Path) ->
     assert (code, stdout) == (0, "nothing was left to heal\n")
 
 
+@pytest.mark.slow
 def test_heal_and_clean_work_after_the_engine_was_stopped(killed: Path, tmp_path: Path) -> None:
     """An engine that stops ends its containers, and does not start them again."""
     run = run_of(killed)
