@@ -74,6 +74,12 @@ def test_a_whole_test_fails_only_for_the_known_weaknesses(name, faults, tmp_path
     assert faults_of(replayed(name, tmp_path)) == {("mutual-exclusion", fault) for fault in faults}
 
 
+def test_a_restart_that_excuses_lost_locks_comes_with_the_lease_that_would_not(tmp_path):
+    result = replayed("pysyncobj-no-journal", tmp_path, only=("cluster.restart-all",))
+    assert result.guarantees["server restart"]["mutual-exclusion"] == "not promised"
+    assert any("--lease" in note for note in result.notes)
+
+
 def test_a_lease_that_may_be_fixed_does_not_make_two_holders_a_pass(tmp_path):
     result = replayed("pysyncobj", tmp_path, only=("cluster.disk-stall",))
     assert (result.failures, result.verdict) == ([], "unknown")
