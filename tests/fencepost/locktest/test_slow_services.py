@@ -90,5 +90,11 @@ def test_rabbitmq_splits_in_the_long_partition(tmp_path):
     result = replayed("rabbitmq", tmp_path, only=("cluster.long-split",))
     assert result.exit_code == Exit.VIOLATED
     assert faults_of(result) == {("mutual-exclusion", "long-split")}
-    states = lock_states.HELD, lock_states.HEALED, lock_states.CONTENDED
-    assert {one.trigger.situation for one in result.parts} == {state.title for state in states}
+    assert {one.trigger.situation for one in result.parts} == {lock_states.HEALED.title, lock_states.CONTENDED.title}
+
+
+@pytest.mark.slow
+def test_the_whole_test_of_rabbitmq_blames_only_faults_that_silence_a_node(tmp_path):
+    silences = {"long-split", "split", "isolate", "cut-inbound", "cut-outbound", "lagging", "pause"}
+    found = faults_of(replayed("rabbitmq", tmp_path))
+    assert {fault for claim, fault in found if claim == "mutual-exclusion"} == silences
