@@ -7,6 +7,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from cluster.places.base import Place, ProcessState, SupportsHealthChecks
+from cluster.probe_pauses import pause_s
 from cluster.redaction import redact
 from cluster.systems.server import LAST_REPLY
 
@@ -15,8 +16,6 @@ from cluster.systems.server import LAST_REPLY
 ATTEMPT_TIMEOUT_S = 1.0
 #: Between attempts, so that a node that refuses connections is not asked in a tight loop.
 ATTEMPT_INTERVAL_S = 0.05
-#: Attempts that take requests to a container engine would slow down a long boot. So their interval grows with the wait.
-INTERVAL_SHARE, INTERVAL_S_MAX = 0.1, 1.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,11 +36,6 @@ class Readiness:
         if self.complete:
             return f"all nodes were ready after {self.seconds:.2f}s"
         return f"not ready after {self.seconds:.2f}s:\n" + "\n".join(self.missing.values())
-
-
-def pause_s(waited_s: float) -> float:
-    """Return the pause before the next probe of a container that has been awaited for `waited_s`."""
-    return min(max(INTERVAL_SHARE * waited_s, ATTEMPT_INTERVAL_S), INTERVAL_S_MAX)
 
 
 async def await_ready(place: Place, nodes: Collection[str], budget_s: float) -> Readiness:

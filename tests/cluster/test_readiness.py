@@ -5,7 +5,8 @@ from itertools import pairwise
 from pathlib import Path
 
 from cluster.places.local import LocalPlace
-from cluster.readiness import await_ready, pause_s
+from cluster.probe_pauses import pause_s
+from cluster.readiness import await_ready
 from tests.cluster.standin import Standin
 from tests.patience import PATIENCE_S
 

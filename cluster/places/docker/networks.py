@@ -26,7 +26,7 @@ from cluster.places.agents.network_agent import AGENT_PORT, PORT_VARIABLE, SECRE
 from cluster.places.base import LOOPBACK
 from cluster.places.docker.container_settings import Containers, describe_state
 from cluster.places.docker.engine import AGENT_ROLE
-from cluster.readiness import pause_s
+from cluster.probe_pauses import pause_s
 from cluster.systems.base import Address
 
 AGENT_MEMORY = "96m"
