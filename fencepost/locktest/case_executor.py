@@ -9,7 +9,7 @@ import logging
 import time
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 import checker
@@ -21,8 +21,8 @@ from fencepost.atomic_files import write_json
 from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, AdapterChecks, CheckResult, first_lease_s
 from fencepost.locktest import case_directories
 from fencepost.locktest.admission import Admission
+from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.cases.case_scenario import Case
-from fencepost.locktest.cases.requirements import Evidence
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
 from fencepost.locktest.servers_used import ServersUsed
 from fencepost.run_folder import RunFolder
@@ -44,31 +44,6 @@ SHARED_MONITOR_INTERVAL_S = 60.0
 Record = Callable[[Scenario, RunFolder], Awaitable[str | None]]
 
 logger = logging.getLogger(__name__)
-
-
-@dataclass(frozen=True, slots=True)
-class Attempt:
-    """One run of a case."""
-
-    case: Case
-    outcome: Outcome
-    history: checker.History | None
-    seconds: float
-
-    @property
-    def violated(self) -> tuple[str, ...]:
-        return () if self.outcome.results is None else self.outcome.results.violated
-
-    @property
-    def unmet(self) -> str | None:
-        """Why a run without a violation did not reach the situation that its case requires; None if it did."""
-        return None if self.violated else self.missed
-
-    @property
-    def missed(self) -> str | None:
-        if self.history is None or self.outcome.results is None:
-            return None
-        return self.case.unmet(Evidence(self.history, self.outcome.results, self.outcome.folder.wire))
 
 
 class Executor:

@@ -21,8 +21,8 @@ from checker.severity import is_safety, worst_first
 from cluster.wire.fallback_decoder import UNLABELLED
 from fencepost.findings.lock_tests import Trigger
 from fencepost.locktest import guarantee_states, mistakes, root_causes, source_lines
+from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.blame import Blame
-from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.cases.contention_cases import CONTENTION

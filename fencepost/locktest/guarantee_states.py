@@ -10,7 +10,7 @@ from checker.claims.catalog import EXCLUSION
 from checker.faults.exemptions import SERVER_CLOCK, is_usual
 from checker.severity import worst_first
 from checker.verdict import ASSUMPTION_BROKEN, ClaimResult
-from fencepost.locktest.case_executor import Attempt
+from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.cases.case_scenario import KEY
 from fencepost.locktest.results.result import State
 

@@ -15,7 +15,7 @@ from cluster.plurals import counted
 from fencepost.exits import Exit, worst
 from fencepost.libraries.adapter_checks import CheckStatus
 from fencepost.locktest import failure_entries, guarantee_states
-from fencepost.locktest.case_executor import Attempt
+from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.cases import baseline_cases, request_cases, server_cases, standard_cases
 from fencepost.locktest.cases.case_scenario import EVERY_CLAIM, Case
 from fencepost.locktest.lock_under_test import LockUnderTest

@@ -11,8 +11,8 @@ from checker.explain.finding_messages import FINDINGS_MAX
 from checker.severity import is_safety, worst_first
 from checker.timeline import Timeline
 from cluster.wire import log
+from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.blame import Blame
-from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases.baseline_cases import NO_FAULT, PAUSED, USAGE
 from fencepost.locktest.cases.case_scenario import Cause, Suspect
 from fencepost.locktest.cases.client_fault_cases import CLOCK_JUMP, DISCONNECTED

@@ -14,7 +14,7 @@ from checker import Finding
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest import root_causes
 from fencepost.locktest.agenda import Agenda
-from fencepost.locktest.case_executor import Attempt
+from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.cases.baseline_cases import Situation
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.cases.case_scenario import Cause

@@ -27,7 +27,8 @@ from cluster.libraries.fork_launcher import shared_launcher
 from cluster.wire import log
 from fencepost.libraries.adapter_checks import CheckStatus
 from fencepost.locktest.admission import Slots
-from fencepost.locktest.case_executor import Attempt, Executor
+from fencepost.locktest.attempt import Attempt
+from fencepost.locktest.case_executor import Executor
 from fencepost.locktest.cases import (
     baseline_cases,
     baseline_requests,

@@ -10,7 +10,7 @@ from checker import Finding
 from checker.claims import mutual_exclusion
 from checker.timeline import Timeline
 from cluster.plurals import counted
-from fencepost.locktest.case_executor import Attempt
+from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.cases.case_scenario import EVERY_CLAIM, Waiver
 from fencepost.locktest.clusters import disk_faults
 from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned

@@ -35,7 +35,7 @@ from cluster.libraries.runtime import line_trace
 from fencepost.atomic_files import document, write_json
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest import client_traces, result_aggregation, scheduler
-from fencepost.locktest.case_executor import Attempt
+from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.clusters import schedule
 from fencepost.locktest.clusters.cases import Plan, cluster_of
 from fencepost.locktest.lock_under_test import subject_of

@@ -12,7 +12,7 @@ from checker import Options, Promises
 from checker.history import History
 from cluster.wire.log import WireLog
 from fencepost.locktest import result_aggregation, scheduler
-from fencepost.locktest.case_executor import Attempt
+from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.run_log import Findings
 from fencepost.locktest.scheduler import Scheduler

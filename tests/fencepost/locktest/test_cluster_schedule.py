@@ -15,7 +15,7 @@ import pytest
 from checker.history import History
 from checker.promises import EVERYTHING
 from cluster.errors import PlaceError
-from fencepost.locktest.case_executor import Attempt
+from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.cases.baseline_cases import ACQUIRE
 from fencepost.locktest.cases.requirements import Evidence
 from fencepost.locktest.clusters import disk_faults, faults, restarts, schedule
