@@ -58,6 +58,8 @@ class Parameter:
     required: bool = False
     limits: tuple[float, float] = (0, float("inf"))
     choices: tuple[str, ...] = ()
+    #: Its meaning, for the manual.
+    about: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +76,8 @@ class Kind:
     one_of: Collection[str] = ()
     nodes_min: int = 1
     targets: Mapping[str, int] = field(default_factory=dict)
+    #: Its effect and how it ends, for the manual.
+    about: str = ""
 
 
 PARTITION = "partition"
@@ -132,153 +136,349 @@ WIRE_FAULTS = (*MESSAGE_FAULTS, CLIENT_DISCONNECT)
 _DELAY = (1, 60_000)
 #: Turning something off and on faster than this measures the testbed rather than the system.
 _PHASE = (20, 60_000)
+_MESSAGE = {
+    "request": Parameter(Form.LABEL, about="the first words of the request's label; by default, any request"),
+    "nth": Parameter(Form.ORDINAL, 1, about="which of the matching requests"),
+}
 
 KINDS: Mapping[str, Kind] = MappingProxyType(
     {
-        PARTITION: Kind(Capability.CUT_LINKS, TargetType.LINKS, {"port": Parameter(Form.PORT)}),
+        PARTITION: Kind(
+            Capability.CUT_LINKS,
+            TargetType.LINKS,
+            {"port": Parameter(Form.PORT, about="cut only this named port")},
+            about="Nothing gets through, and no error is reported. Needs `shape` or `cuts`.",
+        ),
         FLAPPING: Kind(
             Capability.CUT_LINKS,
             TargetType.LINKS,
             {
-                "port": Parameter(Form.PORT),
-                "down": Parameter(Form.SPAN, (100, 800), limits=_PHASE),
-                "up": Parameter(Form.SPAN, (100, 800), limits=_PHASE),
+                "port": Parameter(Form.PORT, about="cut only this named port"),
+                "down": Parameter(Form.SPAN, (100, 800), limits=_PHASE, about="time cut"),
+                "up": Parameter(Form.SPAN, (100, 800), limits=_PHASE, about="time connected"),
             },
+            about="The links are cut and restored repeatedly.",
         ),
         DELAY: Kind(
-            Capability.SHAPE_LINKS, TargetType.LINKS, {"delay": Parameter(Form.SPAN, required=True, limits=_DELAY)}
+            Capability.SHAPE_LINKS,
+            TargetType.LINKS,
+            {"delay": Parameter(Form.SPAN, required=True, limits=_DELAY, about="drawn for each chunk")},
+            about="Data arrives late, but in order.",
         ),
         THROTTLE: Kind(
-            Capability.SHAPE_LINKS, TargetType.LINKS, {"rate": Parameter(Form.SPEED, required=True, limits=(100, 1e12))}
+            Capability.SHAPE_LINKS,
+            TargetType.LINKS,
+            {"rate": Parameter(Form.SPEED, required=True, limits=(100, 1e12), about="such as `20KB/s`")},
+            about="Bandwidth is limited.",
         ),
-        STALL: Kind(Capability.SHAPE_LINKS, TargetType.LINKS),
+        STALL: Kind(Capability.SHAPE_LINKS, TargetType.LINKS, about="Open connections stop, while new ones work."),
         RESET: Kind(
-            Capability.SHAPE_LINKS, TargetType.LINKS, {"interval": Parameter(Form.SPAN, (200, 1000), limits=_PHASE)}
+            Capability.SHAPE_LINKS,
+            TargetType.LINKS,
+            {"interval": Parameter(Form.SPAN, (200, 1000), limits=_PHASE, about="time between resets")},
+            about="Connections are reset repeatedly.",
         ),
         LARGE_PACKETS: Kind(
-            Capability.SHAPE_LINKS, TargetType.LINKS, {"largest": Parameter(Form.SIZE, 1000, limits=(64, 1e6))}
+            Capability.SHAPE_LINKS,
+            TargetType.LINKS,
+            {"largest": Parameter(Form.SIZE, 1000, limits=(64, 1e6), about="the largest chunk that passes")},
+            about="A large chunk blocks its connection.",
         ),
-        LOSS: Kind(Capability.LOSE_PACKETS, TargetType.LINKS, {"share": Parameter(Form.SHARE, 0.05)}),
-        DUPLICATE: Kind(Capability.SHAPE_FRAMES, TargetType.LINKS, {"share": Parameter(Form.SHARE, 0.2)}),
-        REORDER: Kind(Capability.SHAPE_FRAMES, TargetType.LINKS, {"share": Parameter(Form.SHARE, 0.2)}),
-        CORRUPT: Kind(Capability.CORRUPT_LINKS, TargetType.LINKS, {"share": Parameter(Form.SHARE, 0.05)}),
-        KILL: Kind(Capability.KILL, TargetType.NODES, {"stagger": Parameter(Form.SPAN, limits=(0, 2_000))}),
-        STOP: Kind(Capability.KILL, TargetType.NODES),
+        LOSS: Kind(
+            Capability.LOSE_PACKETS,
+            TargetType.LINKS,
+            {"share": Parameter(Form.SHARE, 0.05, about="of the packets")},
+            about="Packets are lost, and TCP retransmits them.",
+        ),
+        DUPLICATE: Kind(
+            Capability.SHAPE_FRAMES,
+            TargetType.LINKS,
+            {"share": Parameter(Form.SHARE, 0.2, about="of the frames")},
+            about="Frames arrive twice.",
+        ),
+        REORDER: Kind(
+            Capability.SHAPE_FRAMES,
+            TargetType.LINKS,
+            {"share": Parameter(Form.SHARE, 0.2, about="of the frames")},
+            about="Frames arrive out of order.",
+        ),
+        CORRUPT: Kind(
+            Capability.CORRUPT_LINKS,
+            TargetType.LINKS,
+            {"share": Parameter(Form.SHARE, 0.05, about="of the chunks")},
+            about="Bits are flipped in a way that TCP does not notice.",
+        ),
+        KILL: Kind(
+            Capability.KILL,
+            TargetType.NODES,
+            {"stagger": Parameter(Form.SPAN, limits=(0, 2_000), about="delay between restarts, in random order")},
+            about="All targets get SIGKILL at once, and later restart with the same data.",
+        ),
+        STOP: Kind(
+            Capability.KILL,
+            TargetType.NODES,
+            about="The node gets SIGTERM, and SIGKILL after 3 s. It later restarts. With `compose` or `image`, "
+            "SIGKILL comes after `stop_grace_period`: 10 s by default, and at most 15 s.",
+        ),
         CRASH_LOOP: Kind(
             Capability.KILL,
             TargetType.NODES,
             {
-                "down": Parameter(Form.SPAN, (50, 500), limits=_PHASE),
-                "up": Parameter(Form.SPAN, (100, 1500), limits=_PHASE),
+                "down": Parameter(Form.SPAN, (50, 500), limits=_PHASE, about="time down"),
+                "up": Parameter(Form.SPAN, (100, 1500), limits=_PHASE, about="time up"),
             },
+            about="The node is killed and restarted repeatedly, and left running.",
         ),
-        PAUSE: Kind(Capability.PAUSE, TargetType.NODES),
-        CLIENT_PARTITION: Kind(Capability.CUT_CLIENTS, TargetType.NODES),
-        LOSE_REPLY: Kind(Capability.LOSE_REPLIES, TargetType.NODES),
-        CLIENT_PAUSE: Kind(None, TargetType.CLIENTS),
-        CLIENT_KILL: Kind(Capability.HAVE_CLIENT_PROCESSES, TargetType.CLIENTS),
+        PAUSE: Kind(
+            Capability.PAUSE,
+            TargetType.NODES,
+            about="The node gets SIGSTOP, and later SIGCONT. Its connections stay open.",
+        ),
+        CLIENT_PARTITION: Kind(
+            Capability.CUT_CLIENTS,
+            TargetType.NODES,
+            about="The node is cut off from clients, but not from its peers. Queued bytes arrive afterwards.",
+        ),
+        LOSE_REPLY: Kind(
+            Capability.LOSE_REPLIES,
+            TargetType.NODES,
+            about="The node executes its next request, but the reply is lost and the connection reset.",
+        ),
+        CLIENT_PAUSE: Kind(
+            None,
+            TargetType.CLIENTS,
+            about="The client is paused, and may outlive its lease. A library's client gets SIGSTOP, which also stops "
+            "its renewals.",
+        ),
+        CLIENT_KILL: Kind(
+            Capability.HAVE_CLIENT_PROCESSES,
+            TargetType.CLIENTS,
+            about="A library's client is killed, and replaced when the fault ends.",
+        ),
         CLIENT_CLOCK: Kind(
-            Capability.HAVE_CLIENT_PROCESSES, TargetType.CLIENTS, {"jump": Parameter(Form.STEP, required=True)}
+            Capability.HAVE_CLIENT_PROCESSES,
+            TargetType.CLIENTS,
+            {"jump": Parameter(Form.STEP, required=True, about="such as `+60s`")},
+            about="The wall clock of a library's client jumps.",
         ),
         CLIENT_DISCONNECT: Kind(
             Capability.LOSE_REPLIES,
             TargetType.CLIENTS,
-            {"mode": Parameter(Form.CHOICE, "silent", choices=("silent", "reset"))},
+            {
+                "mode": Parameter(
+                    Form.CHOICE, "silent", choices=("silent", "reset"), about="whether its connections hang or fail"
+                )
+            },
+            about="The client cannot reach any node.",
         ),
-        **dict.fromkeys(
-            MESSAGE_FAULTS,
-            Kind(
-                Capability.LOSE_REPLIES,
-                TargetType.CLIENTS,
-                {"request": Parameter(Form.LABEL), "nth": Parameter(Form.ORDINAL, 1)},
-            ),
+        DROP_REQUEST: Kind(
+            Capability.LOSE_REPLIES,
+            TargetType.CLIENTS,
+            _MESSAGE,
+            about="One request is lost, and its connection reset. Needs no `for`.",
+        ),
+        DROP_REPLY: Kind(
+            Capability.LOSE_REPLIES,
+            TargetType.CLIENTS,
+            _MESSAGE,
+            about="One request is executed, but its reply is lost and its connection reset. Needs no `for`.",
+        ),
+        ERROR_REPLY: Kind(
+            Capability.LOSE_REPLIES,
+            TargetType.CLIENTS,
+            _MESSAGE,
+            about="One request fails with an error that its server can send. Needs no `for`.",
+        ),
+        HOLD_REQUEST: Kind(
+            Capability.LOSE_REPLIES,
+            TargetType.CLIENTS,
+            _MESSAGE,
+            about="One request is delayed, with everything behind it.",
+        ),
+        HOLD_REPLY: Kind(
+            Capability.LOSE_REPLIES,
+            TargetType.CLIENTS,
+            _MESSAGE,
+            about="One reply is delayed, with everything behind it.",
         ),
         CLOCK: Kind(
             Capability.TURN_LEASE_CLOCKS,  # or wall clocks: see `needs`
             TargetType.NODES,
             {
-                "clock": Parameter(Form.CLOCK, "lease"),
-                "jump": Parameter(Form.STEP),
-                "strobe": Parameter(Form.STEP),
-                "period": Parameter(Form.SPAN, (100, 500), limits=_PHASE),
-                "rate": Parameter(Form.FACTOR, limits=(0.01, 100)),
+                "clock": Parameter(
+                    Form.CLOCK, "lease", about="`lease` or `wall`; `wall` if no lease clock can be shifted"
+                ),
+                "jump": Parameter(Form.STEP, about="one step, such as `+60s`"),
+                "strobe": Parameter(Form.STEP, about="a step that is made and undone repeatedly"),
+                "period": Parameter(Form.SPAN, (100, 500), limits=_PHASE, about="time between a strobe's steps"),
+                "rate": Parameter(Form.FACTOR, limits=(0.01, 100), about="the clock's speed; not 1"),
             },
             one_of=("jump", "strobe", "rate"),
+            about="The node's clock jumps or runs at the wrong speed. A lease clock never goes back, even when the "
+            "fault ends.",
         ),
-        DISK_STALL: Kind(Capability.BREAK_DISKS, TargetType.NODES),
+        DISK_STALL: Kind(Capability.BREAK_DISKS, TargetType.NODES, about="Writes block until the fault ends."),
         DISK_SLOW: Kind(
-            Capability.BREAK_DISKS, TargetType.NODES, {"slow": Parameter(Form.SPAN, (20, 200), limits=(1, 10_000))}
+            Capability.BREAK_DISKS,
+            TargetType.NODES,
+            {"slow": Parameter(Form.SPAN, (20, 200), limits=(1, 10_000), about="time per sync, drawn once")},
+            about="Syncs are slow. A kill meanwhile loses unsynced data; other kills lose none.",
         ),
-        DISK_FULL: Kind(Capability.BREAK_DISKS, TargetType.NODES),
-        DISK_ERROR: Kind(Capability.BREAK_DISKS, TargetType.NODES),
-        DISK_LOSE_UNSYNCED: Kind(Capability.BREAK_DISKS, TargetType.NODES, {"slow": Parameter(Form.SPAN, (20, 60))}),
+        DISK_FULL: Kind(
+            Capability.BREAK_DISKS,
+            TargetType.NODES,
+            about="Writes fail with ENOSPC until the node stops. It later restarts.",
+        ),
+        DISK_ERROR: Kind(
+            Capability.BREAK_DISKS,
+            TargetType.NODES,
+            about="Writes fail with EIO until the node stops. It later restarts.",
+        ),
+        DISK_LOSE_UNSYNCED: Kind(
+            Capability.BREAK_DISKS,
+            TargetType.NODES,
+            {"slow": Parameter(Form.SPAN, (20, 60), about="time per sync, drawn once")},
+            about="The node is killed while it has unsynced data, and restarts without that data.",
+        ),
         POWER_CUT: Kind(
             Capability.CUT_POWER,
             TargetType.NODES,
             {
-                "before": Parameter(Form.CALL),
-                "nth": Parameter(Form.ORDINAL, 1),
-                "within": Parameter(Form.SPAN, (10_000, 10_000), limits=_PHASE),
-                "error": Parameter(Form.SPAN, limits=(0, 10_000)),
-                "keeps": Parameter(Form.CHOICE, Keeps.NOTHING.value, choices=tuple(one.value for one in Keeps)),
+                "before": Parameter(
+                    Form.CALL,
+                    about="cut just before a `create`, `write`, `truncate`, `sync`, `rename` or `unlink`, optionally "
+                    "of files that match a pattern. In file names, `N` replaces each number, and a directory "
+                    "ends with a slash. `ID.started` then means that the disk is being watched",
+                ),
+                "nth": Parameter(Form.ORDINAL, 1, about="which of the matching calls"),
+                "within": Parameter(Form.SPAN, (10_000, 10_000), limits=_PHASE, about="how long to wait for the call"),
+                "error": Parameter(
+                    Form.SPAN,
+                    limits=(0, 10_000),
+                    about="the call fails with EIO instead, and the power is cut this much later",
+                ),
+                "keeps": Parameter(
+                    Form.CHOICE,
+                    Keeps.NOTHING.value,
+                    choices=tuple(one.value for one in Keeps),
+                    about="what survives unsynced: `setup` is all from before the nodes were first ready, `names` "
+                    "adds directory changes, and `writes` is everything",
+                ),
             },
+            about="All targets lose power at one instant, and restart without what they had not synced. The history "
+            "lists their disk calls under `detail.calls`.",
         ),
         DISK_FLIP: Kind(
             Capability.CHANGE_FILES,
             TargetType.NODES,
             {
-                "file": Parameter(Form.PATTERN, "*"),
-                "bits": Parameter(Form.SIZE, 1, limits=(1, 1e6)),
+                "file": Parameter(Form.PATTERN, "*", about="one non-empty match is drawn"),
+                "bits": Parameter(Form.SIZE, 1, limits=(1, 1e6), about="how many bits to flip"),
                 # Spare the end of the file, where a node cannot distinguish corruption from a torn write.
-                "share": Parameter(Form.SHARE, 0.9),
+                "share": Parameter(Form.SHARE, 0.9, about="the leading part of the file to damage"),
             },
+            about="The node is killed, and restarts with flipped bits in a file. If it refuses to start, its data is "
+            "restored.",
         ),
         DISK_TRUNCATE: Kind(
             Capability.CHANGE_FILES,
             TargetType.NODES,
-            {"file": Parameter(Form.PATTERN, "*"), "share": Parameter(Form.SHARE, 0.3)},
+            {
+                "file": Parameter(Form.PATTERN, "*", about="one non-empty match is drawn"),
+                "share": Parameter(Form.SHARE, 0.3, about="the part to cut off"),
+            },
+            about="The node is killed, and restarts with a truncated file. If it refuses to start, its data is "
+            "restored.",
         ),
         DISK_RESTORE: Kind(
             Capability.CHANGE_FILES,
             TargetType.NODES,
-            {"age": Parameter(Form.SPAN, required=True, limits=(100, 3_600_000))},
+            {
+                "age": Parameter(
+                    Form.SPAN, required=True, limits=(100, 3_600_000), about="of the copy; at most that of the run"
+                )
+            },
+            about="The node is killed, and restarts with an old copy of its data. This breaks the assumptions of any "
+            "replicated system.",
         ),
-        DISK_WIPE: Kind(Capability.CHANGE_FILES, TargetType.NODES),
+        DISK_WIPE: Kind(
+            Capability.CHANGE_FILES,
+            TargetType.NODES,
+            about="The node is killed, and restarts without its data. This breaks the assumptions of any replicated "
+            "system.",
+        ),
         TRANSFER: Kind(
             Capability.MOVE_LEADERSHIP,
             TargetType.NODES,
-            {"interval": Parameter(Form.SPAN, limits=_PHASE)},
+            {"interval": Parameter(Form.SPAN, limits=_PHASE, about="repeat, each time to a random target")},
             nodes_min=2,
             targets={"follower": 2},
+            about="Leadership moves to the node.",
         ),
         MEMBERSHIP: Kind(
             Capability.CHANGE_MEMBERS,
             TargetType.NODES,
-            {"change": Parameter(Form.CHOICE, "remove", choices=("remove", "replace"))},
+            {
+                "change": Parameter(
+                    Form.CHOICE,
+                    "remove",
+                    choices=("remove", "replace"),
+                    about="`replace` also kills the node and deletes its data",
+                )
+            },
             nodes_min=2,
             # Random targets must leave a majority of the original cluster, which is impossible with two nodes.
             targets=dict.fromkeys(("one", "minority", "leader", "follower"), 3),
+            about="The node is removed from the cluster, and later added again, which needs a majority. Skipped if "
+            "the remaining nodes would have no quorum.",
         ),
         COMMAND: Kind(
             Capability.RUN_COMMANDS,
             TargetType.NODES,
             {
-                "name": Parameter(Form.NAME, required=True),
-                "node": Parameter(Form.NAME),
-                "outcome": Parameter(Form.CHOICE, "success", choices=("success", "any")),
+                "name": Parameter(Form.NAME, required=True, about="the command"),
+                "node": Parameter(Form.NAME, about="the node that its placeholders stand for; by default, the target"),
+                "outcome": Parameter(
+                    Form.CHOICE,
+                    "success",
+                    choices=("success", "any"),
+                    about="`any` counts the fault even if the command fails",
+                ),
             },
+            about="One of the declared `commands` runs in the node's container. It must end within 20 s.",
         ),
-        UPGRADE: Kind(Capability.REPLACE_IMAGES, TargetType.NODES),
+        UPGRADE: Kind(
+            Capability.REPLACE_IMAGES,
+            TargetType.NODES,
+            about="The node starts the run on the `previous` image. It is stopped, and restarts on the new one with "
+            "the same address, settings and volumes.",
+        ),
         STARVE: Kind(
             Capability.STARVE_CPU,  # or memory: see `needs`
             TargetType.NODES,
             {
-                "cpu": Parameter(Form.SHARE, limits=(0.01, 1)),
-                "memory": Parameter(Form.MEMORY, limits=(2**20, float("inf"))),
+                "cpu": Parameter(Form.SHARE, limits=(0.01, 1), about="of one core"),
+                "memory": Parameter(Form.MEMORY, limits=(2**20, float("inf")), about="at least 6MiB in Docker"),
             },
             one_of=("cpu", "memory"),
+            about="The node's CPU or memory is limited. It restarts if it ran out of memory.",
         ),
-        RANDOM: Kind(None, TargetType.NOBODY, {"kinds": Parameter(Form.KINDS)}),
+        RANDOM: Kind(
+            None,
+            TargetType.NOBODY,
+            {
+                "kinds": Parameter(
+                    Form.KINDS,
+                    about="any but `command` and `upgrade`. Drawn only if named here: `clock`, `disk-restore`, "
+                    "`disk-wipe`, `lose-reply`, client faults other than `client-pause`, and disk faults of "
+                    "your own containers",
+                )
+            },
+            about="The seed selects about half of the kinds that the place supports, and their severity. Link faults "
+            "are drawn only between nodes. For a library on several nodes, every second fault kills, pauses or "
+            "isolates the leader, or else each node in turn, unless you name `kinds`. If leases are fixed, a "
+            "holder is paused meanwhile.",
+        ),
     }
 )
 
