@@ -29,6 +29,14 @@ class Agenda:
     concurrent: bool = False
     #: How many more cases may yet be listed.
     reserved: int = 0
+    #: Why open cases will not run, by name. The others lack only time.
+    reasons: dict[str, str] = field(default_factory=dict)
+    #: What holds the test up, other than its cases.
+    waiting_for: str = ""
+    #: The seconds that the open cases need, whatever the time limit; None until there is a sound estimate.
+    needed_s: float | None = None
+    #: The open cases that are not expected to fit into the time limit.
+    beyond_limit: list[Case] = field(default_factory=list)
     _listed: set[str] = field(default_factory=set)
 
     def add(self, case: Case) -> None:
@@ -51,6 +59,10 @@ class Agenda:
     @property
     def total(self) -> int:
         return len(self._listed) + self.reserved
+
+    @property
+    def done(self) -> int:
+        return len(self._listed) - len(self.open.keys() - self.reasons.keys())
 
     @property
     def spare_s(self) -> float:
