@@ -8,7 +8,7 @@ GROUPS = {
         "fencepost/locktest/test_command.py::test_a_whole_test_",
         "compatibility/test_cluster_tests_and_records.py::test_a_cluster_failure_",
     ),
-    "ssh": ("cluster/places/ssh/", "fencepost/places/test_ssh_runs.py", "*[[-]ssh]"),
+    "ssh": ("cluster/places/ssh/", "fencepost/places/test_ssh_runs.py", "*[[-]ssh]", "*_over_ssh"),
     "server-images": ("cluster/systems/test_conda.py*-docker]", "cluster/systems/*::test_containers_"),
     "servers-in-docker": ("cluster/systems/*-docker]",),
     "servers": ("cluster/systems/",),

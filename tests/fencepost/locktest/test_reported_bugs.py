@@ -1,4 +1,4 @@
-"""Today's rules, on recorded tests of locks with publicly reported bugs. `test_subtle_bugs` runs them live."""
+"""Today's rules, on recorded tests of locks with publicly reported bugs."""
 
 import pytest
 
@@ -51,6 +51,8 @@ def test_an_unlimited_wait_that_gives_up_has_not_held(tmp_path):
 def test_a_short_lease_is_not_blamed_on_the_faults_that_outlast_it(tmp_path):
     (failure,) = replayed("whole-seconds", tmp_path).failures
     assert (failure.claim, failure.request) == ("mutual-exclusion", None)
+    assert failure.trigger.situation.startswith("no fault")
+    assert failure.source.frames[1].function == "acquire"
 
 
 def test_two_bugs_at_one_request_are_two_entries(tmp_path):

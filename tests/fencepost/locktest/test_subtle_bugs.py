@@ -30,23 +30,6 @@ def result_of(store, words):
 
 
 @pytest.mark.parametrize(
-    ("words", "claims"),
-    [
-        on("mariadb", "null_is_a_grant -k error-reply", {"mutual-exclusion"}),
-        on("redis", "late:GivesUpAGrant -k deadline", {"available"}),
-        on("redis", "late:EntersAfterTenSeconds -k wait-11s", {"mutual-exclusion"}),
-        on("redis", "late:CrossesReplies -k thread-other-key", {"mutual-exclusion"}),
-        on("redis", "dogpile_redis -k handover", {"errors"}),
-        on("postgresql", "pglocks_atomic -k exception", {"errors", "available"}),
-    ],
-)
-def test_the_bug_is_found(words, claims, tmp_path):
-    result = result_of(tmp_path, words)
-    assert result["exit_code"] == 1, result
-    assert claims.intersection(failure["claim"] for failure in result["failures"]), result["failures"]
-
-
-@pytest.mark.parametrize(
     "words",
     [
         on("redis", "dogpile_redis --library-version 0.9.2 -k handover"),

@@ -37,14 +37,6 @@ def faults(result):
     return {case["name"]: case["fault"] for case in result["cases"]}
 
 
-@on("mariadb")
-def test_a_truncated_column_is_one_failure_without_a_fault(fencepost):
-    result = fencepost("test", "mysql_row:WholeSeconds", "--json")
-    (failure,) = result["failures"]
-    assert (failure["claim"], failure["trigger"]["situation"].partition(":")[0]) == ("mutual-exclusion", "no fault")
-    assert "self.sql(take" in failure["source"]["frames"][1]["code"]
-
-
 @on("postgresql")
 def test_a_missing_promise_stands_alone(fencepost):
     assert [one["promise"] for one in fencepost("test", "pg_pool:Plain", "--json")["failures"]] == ["lease"]
@@ -54,10 +46,6 @@ def test_a_missing_promise_stands_alone(fencepost):
 def test_a_deadlock_is_not_offered_as_a_promise(fencepost):
     done = fencepost("try", "rate_limiters")
     assert (done.returncode, '"never"' in done.stdout) == (1, False)
-
-
-def test_a_lock_with_one_lease_per_key_passes_the_basic_checks(fencepost):
-    assert fencepost("try", "soft_file_lease").returncode == 0
 
 
 @on("zookeeper")

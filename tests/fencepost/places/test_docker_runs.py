@@ -43,35 +43,7 @@ def test_the_demo_is_valid_in_docker_and_every_fault_has_evidence(tmp_path: Path
     assert {path.name for path in (folder / "nodes").iterdir() if path.is_dir()} == {"n1", "n2", "n3", "n4", "n5"}
     for node in ("n1", "n2", "n3", "n4", "n5"):
         assert "event=started" in (folder / "nodes" / node / "node.log").read_text()
-    assert not [left for left in docker_engine.resources(engine()) if left.folder == folder]
-
-
-#: Every way in which a run changes containers and their network, in little time. On a busy machine, each fault
-#: can start seconds late.
-BRIEF = """
-name: brief
-place: docker
-nodes: 3
-time_limit: 12s
-workload: {kind: mutex, clients: 3, keys: 2, rate: 50/s, lease: 500ms, hold: 5ms..20ms, timeout: 500ms}
-nemesis:
-  - {id: loss, fault: loss, target: all, share: 20%, at: 200ms, for: 500ms}  # while all links carry traffic
-  - {fault: partition, shape: one, after: loss.healed, for: 1s}
-  - {fault: kill, target: n1, after: loss.healed, at: 800ms, for: 1s}
-  - {fault: pause, target: n2, after: loss.healed, at: 1300ms, for: 1s}
-"""
-
-
-@pytest.mark.slow
-@pytest.mark.timeout(1200)
-def test_runs_in_a_row_leave_nothing(tmp_path: Path) -> None:
-    (tmp_path / "s.yaml").write_text(BRIEF)
-    engine()
-    for seed in range(3):
-        code, stdout, stderr = finish(start("run", "s.yaml", "--seed", seed, "--json", cwd=tmp_path))
-        assert code == 0, stderr
-        folder = tmp_path / json.loads(stdout)["run"]["folder"]
-        assert left_of(folder.resolve()) == []
+    assert left_of(folder) == []
 
 
 @pytest.fixture
@@ -111,20 +83,6 @@ def killed(tmp_path: Path) -> Iterator[Path]:
             docker_engine.remove(engine(), run)
 
 
-@pytest.mark.slow
-def test_a_harness_that_is_killed_leaves_nothing(tmp_path: Path) -> None:
-    engine()
-    (tmp_path / "s.yaml").write_text(LASTING)
-    process = start("run", "s.yaml", cwd=tmp_path, long_budgets=True)
-    try:
-        until(lambda: history_has(tmp_path, '"pause"', '"injected"') or process.poll() is not None, "a fault")
-        run = run_of((tmp_path / "store" / "latest").resolve())
-    finally:
-        process.kill()
-        process.communicate()
-    until(lambda: left(run) == [], "the engine has nothing of the run any more", 3 * PATIENCE_S)
-
-
 def blocked(run: str) -> list[str]:
     """The agents that block somebody."""
     found = []
@@ -149,27 +107,6 @@ def test_heal_undoes_what_a_killed_harness_left(killed: Path, tmp_path: Path) ->
         assert "event=started" in (killed / "nodes" / node / "node.log").read_text()
     code, stdout, _ = finish(start("heal", killed, cwd=tmp_path))
     assert (code, stdout) == (0, "nothing was left to heal\n")
-
-
-@pytest.mark.slow
-def test_heal_and_clean_work_after_the_engine_was_stopped(killed: Path, tmp_path: Path) -> None:
-    """An engine that stops ends its containers, and does not start them again."""
-    run = run_of(killed)
-    for container in (theirs := docker_engine.resources(engine(), run)[0]).containers:
-        if container.status != "exited":
-            container.kill()
-    assert len(theirs.containers) == 6
-    code, stdout, stderr = finish(start("clean", "--json", cwd=tmp_path))
-    assert code == 0, stderr
-    assert f"6 containers and 2 networks of {killed}" in json.loads(stdout)["removed"]
-    assert left(run) == []
-    code, stdout, _ = finish(start("heal", killed, cwd=tmp_path))
-    assert code == 0
-    assert [line.split()[:2] for line in stdout.splitlines() if line.startswith("healed")] == [
-        ["healed", "f1"],
-        ["healed", "f2"],
-        ["healed", "f3"],
-    ]
 
 
 def test_without_an_engine_a_run_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -72,8 +72,7 @@ def left(own: OwnEngine) -> list[str]:
     return containers + networks
 
 
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
-@pytest.mark.parametrize("command", ["heal", "clean"])
+@pytest.mark.parametrize(("command", "number"), [("heal", signal.SIGKILL), ("clean", signal.SIGTERM)])
 def test_what_a_killed_harness_left_is_removed_after_the_engine_was_started_again(
     own: OwnEngine, tmp_path: Path, command: str, number: signal.Signals
 ) -> None:

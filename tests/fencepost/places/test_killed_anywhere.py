@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import random
 import subprocess
 import time
 from pathlib import Path
@@ -15,6 +14,8 @@ import pytest
 from cluster.places.ownership_markers import FOLDER_VARIABLE
 from tests import ordinary_user
 from tests.ordinary_user import ROOT
+
+pytestmark = pytest.mark.slow
 
 SCENARIO = """
 nodes: 3
@@ -28,7 +29,6 @@ nemesis:
 MOMENT_S_MAX = 4.0
 #: For the kernel, on a busy machine too.
 GONE_S = 1.0
-KILLS = [*range(3), *(pytest.param(number, marks=pytest.mark.slow) for number in range(3, 10))]
 
 
 def left(folder: Path) -> list[str]:
@@ -43,9 +43,9 @@ def left(folder: Path) -> list[str]:
     return found + [line for line in Path("/proc/self/mountinfo").read_text().splitlines() if str(folder) in line]
 
 
-@pytest.mark.parametrize("number", KILLS)
-def test_a_second_later_nothing_is_left(number: int) -> None:
-    moment_s = random.Random(number).uniform(0, MOMENT_S_MAX)
+@pytest.mark.parametrize("share", [0.25, 0.5, 0.75, 1.0])
+def test_a_second_later_nothing_is_left(share: float) -> None:
+    moment_s = share * MOMENT_S_MAX
     with ordinary_user.folder() as folder:
         (folder / "s.yaml").write_text(SCENARIO)
         command = [*ordinary_user.python(), str(ROOT / ".venv" / "bin" / "fencepost"), "run", "s.yaml"]

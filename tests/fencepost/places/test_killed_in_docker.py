@@ -14,7 +14,7 @@ from tests.fencepost.places.killed_runs import MOMENT_S_MAX, STAGES, left
 from tests.fencepost.started import start
 from tests.patience import PATIENCE_S, until
 
-pytestmark = pytest.mark.containers
+pytestmark = [pytest.mark.slow, pytest.mark.containers]
 
 SCENARIO = """
 place: docker
@@ -27,10 +27,6 @@ nemesis:
   - {fault: kill, target: one, at: 1s, for: 1s}
 """
 
-KILLS = 10
-#: These stand for all of them where time is short: one while containers are made, one while faults are in effect.
-CHOSEN = (3, 5)
-
 
 @pytest.fixture(scope="module")
 def folders() -> Iterator[list[Path]]:
@@ -41,14 +37,11 @@ def folders() -> Iterator[list[Path]]:
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize(
-    "seed", [pytest.param(seed, marks=[] if seed in CHOSEN else pytest.mark.slow) for seed in range(KILLS)]
-)
-def test_soon_nothing_is_left(seed: int, tmp_path: Path, folders: list[Path]) -> None:
+@pytest.mark.parametrize(("seed", "stage"), list(enumerate(STAGES)))
+def test_soon_nothing_is_left(seed: int, stage: str, tmp_path: Path, folders: list[Path]) -> None:
     engine()
     folders.append(tmp_path)
-    chance = random.Random(seed)
-    stage, moment_s = chance.choice(list(STAGES)), chance.uniform(0, MOMENT_S_MAX)
+    moment_s = random.Random(seed).uniform(0, MOMENT_S_MAX)
     (tmp_path / "s.yaml").write_text(SCENARIO)
     process = start("run", "s.yaml", "--seed", seed, cwd=tmp_path, long_budgets=True)
     try:

@@ -1,6 +1,5 @@
-"""A client library on servers in containers and on hosts, from the scenario to the verdict."""
+"""A client library on servers on hosts, from the scenario to the verdict. `test_fault_contract` covers containers."""
 
-import contextlib
 import json
 
 import pytest
@@ -24,15 +23,10 @@ coverage: {kills: 1, partitions: 1}
 @pytest.mark.slow
 @pytest.mark.containers
 @pytest.mark.timeout(1200)
-@pytest.mark.parametrize("place", ["docker", "ssh"])
-def test_the_lock_of_etcd_holds(place, tmp_path):
-    with contextlib.ExitStack() as stack:
-        if place == "ssh":
-            lab = stack.enter_context(ssh_hosts.lab(tmp_path / "lab", 3, servers=True))
-            where = f"hosts: {lab.hosts_file(tmp_path / 'hosts.yaml')}"
-        else:
-            where = f"version: {{server: '{ssh_hosts.image(servers=True)}'}}"
-        (tmp_path / "etcd.yaml").write_text(f"{SCENARIO}place: {place}\n{where}\n")
+def test_the_lock_of_etcd_holds_over_ssh(tmp_path):
+    with ssh_hosts.lab(tmp_path / "lab", 3, servers=True) as lab:
+        hosts = lab.hosts_file(tmp_path / "hosts.yaml")
+        (tmp_path / "etcd.yaml").write_text(f"{SCENARIO}place: ssh\nhosts: {hosts}\n")
         ran = fencepost("run", "etcd.yaml", "--json", cwd=tmp_path)
     assert ran.returncode == 0, ran.stderr
     assert json.loads(ran.stdout)["claims"]["fencing"]["numbers"]["grants"] > 0

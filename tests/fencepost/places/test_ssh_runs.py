@@ -137,7 +137,8 @@ def test_heal_undoes_what_a_killed_harness_left_and_says_where_it_could_not(
     finally:
         lab.containers[1].start()
     lab.await_sshd(1)
-    code, stdout, stderr = finish(start("clean", "--hosts", hosts, "--json", cwd=lasting.cwd), SECONDS)
+    no_engine = {"DOCKER_HOST": f"unix://{lasting.cwd}/none.sock"}  # other tests' leftovers are there
+    code, stdout, stderr = finish(start("clean", "--hosts", hosts, "--json", cwd=lasting.cwd, env=no_engine), SECONDS)
     assert code == 0, stderr
     assert [line for line in json.loads(stdout)["removed"] if str(lasting.folder) in line]
     assert lab.all_left() == []
