@@ -76,7 +76,7 @@ class Result:
             yield from details(test)
             return
         if self.failure is not None:
-            yield f"the harness failed: {self.failure}"
+            yield f"Fencepost failed: {self.failure}"
         for found in explanation.worst_first(self.results)[:1]:
             stored = StoredRun(RunFolder(self.folder))
             told = explanation.explain_finding(*found, read(self.history).events, stored.drawing_options, stored.wire)

@@ -47,7 +47,7 @@ def main() -> NoReturn:
     except Exception as problem:  # importing the commands or the error handlers failed
         code = 255
         with contextlib.suppress(Exception):  # keep the exit code even if reporting fails
-            message = startup.package_conflict() or f"the harness failed: {type(problem).__name__}: {problem}"
+            message = startup.package_conflict() or f"Fencepost failed: {type(problem).__name__}: {problem}"
             sys.stderr.write(f"fencepost: {message}\n")
             _as_json(message, code)
     _end_in_time(code)
@@ -142,7 +142,7 @@ def _as_json(message: str, code: int) -> int:
 def _unexpected(problem: Exception) -> str:
     """Write the traceback to a temporary file and return a one-line message that names it."""
     text = "".join(traceback.format_exception(problem))
-    message = startup.package_conflict() or f"the harness failed: {type(problem).__name__}: {problem}"
+    message = startup.package_conflict() or f"Fencepost failed: {type(problem).__name__}: {problem}"
     try:
         with tempfile.NamedTemporaryFile(
             "w", encoding="utf-8", prefix="fencepost-", suffix=".log", delete=False, errors="replace"

@@ -22,16 +22,13 @@ from fencepost.exits import UserError
 if TYPE_CHECKING:
     from rich.console import Console
 
-EPILOG = (
-    "Exit codes: 0 valid · 1 a claim was violated · 2 unknown · 3 coverage too low · 254 bad arguments or a bad file · "
-    "255 the harness failed."
-)
+EPILOG = "Exit: 0 passed, 1 failed, 2 or 3 incomplete, 254 bad input, 255 internal error"
 
 #: The output width for files and pipes.
 LOG_WIDTH = 120
 
 
-app = program("fencepost", "A chaos testbed and linearizability checker for distributed locks.", EPILOG, LazyGroup)
+app = program("fencepost", "Find bugs in a distributed lock by injecting faults.", EPILOG, LazyGroup)
 
 FromOption = Annotated[
     str | None,

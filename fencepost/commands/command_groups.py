@@ -16,23 +16,23 @@ from fencepost.exits import UserError
 #: By section of the help: each command's name, the module whose `app` defines it, and its summary.
 SECTIONS = {
     "Test a lock": [
-        ("new", "new_and_try", "Create an adapter, a scenario or other starter files."),
-        ("test", "test", "Test a lock by injecting each fault at each of its requests."),
-        ("try", "new_and_try", "Try an adapter on a healthy server."),
-        ("run", "run", "Run one scenario and give a verdict."),
+        ("new", "new_and_try", "Write starter files."),
+        ("test", "test", "Test your lock under every fault."),
+        ("try", "new_and_try", "Check your lock without faults."),
+        ("run", "run", "Run one scenario file."),
         ("fuzz", "fuzz", "Search for violations with many seeds."),
         ("validate", "validate", "Validate files and show the faults that they plan."),
         ("scenarios", "scenarios_and_docs", "List, show and copy the shipped scenarios."),
     ],
-    "Investigate a violation": [
-        ("explain", "explain", "Explain a violation step by step."),
-        ("open", "explain", "Open a run's report in the browser."),
-        ("repro", "run", "Reproduce a run or a bug report from its YAML file."),
+    "Investigate a failure": [
+        ("explain", "explain", "Show a failure step by step."),
+        ("open", "explain", "Open the HTML report."),
+        ("repro", "run", "Replay a failure."),
         ("shrink", "shrink", "Minimize a failing scenario."),
         ("runs", "run", "List the stored runs, newest first."),
     ],
     "Nightly suites and releases": [
-        ("suite", "suite", "Run many scenarios and report new findings."),
+        ("suite", "suite", "Run many scenarios, and fail on new bugs."),
         ("audit", "audit", "Test a release and keep verifiable evidence."),
         ("diff", "diff_and_gc", "Compare two versions, scenario by scenario."),
         ("serve", "serve", "Browse runs and findings."),
@@ -45,7 +45,7 @@ SECTIONS = {
     ],
     "Set-up and maintenance": [
         ("docs", "scenarios_and_docs", "Read the manual."),
-        ("doctor", "maintenance", "Show what this machine supports and what is missing."),
+        ("doctor", "maintenance", "Check this machine."),
         ("heal", "maintenance", "Undo the faults of a killed run."),
         ("clean", "maintenance", "Remove the leftovers of all killed runs."),
         ("gc", "diff_and_gc", "Delete old runs."),
@@ -56,6 +56,9 @@ SECTIONS = {
         ("explore", "explore", "Model-check a small cluster."),
     ],
 }
+#: What `--help` lists, in groups. `--help-all` lists the sections.
+FIRST_DAY = (("new", "try", "test", "explain", "repro", "open"), ("run", "suite", "audit", "doctor", "docs"))
+HELP_ALL = "--help-all"
 HIDDEN = {"field": "findings_page"}
 #: These only manage real processes. For commands that can also simulate, the place reports an unsupported platform.
 NEED_PROCESSES = {"test", "try", "doctor", "heal", "clean", "image"}
@@ -107,6 +110,21 @@ class LazyGroup(RootGroup):
                 }
             self.add_command(command)
         return super().resolve_command(ctx, args)
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        ctx.meta[HELP_ALL] = args[:1] == [HELP_ALL]
+        return super().parse_args(ctx, ["--help"] if ctx.meta[HELP_ALL] else args)
+
+    def format_help(self, ctx: Any, formatter: Any) -> None:
+        if ctx.meta.get(HELP_ALL):
+            super().format_help(ctx, formatter)
+            return
+        summaries = {name: summary for rows in SECTIONS.values() for name, _, summary in rows}
+        self.format_usage(ctx, formatter)
+        formatter.write(f"\n{self.help}\n\nStart: fencepost new library my-lock && fencepost test my_lock\n")
+        for group in FIRST_DAY:
+            formatter.write("\n" + "".join(f"  {name:<9}{summaries.pop(name)}\n" for name in group))
+        formatter.write(f"\n{len(summaries)} more commands, and the options: fencepost {HELP_ALL}\n{self.epilog}\n")
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         width = max(map(len, MODULES))

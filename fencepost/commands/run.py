@@ -103,7 +103,7 @@ def _warn(warning: str) -> None:
 def _print_failures(outcomes: list[Outcome]) -> None:
     """Print each distinct harness failure on stderr, because `--quiet` hides the summary that contains it."""
     for failure in dict.fromkeys(outcome.failure for outcome in outcomes if outcome.failure is not None):
-        print(indented(f"the harness failed: {failure}"), file=sys.stderr)
+        print(indented(f"Fencepost failed: {failure}"), file=sys.stderr)
 
 
 @app.command(epilog=EPILOG)

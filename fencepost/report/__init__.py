@@ -25,7 +25,6 @@ from cluster.wire.log import Record
 from fencepost.report import clocks, node_logs, plot_data, timeline_drawing
 from fencepost.report import explanation as story
 from fencepost.report.call_pairing import Call, Ending
-from fencepost.report.glossary import CLAIMS, VERDICTS
 from fencepost.report.history_view import HistoryView
 from fencepost.report.key_lanes import Lanes, lanes
 from fencepost.report.leaders import leaders
@@ -33,6 +32,7 @@ from fencepost.report.template_cache import TemplateCache
 from fencepost.run_folder import RunFolder
 from fencepost.stored_results import results_of
 from fencepost.terminal_escaping import escape_controls
+from fencepost.vocabulary import CLAIMS, VERDICTS
 
 #: The most findings shown per claim, and operations per finding.
 FINDINGS_MAX = 50

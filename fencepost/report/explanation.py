@@ -23,7 +23,6 @@ from checker.verdict import Finding, Verdict
 from cluster.wire.log import Record
 from fencepost.report import isolation, missing_calls, node_logs, plot_data, suspect_slow_calls
 from fencepost.report.call_pairing import Call, Ending
-from fencepost.report.glossary import MEANING_OF_LATE_RENEWAL, MEANING_WITHOUT_LEASE, MEANINGS
 from fencepost.report.history_view import HistoryView
 from fencepost.report.hold_intervals import Grant
 from fencepost.report.leaders import LeadershipPeriod, leaders
@@ -31,6 +30,7 @@ from fencepost.report.phrases import asked_and_answered, describe_fault, headlin
 from fencepost.report.request_diagram import Diagram, diagram
 from fencepost.run_folder import RunFolder
 from fencepost.stored_results import AnyResults, finding_of, results_of
+from fencepost.vocabulary import MEANING_OF_LATE_RENEWAL, MEANING_WITHOUT_LEASE, MEANINGS
 
 #: Limits that keep an explanation short. Calls and faults are never dropped to meet `STEPS_MAX`.
 STEPS_MAX = 8

@@ -115,7 +115,7 @@ def watchdog(budget_s: float, log: Path) -> Iterator[None]:
             file.write(f"watchdog: the run exceeded its time budget of {budget_s:.0f} s; stack traces:\n")
             file.flush()
             faulthandler.dump_traceback(file)
-        message = f"the harness failed: the run hung for more than {budget_s:.0f} s; stack traces: {log}\n"
+        message = f"Fencepost failed: the run hung for more than {budget_s:.0f} s; stack traces: {log}\n"
         os.write(sys.stderr.fileno(), message.encode())
         os._exit(Exit.HARNESS)
 

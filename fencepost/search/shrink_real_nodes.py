@@ -81,7 +81,7 @@ class Trials:
         violated = [claim for run in runs for claim in run.violated if shrinker.claim in (None, claim)]
         if not violated:
             failures = [run.failure for run in runs if run.failure is not None]
-            why = f"; the harness failed: {failures[0]}" if failures else ""
+            why = f"; Fencepost failed: {failures[0]}" if failures else ""
             over = "; then the time limit was reached" if len(runs) < SAMPLE else ""
             tried = f"{counted(len(runs), 'run')} of {scenario.name}"
             raise NothingToShrinkError(f"{no_violation_message(shrinker.claim)} in {tried}{over}{why}")

@@ -39,13 +39,24 @@ def create(store: Path, scenario: str, now: datetime | None = None, *, link: boo
     stamp = (now or datetime.now(UTC)).strftime(STAMP)
     parent = store / folder_name(scenario)
     try:
-        parent.mkdir(parents=True, exist_ok=True)
+        ensure(store)
+        parent.mkdir(exist_ok=True)
         path = _fresh(parent, stamp)
     except OSError as error:
         raise StoreError(f"cannot create a run directory in {store}: {error.strerror or error}") from error
     if link:
         _point(store / "latest", path)
     return RunFolder(path)
+
+
+def ensure(store: Path) -> None:
+    """Create the store if it is missing, and make Git ignore it. Raises OSError.
+
+    An existing directory may hold the user's own files, so it is left as it is.
+    """
+    with contextlib.suppress(FileExistsError):
+        store.mkdir(parents=True)
+        (store / ".gitignore").write_text("# Created by Fencepost.\n*\n", "utf-8")
 
 
 def folder_name(scenario: str) -> str:

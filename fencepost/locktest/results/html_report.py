@@ -14,8 +14,8 @@ from fencepost.atomic_files import document
 from fencepost.locktest.results.result import Failure, LockTestResult, Mistake, State
 from fencepost.locktest.results.terminal import facts
 from fencepost.report import explanation, request_diagram
-from fencepost.report.glossary import CLAIMS, VERDICTS
 from fencepost.run_folder import RunFolder
+from fencepost.vocabulary import CLAIMS, VERDICTS
 
 _CHIPS = {State.HELD: "valid", State.BROKEN: "invalid", State.UNKNOWN: "unknown", State.ERROR: "unknown"}
 _MISTAKES = Path(__file__).parents[2] / "docs/guides/mistakes.md"

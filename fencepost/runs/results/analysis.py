@@ -67,7 +67,7 @@ def run_info(outcome: Outcome) -> report.RunInfo:
     }
     notices = []
     if outcome.failure is not None:
-        notices.append(f"The harness failed, so this report covers only what was recorded: {outcome.failure}")
+        notices.append(f"Fencepost failed, so this report covers only what was recorded: {outcome.failure}")
     if outcome.interrupted is not None:
         notices.append(f"{outcome.interrupted} ended this run early: this report covers what was recorded until then.")
     if outcome.enough is not None:

@@ -103,7 +103,7 @@ class StoredRun:
             return None
         if self._ending is not None:
             if self.state is RunState.FAILED:
-                return f"the harness failed: {self._ending['failure']}"
+                return f"Fencepost failed: {self._ending['failure']}"
             return f"{self._ending['interrupted']} ended the run early"
         if self.state is RunState.RUNNING:
             return "the run is still in progress"

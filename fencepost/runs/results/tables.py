@@ -61,7 +61,7 @@ def outcome_table(outcome: Outcome) -> RenderableType:
     if (files := code_copy.left_out(outcome.folder, "others")) is not None:
         parts.append(row("not stored", files))
     if outcome.failure is not None:
-        parts.append(Text(indented(f"the harness failed: {outcome.failure}"), style="bold magenta"))
+        parts.append(Text(indented(f"Fencepost failed: {outcome.failure}"), style="bold magenta"))
         parts.append(row("log", str(outcome.folder.log)))
     return Group(*parts)
 

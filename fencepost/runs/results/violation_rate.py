@@ -43,7 +43,7 @@ class Repetition:
         rate = f"{self.violated} of {counted(len(self.outcomes), 'run')} violated a claim ({share:.0%})"
         claims = ", ".join(f"{claim} {count}" for claim, count in self.claims.most_common())
         failed = sum(outcome.exit is Exit.HARNESS for outcome in self.outcomes)
-        summary = rate + (f": {claims}" if claims else "") + (f"; the harness failed in {failed}" if failed else "")
+        summary = rate + (f": {claims}" if claims else "") + (f"; Fencepost failed in {failed}" if failed else "")
         return summary + (f"; no further run could start: {self.stopped}" if self.stopped else "")
 
     def to_dict(self) -> dict[str, Any]:

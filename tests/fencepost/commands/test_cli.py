@@ -238,9 +238,9 @@ def test_what_was_found_is_told_also_where_it_can_not_be_kept(tmp_path: Path) ->
     assert "not kept    cannot create a run directory in store" in result.stderr
 
 
-@pytest.mark.parametrize("command", [[], ["image"], ["mutants"]])
+@pytest.mark.parametrize("command", [["--help-all"], ["image"], ["mutants"]])
 def test_what_commands_do_is_told_in_whole_sentences(command: list[str]) -> None:
-    lines = fencepost(*command, "--help").stdout.partition("and exit.")[2].partition("Exit codes")[0].splitlines()
+    lines = fencepost(*command, "--help").stdout.partition("and exit.")[2].partition("Exit:")[0].splitlines()
     told = [line for line in lines if line.strip() and line.startswith(" ")]
     assert told
     assert [line for line in told if not line.endswith((".", "?"))] == []

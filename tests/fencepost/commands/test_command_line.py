@@ -24,8 +24,11 @@ def test_the_catalog_lists_every_command_with_its_module():
     assert defined == command_groups.MODULES
 
 
-def test_help_groups_commands_by_task_and_hides_field():
-    text = CliRunner().invoke(app, ["--help"]).output
+def test_help_lists_the_first_commands_and_the_rest_on_request():
+    short, text = (CliRunner().invoke(app, [option]).output for option in ("--help", "--help-all"))
+    assert [line.split()[0] for line in short.splitlines() if line.startswith("  ")][:3] == ["new", "try", "test"]
+    assert ("--help-all" in short, "mutants" in short) == (True, False)
+    assert {name for name in command_groups.MODULES if f"\n  {name} " not in text} == {"field"}
     assert text.index("Test a lock:") < text.index("\n  run ") < text.index("Develop lockd:") < text.index("mutants")
     assert "field" not in text
     assert CliRunner().invoke(app, ["field", "--help"]).exit_code == 0
@@ -50,4 +53,4 @@ def test_quiet_still_says_why_the_harness_failed(tmp_path, command):
         )
         ran = typed_apart.fencepost(command, "-q", "scenario.yaml", cwd=tmp_path)
     assert ran.returncode == 255
-    assert "the harness failed: " in ran.stderr
+    assert "Fencepost failed: " in ran.stderr

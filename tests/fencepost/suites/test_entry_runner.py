@@ -244,7 +244,7 @@ def test_a_missing_file_does_not_keep_the_others_from_running(tmp_path: Path) ->
 def test_a_repetition_counts_violations_and_claims() -> None:
     repetition = Repetition(5, (VALID, VIOLATED, VIOLATED, HARNESS))
     assert repetition.exit is Exit.VIOLATED
-    assert repetition.describe() == "2 of 4 runs violated a claim (50%): fencing 2; the harness failed in 1"
+    assert repetition.describe() == "2 of 4 runs violated a claim (50%): fencing 2; Fencepost failed in 1"
     document = repetition.to_dict()
     assert (document["times"], document["runs"], document["violated"]) == (5, 4, 2)
     assert document["claims"] == {"fencing": 2}

@@ -1,0 +1,143 @@
+"""The words that users read, in the terminal, HTML, Markdown and JUnit. JSON and YAML keep their released names."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from checker.claims import catalog
+
+#: By the stored name of a case's state, from worst to best as pytest counts them.
+STATES = {
+    "broken": "failed",
+    "error": "error",
+    "unknown": "undecided",
+    "held": "passed",
+    "not promised": "known limit",
+    "not exercised": "skipped",
+}
+#: How `fencepost try` and the checker name the same states.
+_SYNONYMS = {"wrong": "broken", "ok": "held", "not judged": "not exercised"}
+#: By the type of the history event that ends a call.
+OUTCOMES = {"ok": "succeeded", "fail": "refused", "info": "outcome unknown"}
+
+#: By claim: what is checked, and the name of a bug that violates it.
+_CHECKS = {
+    "mutual-exclusion": ("one holder at a time", "two holders"),
+    "alone": ("one program at a time", "two holders"),
+    "permits": ("no more holders than permits", "too many holders"),
+    "read-write": ("a writer is alone", "writer not alone"),
+    "linearizable": ("answers fit one order", "impossible answers"),
+    "fencing": ("tokens increase", "stale token"),
+    "resource": ("stale writes are rejected", "stale write"),
+    "protects": ("no update is lost", "lost update"),
+    "leases": ("leases last their time", "wrong lease"),
+    "told": ("a lost lock is noticed", "unnoticed loss"),
+    "answers": ("return values are true", "wrong answer"),
+    "agreement": ("nodes agree", "nodes disagree"),
+    "available": ("a free lock can be taken", "stuck lock"),
+    "ghosts": ("no lock outlives its holder", "stuck lock"),
+    "timely": ("acquire keeps its timeout", "timeout ignored"),
+    "errors": ("no exception without a fault", "unexpected exception"),
+    "order": ("waiters take turns", "waiter overtaken"),
+    "recovery": ("the service recovers", "no recovery"),
+    "progress": ("a majority keeps serving", "stalled service"),
+    "crashes": ("no node crashes", "crashed node"),
+}
+
+#: The usual fix, by the heading of the mistake in the manual.
+FIXES = {
+    "check then act": "check and write in one server step: a script, a transaction or a condition",
+    "release without an owner check": "store a random owner per acquire; compare and delete in one server step",
+    "renewal without an owner check": "extend the lease only if the stored owner matches, in one server step",
+    "blind retry": "turn the client's retries off, or make a retry recognize its own first attempt",
+    "failing open": "let the error propagate, and report success only after an explicit yes",
+    "client clocks": "let the server's clock decide when a lease has expired",
+    "a token drawn outside the lock": "draw the token in the same server step that grants the lock",
+    "an unreplicated grant": "confirm an acquire only once a majority of the servers has stored it",
+}
+#: What to look for if the evidence matches no known mistake, by claim.
+HINTS = {
+    **dict.fromkeys(
+        catalog.EXCLUSION, "look for a step that frees, shortens or takes the lock without an atomic owner check"
+    ),
+    "fencing": "a token must come from the step that grants the lock, and its counter must survive",
+    "told": "ask the server who owns the lock, and never answer yes after an error or the lease's end",
+    "answers": "return what the server did for this owner, and raise if that is unknown",
+    "available": "look for a lock that is left behind without an expiry, or a waiter that misses its wake-up",
+    "timely": "compute one deadline, and bound every sleep and blocking request by what is left of it",
+    "crashes": "the node's last log lines are in `fencepost explain`",
+}
+
+
+def state(name: str) -> str:
+    """Return the word for a stored state, such as "passed" for "held"."""
+    return STATES.get(_SYNONYMS.get(name, name), name)
+
+
+def tally(states: Iterable[str], not_run: int = 0) -> str:
+    """Return the count of cases by state: "6 failed, 156 passed, 2 known limits, 3 skipped"."""
+    counts = Counter(states)
+    parts = [
+        f"{counts[name]} {word}" + "s" * (counts[name] > 1 and name in ("error", "not promised"))
+        for name, word in STATES.items()
+        if counts[name]
+    ]
+    return ", ".join([*parts, *[f"{not_run} not run"] * bool(not_run)]) or "no case ran"
+
+
+def check(claim: str) -> str:
+    """Return what a claim checks, such as "return values are true" for `answers`."""
+    return _CHECKS[claim][0] if claim in _CHECKS else claim
+
+
+def bug(claim: str) -> str:
+    """Return the name of a bug that violates a claim, such as "two holders"."""
+    return _CHECKS[claim][1] if claim in _CHECKS else f"{claim} failed"
+
+
+def plain(text: str) -> str:
+    """Return a stored message without what only Fencepost needs: scripts' digests, cases' keys and absolute times.
+
+    Bug IDs are derived from the stored texts, so those cannot change.
+    """
+    text = re.sub(r"\b(EVAL|EVALSHA) [0-9a-f]{4}\b", r"\1", text)
+    text = re.sub(r"(?<![\w/'-])c\d+-k1(?![\w'-]|\.\w)", "the lock", text)
+    text = text.replace("its grant was still in force", "it did")
+    return re.sub(
+        r"no acquire succeeded from (\d+\.\d+) s to (\d+\.\d+) s",
+        lambda found: f"no acquire succeeded for {float(found[2]) - float(found[1]):.1f} s",
+        text,
+    )
+
+
+def capitalized(text: str) -> str:
+    return text[:1].upper() + text[1:]
+
+
+@dataclass(frozen=True, slots=True)
+class VerdictText:
+    name: str
+    symbol: str
+    sentence: str
+
+
+VERDICTS = {
+    "valid": VerdictText("valid", "✓", "Every check passed."),
+    "invalid": VerdictText("invalid", "✗", "A check failed."),
+    "unknown": VerdictText("unknown", "?", "There is no verdict: evidence is missing, or a budget ran out."),
+    "not promised": VerdictText("not promised", "–", "The lock does not promise this, so it was not checked."),
+    "not judged": VerdictText(state("not judged"), "–", "The history has no operations that this check applies to."),
+}
+
+CLAIMS = {claim.name: claim.description for claim in catalog.CATALOG.values()}
+
+#: What a violation means for the programs that trust the lock.
+MEANINGS = {claim.name: claim.meaning for claim in catalog.CATALOG.values() if claim.meaning}
+MEANING_WITHOUT_LEASE = catalog.MEANING_WITHOUT_LEASE
+MEANING_OF_LATE_RENEWAL = (
+    "Once a lease has expired, another client may get the lock. A renewal by the former holder must then fail.",
+    "Here it succeeded, so that client went on as if it had held the lock all along.",
+)
