@@ -1,14 +1,17 @@
 """Stores the runs of a whole `fencepost test`, and replays them through the real scheduler, checker and verdict.
 
-    python -m tests.fencepost.locktest.replay NAME ADAPTER TEST_DIRECTORY [VARIABLE=VALUE...]
+    python -m tests.fencepost.locktest.replay [--merge] NAME ADAPTER TEST_DIRECTORY [VARIABLE=VALUE...]
 
 writes `recordings/NAME.json.xz`. ADAPTER is a shipped name, or a path from the repository's root. The variables are
 those that its Compose file needs. A test that was started as `python -m tests.fencepost.locktest.replay test ...` keeps
-the lines that its clients executed, so that its recording shows `where` too.
+the lines that its clients executed, so that its recording shows `where` too. With `--merge`, the test's cases, such
+as those of a run with `-k`, replace those of the same name, and the recording keeps its others.
 
 A recording shows what the rules decide, but not that a changed case still provokes its bug:
 
-- A case that was not recorded does not run, and one whose steps have changed is judged without its requirements.
+- A stale recording fails with `StaleRecordingError`: a case has other steps or faults than its recorded run, or a
+  recorded case no longer exists. Merge a new run of the case, or remove it with `replay --remove NAME PATTERN...`.
+- A case that was not recorded is deselected.
 - A case that is asked for more often than it was recorded gets its last run again.
 """
 
@@ -22,6 +25,7 @@ import runpy
 import sys
 from collections import Counter
 from dataclasses import replace
+from fnmatch import fnmatchcase
 from itertools import accumulate, pairwise
 from pathlib import Path
 from types import SimpleNamespace
@@ -56,7 +60,38 @@ RECORDINGS = Path(__file__).with_name("recordings")
 #: The precision of recorded times.
 TICK_NS = 100_000
 _PATHS = re.compile(r"/(?:tmp|work|root|home|var|usr)/[\w./@+-]*")
+#: The cases that run only to follow up on a violation.
+_RERUN = re.compile(r"\.alone$|^(beside-others|neighbour)$")
 _MARKS = {"broken": CheckStatus.WRONG, "unknown": CheckStatus.UNKNOWN}
+
+
+class StaleRecordingError(AssertionError):
+    """A recording does not match today's cases."""
+
+
+def load(name):
+    return json.loads(lzma.decompress((RECORDINGS / f"{name}.json.xz").read_bytes()))
+
+
+def _save(name, recording):
+    text = _PATHS.sub("PATH", msgspec.json.encode(recording).decode())
+    (RECORDINGS / f"{name}.json.xz").write_bytes(lzma.compress(text.encode(), preset=9))
+
+
+def remove(name, patterns):
+    recording = load(name)
+    kept = [run for run in recording["runs"] if not any(fnmatchcase(run["case"], one) for one in patterns)]
+    _save(name, recording | {"runs": kept})
+
+
+def _changes(case, run):
+    """Return the ids of the steps and faults in which a case differs from a recorded run."""
+    steps = case.scenario.workload.steps or ()
+    ids = {str(one.id) for one in (*steps, *case.scenario.nemesis)} ^ {*run["script"]}
+    calls = (one for one in reversed(run["history"][0]) if one["type"] == "invoke")
+    first = {(one.get("value") or {}).get("step"): one["f"] for one in calls}
+    ids |= {one.id for one in steps if one.do != "raise" and first.get(one.id, one.do) != one.do}
+    return sorted(ids)
 
 
 def _script(scenario_text):
@@ -128,7 +163,7 @@ def _basics(test):
     return rounds
 
 
-def record(name, adapter, directory, variables):
+def record(name, adapter, directory, variables, *, merge=False):
     test, stored = RunFolder(directory), StoredRun(RunFolder(directory))
     folders = [RunFolder(path) for path in test.cases.iterdir() if RunFolder(path).results.exists()]
     scenario = yaml.safe_load(test.scenario.read_text())
@@ -142,9 +177,13 @@ def record(name, adapter, directory, variables):
         "basics": _basics(result.read(directory)),
         "runs": [_run(one) for one in sorted(folders, key=lambda one: one.results.stat().st_mtime_ns)],
     }
-    RECORDINGS.mkdir(exist_ok=True)
-    text = _PATHS.sub("PATH", msgspec.json.encode(recording).decode())
-    (RECORDINGS / f"{name}.json.xz").write_bytes(lzma.compress(text.encode(), preset=9))
+    if merge:
+        earlier, cases = load(name), {run["case"] for run in recording["runs"]}
+        if earlier["options"][:2] != recording["options"][:2]:
+            raise ValueError(f"{name} was recorded with other options: {earlier['options']}")
+        runs = [*(run for run in earlier["runs"] if run["case"] not in cases), *recording["runs"]]
+        recording = earlier | {"runs": runs, "basics": (recording if recording["basics"][0] else earlier)["basics"]}
+    _save(name, recording)
 
 
 class Replay:
@@ -154,6 +193,8 @@ class Replay:
 
     def __init__(self, recording, folder):
         self.folder, self.asked, self.recorded = RunFolder(folder), Counter(), {}
+        #: What does not match today's cases, by the name of the case.
+        self.stale = {}
         self.rounds = msgspec.convert(recording["basics"], list[list[CheckResult]])
         for run in recording["runs"]:
             self.recorded.setdefault(run["case"], []).append(run)
@@ -181,11 +222,8 @@ class Replay:
             _write_lines(folder, run["lines"])
         stored, history = StoredRun(folder), checker.read(folder.history)
         then = stored.planned_rules.options
-        # No requirement refers to the writes that only fill the log.
-        script = {str(one.id) for one in (*(case.scenario.workload.steps or ()), *case.scenario.nemesis)}
-        if any(not id.endswith("writes") for id in {*run["script"]} ^ script):
-            workload = replace(case.scenario.workload, clients=then.plan.clients)
-            case = replace(case, requires=(), scenario=replace(case.scenario, workload=workload))
+        if changes := _changes(case, run):
+            self.stale[case.name] = f"differs in {', '.join(changes)}"
         shown = replace(case.scenario, connects_to=then.promises and then.promises.connects_to)  # by earlier cases
         rules = judging.rules_of(shown, then.tokens_span_keys, adapters.promises(case.scenario))
         rules = type(rules)(rules.claims, replace(rules.options, plan=then.plan))
@@ -215,7 +253,7 @@ def _cluster_for(lock):
 
 def replayed(name, folder, tolerance=None, only=None):
     """Return the result of the recording `name`, or of its cases `only`. `folder` becomes the test's directory."""
-    recording = json.loads(lzma.decompress((RECORDINGS / f"{name}.json.xz").read_bytes()))
+    recording, offered = load(name), set()
     folder.mkdir(exist_ok=True)
     write_json(RunFolder(folder).versions, recording["versions"])
     executor, findings = Replay(recording, folder), Findings()
@@ -223,6 +261,7 @@ def replayed(name, folder, tolerance=None, only=None):
     selected = LockTestSpec(only=only or ()).selects
 
     def selects(_, case):
+        offered.add(case)
         return selected(case) and (case in executor.recorded or (case == "try" and bool(executor.rounds[0])))
 
     async def run():
@@ -246,8 +285,10 @@ def replayed(name, folder, tolerance=None, only=None):
         done = result_aggregation.summarize(
             lock, findings, folder, recording["server"], 0, [], tolerance or Tolerance()
         )
-    unasked = set(executor.recorded) - set(executor.asked)
-    assert only or len(unasked) <= len(executor.recorded) / 3, f"record {name} again: {sorted(unasked)} are not cases"
+    gone = (one for one in executor.recorded.keys() - executor.asked.keys() - offered if selected(one))
+    stale = executor.stale | {one: "is no longer a case" for one in gone if not _RERUN.search(one)}
+    if stale:
+        raise StaleRecordingError("\n".join(f"{name}: {case} {problem}" for case, problem in sorted(stale.items())))
     return done
 
 
@@ -255,5 +296,9 @@ if __name__ == "__main__":
     if sys.argv[1] == "test":
         with mock.patch.object(client_traces, "discard"):
             runpy.run_module("fencepost", run_name="__main__")
-    name, adapter, directory, *settings = sys.argv[1:]
-    record(name, adapter, Path(directory).resolve(), dict(one.split("=", 1) for one in settings))
+    elif sys.argv[1] == "--remove":
+        remove(sys.argv[2], sys.argv[3:])
+    else:
+        name, adapter, directory, *settings = (one for one in sys.argv[1:] if one != "--merge")
+        variables = dict(one.split("=", 1) for one in settings)
+        record(name, adapter, Path(directory).resolve(), variables, merge="--merge" in sys.argv)

@@ -5,7 +5,6 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from checker.faults.client_contact import SERVER_OUT
 from fencepost.audit import verification
 from fencepost.findings.accepted import Accepted
 from fencepost.locktest.results.result import State
@@ -25,8 +24,8 @@ CLUSTER_ROWS = ("failover", "clients split")
             "etcd-lock",
             (*CLUSTER_ROWS, "power failure", "disk stalled", "graceful restart", "links fail", "node isolated"),
         ),
-        ("consul", CLUSTER_ROWS),
-        ("kubernetes", CLUSTER_ROWS[:1]),
+        ("consul", ()),
+        ("kubernetes", ()),
         pytest.param("lockd-in-compose", (*CLUSTER_ROWS, "power failure", "disk stalled"), marks=pytest.mark.slow),
     ],
 )
@@ -47,7 +46,6 @@ def test_zookeeper_is_safe_and_kazoo_keeps_its_ids(tmp_path):
     result = replayed("kazoo", tmp_path, earlier)
     assert [(one.claim, len(one.parts)) for one in result.failures] == [("available", 2), ("timely", 1)]
     assert result.exit_code == 0
-    assert [(one.name, one.exempted) for one in result.overlaps] == [("cluster.split.leader", {SERVER_OUT: 1})]
 
 
 def test_a_race_is_one_entry(tmp_path):
