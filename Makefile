@@ -9,7 +9,7 @@ INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no
 # Let Python cache bytecode: each node and command is a process, and takes twice as long to start without it.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test test-fast test-slow test-all needs lint bench lock lowest clean
+.PHONY: demo test test-fast test-slow test-all needs lint docs bench lock lowest clean
 
 demo: .venv/runtime
 	$(BIN)/fencepost run workloads/scenarios/demo.yaml
@@ -38,6 +38,10 @@ lint: .venv/development
 	$(BIN)/lint-imports --no-cache --no-logo
 	$(BIN)/mypy
 	$(BIN)/mkdocs build --strict
+
+# Regenerates the reference of commands, cases, faults and checks.
+docs: .venv/runtime
+	$(BIN)/python -m tools.reference
 
 bench: .venv/development
 	$(BIN)/python -m bench

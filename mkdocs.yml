@@ -10,40 +10,51 @@ validation:
   anchors: warn
 nav:
   - index.md
-  - Getting started:
+  - Tutorials:
       - start/install.md
       - start/tutorial-library.md
       - start/tutorial-service.md
-      - start/violations.md
-  - Guides:
-      - guides/ci.md
-      - guides/reproduce.md
-      - guides/audits.md
+      - start/upgrading.md
+  - How-to guides:
       - guides/test.md
-      - guides/mistakes.md
-      - guides/programs.md
       - guides/pytest.md
+      - guides/programs.md
       - guides/clusters.md
       - guides/ssh.md
+      - guides/violations.md
+      - guides/mistakes.md
+      - guides/reproduce.md
+      - guides/ci.md
+      - guides/audits.md
       - guides/logs.md
       - guides/watch.md
+      - guides/check.md
+  - Explanation:
+      - explanation/method.md
+      - explanation/verdicts.md
+      - explanation/limits.md
+      - findings.md
   - Reference:
+      - reference/commands.md
+      - reference/cases.md
+      - reference/checks.md
+      - reference/libraries.md
+      - reference/compose.md
+      - reference/systems.md
+      - reference/python.md
       - reference/scenarios.md
       - reference/faults.md
-      - reference/triggers.md
+      - reference/nemesis.md
       - reference/suites.md
-      - reference/places.md
-      - reference/servers.md
-      - reference/libraries.md
-      - reference/systems.md
       - reference/histories.md
-      - reference/python.md
-      - reference/simulation.md
-      - reference/lockd.md
+      - reference/servers.md
+      - reference/places.md
       - reference/glossary.md
-  - Internals:
+  - For contributors:
       - internals/architecture.md
       - internals/checker.md
-  - Results:
-      - findings.md
+      - internals/mechanisms.md
+      - internals/lockd.md
+      - internals/simulation.md
+      - internals/triggers.md
       - figures.md

@@ -232,7 +232,7 @@ def validate(
     if spec.needs_leader and not has_leader and not problems:
         field, name = ("target", spec.target) if spec.target in LEADER_TARGETS else ("shape", spec.shape)
         others = f"a role ({_listing(roles)})" if roles else "`one`"
-        remedy = f"{others}, a `leader` probe for containers (`fencepost docs clusters`), or a system with `status`"
+        remedy = f"{others}, a `leader` probe for containers (`fencepost docs compose`), or a system with `status`"
         problems.append(Problem(field, f"{name}, but nothing reports which node leads", remedy))
     problems += _option_problems(spec, kind, capabilities, lacking)
     if spec.named_kinds and all(name in KINDS and not fits(name, nodes) for name in spec.named_kinds):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import sys
 from collections.abc import Mapping
@@ -29,10 +30,11 @@ Names = Annotated[list[str], typer.Argument(metavar="NAME...", help="Names from 
 
 DOCS = Path(__file__).parents[1] / "docs"
 SECTIONS = {
-    "start": "Getting started",
-    "guides": "Guides",
+    "start": "Tutorials",
+    "guides": "How-to guides",
+    "explanation": "Explanation",
     "reference": "Reference",
-    "internals": "Internals",
+    "internals": "For contributors",
     "": "Contents and results",
 }
 
@@ -102,7 +104,9 @@ def _reject_unknown(name: str) -> Path:
 
 @app.command()
 def docs(
-    page: Annotated[str | None, typer.Argument(metavar="PAGE", help="The page's name, such as faults.")] = None,
+    page: Annotated[
+        str | None, typer.Argument(metavar="PAGE", help="A page or a section, such as faults#kill.")
+    ] = None,
     examples: Annotated[
         Path | None, typer.Option(metavar="DIR", help="Copy the manual's example files to DIR, without overwriting.")
     ] = None,
@@ -124,17 +128,33 @@ def _list_pages() -> None:
     for folder, title in SECTIONS.items():
         print(f"{title}:")
         for file in sorted((DOCS / folder).glob("*.md")):
-            heading = file.read_text(encoding="utf-8").partition("\n")[0].lstrip("# ")
+            heading = _read_page(file).partition("\n")[0].lstrip("# ")
             print(f"  {file.stem:<16}  {heading}")
 
 
+def _read_page(file: Path) -> str:
+    """Return a page without its comments, which are for its editors."""
+    return re.sub(r"(?m)^<!--.*-->\n+", "", file.read_text(encoding="utf-8"))
+
+
+def _section(text: str, anchor: str) -> str:
+    """Return the section with this anchor. Stored reports may name one that has moved, so the default is the page."""
+    # Code blocks are matched too, so that a comment in one is not taken for a heading.
+    headings = [one for one in re.finditer(r"(?ms)^```.*?^```$|^(#+) ([^\n]*)", text) if one[1]]
+    for place, heading in enumerate(headings):
+        if re.sub(r"[^\w -]", "", heading[2]).lower().replace(" ", "-") == anchor:
+            end = next((one.start() for one in headings[place + 1 :] if len(one[1]) <= len(heading[1])), None)
+            return text[heading.start() : end]
+    return text
+
+
 def _show_page(page: str) -> None:
-    """Print a page, given its name or any link to it."""
+    """Print a page or one of its sections, given its name or any link to it."""
     pages = {file.stem: file for file in DOCS.rglob("*.md")}
     name = Path(page.partition("#")[0]).name.removesuffix(".md")
     if name not in pages:
         raise UserError(f"{page}: there is no such page; expected one of {', '.join(sorted(pages))}")
-    text = pages[name].read_text(encoding="utf-8")
+    text = _section(_read_page(pages[name]), page.partition("#")[2])
     if sys.stdout.isatty():
         make_console(False).print(Markdown(text))
     else:

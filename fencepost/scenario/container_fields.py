@@ -286,7 +286,7 @@ def with_node_services(scenario: Scenario, document: Document) -> Scenario:
         with contextlib.suppress(UnknownNameError):  # validation reports it
             project.client_ports(resolved, services, deployment.port, systems.create(scenario.system))
     except PlaceError as problem:
-        document.add_problem("compose", f"that {problem}", "a Compose project as in `fencepost docs clusters`")
+        document.add_problem("compose", f"that {problem}", "a Compose project as in `fencepost docs compose`")
         document.finish()  # the number of nodes is unknown, so other complaints would mislead
     nodes = [entry.partition(":")[0] for entry in services]
     deployment = replace(deployment, services=services, tiers=tiers.of(resolved["services"], nodes, scenario.system))

@@ -15,7 +15,7 @@ from nemesis import kinds, random_faults, schedule
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec, Lacking, Unavailable
 
-_DECLARE = "under `commands` of `compose` or `image` (`fencepost docs clusters`)"
+_DECLARE = "under `commands` of `compose` or `image` (`fencepost docs compose`)"
 #: The capabilities that the user's containers have only with a declaration.
 _UNDECLARED = {
     Capability.REPLACE_IMAGES: Unavailable(
@@ -59,7 +59,7 @@ def lacking_features(scenario: Scenario) -> Lacking:
         found |= dict.fromkeys(set(Capability) - offered, ruled_out)
         found |= {able: lack for able, lack in _UNDECLARED.items() if able not in offered}
     else:
-        only = Unavailable("which needs your own containers", "`compose` or `image` (`fencepost docs clusters`)")
+        only = Unavailable("which needs your own containers", "`compose` or `image` (`fencepost docs compose`)")
         found |= dict.fromkeys({Capability.RUN_COMMANDS, Capability.REPLACE_IMAGES} - offered, only)
     if scenario.place in ("local", "docker") and Capability.CUT_POWER not in offered:
         from cluster.places import fuse_mount  # it needs Linux

@@ -28,6 +28,10 @@ class Block:
         return f"{self.file.name}:{self.line}"
 
 
+def is_generated(page: Path) -> bool:
+    return page.read_text(encoding="utf-8").startswith("<!-- Generated ")
+
+
 def blocks(file: Path, *infos: str) -> list[Block]:
     """The fenced blocks with one of these infos, in order."""
     return [block for block in all_blocks(file) if block.info in infos]

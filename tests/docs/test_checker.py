@@ -16,15 +16,15 @@ from tests.docs.markdown import DOCS, blocks, table
 PAGE = DOCS / "internals/checker.md"
 
 
-def named(heading: str) -> set[str]:
+def named(heading: str, page: Path = PAGE) -> set[str]:
     """What the first column of a section's table names as code."""
-    return {name for row in table(PAGE, heading) for name in re.findall("`([^`]+)`", row[0])}
+    return {name for row in table(page, heading) for name in re.findall("`([^`]+)`", row[0])}
 
 
 def test_every_model_format_and_claim_is_listed() -> None:
-    assert named("Without tokens: models and the search") == set(search.MODELS)
-    histories = (DOCS / "reference/histories.md").read_text(encoding="utf-8")
-    assert all(f"`{name}`" in histories for name in set(Format) - {Format.AUTO, Format.JSONL})
+    assert named("Models", DOCS / "guides/check.md") == set(search.MODELS)
+    options = (DOCS / "reference/commands.md").read_text(encoding="utf-8")
+    assert all(name in options for name in set(Format) - {Format.AUTO, Format.JSONL})
     assert set(CLAIMS) <= named("What is exact, and what is only sound")
 
 

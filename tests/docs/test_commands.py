@@ -22,14 +22,14 @@ from typer.exceptions import TyperException
 from cluster.node import cli as lockd
 from fencepost.commands import app
 from tests.compatibility.interface import command_line
-from tests.docs.markdown import DOCS, ROOT, all_blocks, blocks
+from tests.docs.markdown import DOCS, ROOT, Block, all_blocks, is_generated
 from tests.fencepost.typed import fencepost
 
 MANUAL = sorted(DOCS.rglob("*.md"))
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *MANUAL]
 COMMANDS = [block for page in PAGES for block in all_blocks(page) if block.info.split()[:1] == ["sh"]]
 #: These also run in `make test`; the others take minutes.
-QUICK = {"checker.md", "histories.md", "logs.md", "watch.md"}
+QUICK = {"check.md", "logs.md", "watch.md"}
 
 OTHER_PROGRAMS = {"cp", "dask", "echo", "env", "export", "git", "pip", "pipx", "ssh", "ssh-copy-id", "ssh-keygen", "uv"}
 #: Options that name a file which a later command may read.
@@ -106,12 +106,28 @@ def test_commands_stand_in_blocks_of_their_own() -> None:
             assert not re.match(r" {4}(\$ |\.venv/|fencepost |lockd |make |python -m )", line), f"{page.name}: {line}"
 
 
-def runnable(page: Path) -> Iterator[str]:
-    """Yield the page's commands, with shorter searches."""
-    for block in blocks(page, "sh"):
-        for line in filter(None, block.text.splitlines()):
-            if not line.startswith("make "):
-                yield line if line.startswith("fencepost test ") else re.sub(r"--for \w+", "--for 20s", line)
+def commands_in(block: Block) -> Iterator[str]:
+    """Yield the block's runnable commands, with shorter searches."""
+    for line in block.text.splitlines() if block.info == "sh" else ():
+        if line and not line.startswith("make "):
+            yield line if line.startswith("fencepost test ") else re.sub(r"--for \w+", "--for 20s", line)
+
+
+def runnable(page: Path) -> list[str]:
+    return [line for block in all_blocks(page) for line in commands_in(block)]
+
+
+def save(block: Block) -> None:
+    """Write a `python FILE` block. A later block replaces the end of the file, from the line that it starts with."""
+    file = Path(block.info.split()[1])
+    kept = file.read_text()[: file.read_text().index(block.text.partition("\n")[0])] if file.exists() else ""
+    file.write_text(kept + block.text)
+
+
+def exit_codes(line: str) -> set[int]:
+    if stated := re.search(r"# exits with (\d+)", line):
+        return {int(stated[1])}
+    return {0, 1} if re.match(r"(env \S+ )?\S*fencepost (?!audit|try)", line) else {0}
 
 
 def marks(page: Path) -> list[pytest.MarkDecorator]:
@@ -129,17 +145,20 @@ def marks(page: Path) -> list[pytest.MarkDecorator]:
 def test_every_command_runs(page: Path) -> None:
     """Many examples show a violation, but none may end without a verdict or with too little coverage."""
     prepare(page)
-    for line in runnable(page):
-        done = subprocess.run(line, shell=True, capture_output=True, text=True, check=False)
-        print(f"$ {line}\n{done.stdout}{done.stderr}[{done.returncode}]")
-        assert done.returncode in ({0, 1} if re.match(r"(env \S+ )?\S*fencepost (?!audit)", line) else {0}), line
-        assert "Traceback" not in done.stderr, line
+    for block in all_blocks(page):
+        if re.fullmatch(r"python \w+\.py", block.info):
+            save(block)
+        for line in commands_in(block):
+            done = subprocess.run(line, shell=True, capture_output=True, text=True, check=False)
+            print(f"$ {line}\n{done.stdout}{done.stderr}[{done.returncode}]")
+            assert done.returncode in exit_codes(line), line
+            assert "Traceback" not in done.stderr, line
 
 
 def test_text_wraps_at_120_columns() -> None:
     """Tables and blocks may be wider."""
     for page in PAGES:
-        if page.name != "findings.md":  # generated
+        if not is_generated(page):
             text = re.sub(r"(?ms)^```.*?^```$", "", page.read_text(encoding="utf-8"))
             assert not re.findall(r"^(?!\|| {4}).{121,}$", text, re.MULTILINE), page.name
 
@@ -159,7 +178,7 @@ def test_links_outside_the_manual_lead_somewhere() -> None:
 
 def test_the_manual_assumes_no_clone() -> None:
     for page in MANUAL:
-        if page.parent != DOCS and page.name != "architecture.md":
+        if page.parent != DOCS and page.name != "architecture.md" and not is_generated(page):
             assert not re.findall(r"\.venv/|docs/examples|workloads/|fencepost\[", page.read_text("utf-8")), page.name
 
 
@@ -174,6 +193,30 @@ def test_the_docs_command_lists_and_shows_every_page() -> None:
     assert sorted(listed) == sorted({page.stem for page in MANUAL}), "names must be unique over all sections"
     for name in ("faults", "docs/faults.md", "../reference/faults.md#targets"):
         assert fencepost("docs", name).stdout.startswith("# Faults\n")
+
+
+def test_the_docs_command_shows_one_section() -> None:
+    shown = fencepost("docs", "faults#link-faults").stdout
+    assert re.findall("(?m)^##? .*", shown) == ["## Link faults"]
+    assert "### partition" in shown
+
+
+def test_released_and_printed_page_names_exist() -> None:
+    released = """architecture audits checker ci clusters faults figures findings glossary histories index install
+        libraries lockd logs mistakes places programs pytest python reproduce scenarios servers simulation ssh suites
+        systems test triggers tutorial-library tutorial-service violations watch"""
+    names = set(released.split())
+    for package in ("checker", "cluster", "fencepost", "nemesis", "workloads"):
+        for file in (*(ROOT / package).rglob("*.py"), *(ROOT / package).rglob("*.txt")):
+            names.update(re.findall(r"fencepost docs '?([a-z][a-z-]+)", file.read_text(encoding="utf-8")))
+    assert names <= {page.stem for page in MANUAL}
+
+
+def test_the_manual_stays_short() -> None:
+    words = {page: len(page.read_text(encoding="utf-8").split()) for page in MANUAL if not is_generated(page)}
+    for_contributors = {DOCS / "figures.md", *DOCS.glob("internals/*")}
+    assert sum(count for page, count in words.items() if page not in for_contributors) <= 24_000
+    assert sum(words.values()) <= 32_000
 
 
 def test_copying_the_examples_keeps_the_readers_changes() -> None:

@@ -4,34 +4,31 @@ nothing else."""
 from __future__ import annotations
 
 import importlib
-from itertools import product
+from dataclasses import fields
 from pathlib import Path
 
 import pytest
 
 import checker
-from checker import CLAIMS, search
-from checker.claims.coverage import FAULT_KINDS, MINIMUM_KEYS
-from cluster import places, quantities, systems
-from cluster.places.base import Capability, usable
+from checker import search
+from cluster import places, systems
+from cluster.places.base import Capability
 from cluster.systems.base import Feature
-from cluster.systems.lockd import Lockd
 from fencepost import scenario
 from fencepost.runs.results.outcome import Status
-from fencepost.scenario import fault_plan, suite_file
-from fencepost.scenario.nemesis import FAULT_FIELDS, MOMENT_FIELDS
+from fencepost.scenario import suite_file
+from fencepost.scenario.nemesis import FAULT_FIELDS
 from fencepost.scenario.reader import FIELDS
 from fencepost.scenario.workload import RESOURCE_FIELDS, WORKLOAD_FIELDS
 from fencepost.search.kill_matrix import TARGETED_SCENARIOS
-from nemesis.kinds import KINDS, Form, TargetType, Value
-from nemesis.spec import CLIENT_TARGETS, SHAPES, TARGETS
+from nemesis.spec import CLIENT_TARGETS, ROLES, TARGETS
 from tests.docs.markdown import DOCS, ROOT, Block, blocks, first_column, names_in, table
 from workloads import kinds
 
 GUIDE, FAULTS, PLACES, SUITES, SERVERS, PYTHON = (
-    DOCS / "reference" / f"{name}.md" for name in ("scenarios", "faults", "places", "suites", "servers", "python")
+    DOCS / "reference" / f"{name}.md" for name in ("scenarios", "nemesis", "places", "suites", "servers", "python")
 )
-SCENARIOS = [block for file in (GUIDE, FAULTS, PLACES, SERVERS) for block in blocks(file, "yaml")]
+SCENARIOS = [block for file in (GUIDE, FAULTS) for block in blocks(file, "yaml")]
 WRONG = list(zip(blocks(GUIDE, "yaml wrong"), blocks(GUIDE, "text"), strict=True))
 
 
@@ -45,7 +42,7 @@ def test_every_scenario_can_be_loaded(block: Block, tmp_path: Path) -> None:
 
 
 def test_there_are_scenarios_in_each() -> None:
-    assert {block.file for block in SCENARIOS} == {GUIDE, FAULTS, PLACES, SERVERS}
+    assert {block.file for block in SCENARIOS} == {GUIDE, FAULTS}
 
 
 @pytest.mark.parametrize("pair", WRONG, ids=lambda pair: str(pair[0]))
@@ -76,15 +73,9 @@ def test_the_suite_can_be_loaded(tmp_path: Path) -> None:
         (GUIDE, "Fields", FIELDS),
         (GUIDE, "Workload", WORKLOAD_FIELDS + RESOURCE_FIELDS),
         (GUIDE, "Workload kinds", kinds.names()),
-        (FAULTS, "Faults", FAULT_FIELDS),
-        (FAULTS, "Node faults", [name for name, kind in KINDS.items() if kind.aims is TargetType.NODES]),
-        (FAULTS, "Link faults", [name for name, kind in KINDS.items() if kind.aims is TargetType.LINKS]),
-        (FAULTS, "Client faults", [name for name, kind in KINDS.items() if kind.aims is TargetType.CLIENTS]),
-        (FAULTS, "Targets", [*TARGETS, *CLIENT_TARGETS]),
-        (FAULTS, "Shapes", SHAPES),
-        (FAULTS, "Triggers", MOMENT_FIELDS),
-        (GUIDE, "Checks", CLAIMS),
-        (GUIDE, "Coverage", MINIMUM_KEYS),
+        (FAULTS, "Scheduling faults", FAULT_FIELDS),
+        (FAULTS, "Targets", {*TARGETS, *CLIENT_TARGETS, *ROLES}),
+        (DOCS / "reference/libraries.md", "Promises", [one.name for one in fields(checker.Promises) if one.compare]),
         (ROOT / "bench/kill-matrix.md", "The kill matrix", [*TARGETED_SCENARIOS]),
         (PYTHON, "`checker`", checker.__all__),
         (PYTHON, "`checker.search`", search.__all__),
@@ -98,30 +89,6 @@ def test_a_table_names_all_that_there_is_and_nothing_else(page: Path, heading: s
     assert sorted(first_column(page, heading)) == sorted(names)
 
 
-def test_every_option_of_every_fault_is_there_with_its_default() -> None:
-    rows = {
-        option: row[3].strip("`")
-        for row in table(FAULTS, "Options")
-        for option in product(names_in(row[0]), names_in(row[1]))
-    }
-    known = {(kind, name): parameter for kind in KINDS for name, parameter in KINDS[kind].parameters.items()}
-    assert sorted(rows) == sorted(known)
-    for option, parameter in known.items():
-        if parameter.required:
-            assert rows[option] == "required"
-        elif parameter.default is not None:
-            assert rows[option] == _written(parameter.form, parameter.default)
-
-
-def _written(form: Form, value: Value) -> str:
-    match value:
-        case (int(low), int(high)):
-            return quantities.format_range_ms((low, high))
-        case float() if form is Form.SHARE:
-            return f"{value:.0%}"
-    return str(value)
-
-
 def test_every_assumption_is_there(tmp_path: Path) -> None:
     path = tmp_path / "example.yaml"
     path.write_text("assumptions: {no: 1}")
@@ -130,25 +97,11 @@ def test_every_assumption_is_there(tmp_path: Path) -> None:
     assert f"expected one of {', '.join(first_column(GUIDE, 'Assumptions'))}\n" in f"{refusal.value}\n"
 
 
-@pytest.mark.parametrize("place", places.names())
-def test_what_a_place_cannot_do_is_there(place: str) -> None:
-    able = usable(places.load(place).capabilities, Lockd()) | fault_plan.harness_capabilities(place, library=True)
-    unable = sorted(name for name, kind in KINDS.items() if kind.needs is not None and kind.needs not in able)
-    told = {row[0].strip("`"): row[2] for row in table(PLACES, "Places")}
-    assert sorted(name for name in KINDS if f"`{name}`" in told[place]) == unable
-
-
 def test_who_can_turn_the_wall_clock_is_there() -> None:
     (told,) = [line for line in PLACES.read_text("utf-8").splitlines() if line.startswith("The clock `wall` can be")]
     for place in places.names():
         if Capability.TURN_WALL_CLOCKS in places.load(place).capabilities:
             assert f"`{place}`" in told
-
-
-def test_what_a_fault_counts_for_is_there() -> None:
-    told = {row[0].strip("`"): row[1] for row in table(GUIDE, "Coverage")}
-    for demand, faults in FAULT_KINDS.items():
-        assert sorted(faults) == sorted(name for name in KINDS if f"`{name}`" in told[demand])
 
 
 def test_every_feature_of_a_system_is_there() -> None:

@@ -31,11 +31,6 @@ def test_the_guide_shows_code_that_is_there(block: Block) -> None:
     assert any(block.text in source for source in sources)
 
 
-def test_the_guide_shows_the_whole_scenario() -> None:
-    (block,) = blocks(GUIDE, "yaml")
-    assert block.text == (EXAMPLES / "tinylock.yaml").read_text()
-
-
 def test_the_scenario_finds_the_bug(tmp_path: Path) -> None:
     scenario = shutil.copytree(EXAMPLES, tmp_path / "examples") / "tinylock.yaml"
     done = long_enough(scenario, lambda: run(scenario, "--json", cwd=tmp_path))
@@ -49,7 +44,7 @@ def test_the_scenario_finds_the_bug(tmp_path: Path) -> None:
 
 
 def test_without_the_kill_nothing_is_wrong(tmp_path: Path) -> None:
-    """As the guide says: so it is the bug that is found, and not the module that is wrong."""
+    """So it is the bug that is found, and not the module that is wrong."""
     text = (EXAMPLES / "tinylock.yaml").read_text()
     dropped = ("nemesis:", "  - {fault: kill", "expect:")
     calm = "".join(line for line in text.splitlines(True) if not line.startswith(dropped))

@@ -46,4 +46,4 @@ def test_tables_are_complete() -> None:
     assert first_column(LOGS, "The field map") == list(field_map.FIELDS)
     assert first_column(LOGS, "Events") == list(EVENTS)
     assert first_column(LOGS, "Shipped field maps") == list(field_map.SHIPPED)
-    assert sorted(first_column(PAGE, "What is judged")) == sorted(CLAIMS)
+    assert sorted(first_column(PAGE, "What is checked")) == sorted(CLAIMS)

@@ -15,7 +15,7 @@ from fencepost.search.simulated_run import simulate
 from tests.docs.markdown import DOCS, ROOT, table
 
 SCENARIOS = ROOT / "workloads" / "scenarios"
-GUIDE = DOCS / "reference/suites.md"
+GUIDE = DOCS / "internals/simulation.md"
 
 #: A seed with which the mutant is found, beside the claim that finds it.
 FOUND = [

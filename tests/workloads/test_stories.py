@@ -64,5 +64,5 @@ def test_true_real_nodes_stand_it(path: Path, tmp_path: Path) -> None:
 
 
 def test_the_guide_names_each_story() -> None:
-    rows = {row[0].strip("`"): row[1].strip("`") for row in table(DOCS / "reference/simulation.md", "On real nodes")}
+    rows = {row[0].strip("`"): row[1].strip("`") for row in table(DOCS / "internals/simulation.md", "On real nodes")}
     assert rows == {path.stem: load(path).mutant for path in STORIES}

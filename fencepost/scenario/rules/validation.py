@@ -189,7 +189,7 @@ def _credentials(scenario: Scenario) -> Iterator[RuleViolation]:
     field = "tls" if scenario.tls else "auth" if scenario.auth != credentials.Auth() else "servers"
     if found is not None and adapters.ignores_credentials(found) and (access.password or access.tls or field == "auth"):
         ignored = f"{'TLS' if access.tls else 'a login'} for {scenario.library}, whose adapter does not support that"
-        remedy = f"an unprotected server, or your own copy of {found.file} that uses it (`fencepost docs clusters`)"
+        remedy = f"an unprotected server, or your own copy of {found.file} that uses it (`fencepost docs compose`)"
         yield RuleViolation(field, ignored, remedy, ("library",))
     elif scenario.system == "kubernetes" and access.password and not access.tls:
         yield RuleViolation(field, "a token without `tls`", "`tls` too: tokens are sent only to a verified server")

@@ -1,5 +1,5 @@
 """The contract of every shipped server, at `local` and `docker`: each fault takes effect and heals, and a client is
-granted locks before and after. The support table in docs/reference/places.md is `support_table()`.
+granted locks before and after. The support table in docs/internals/mechanisms.md is `support_table()`.
 
 Faults hit all nodes, so their effect shows in the client as well as in the injector's own evidence.
 """
@@ -196,4 +196,4 @@ def test_every_shipped_server_is_covered():
 
 
 def test_the_manual_has_the_support_table():
-    assert support_table() in (Path(__file__).parents[3] / "docs" / "reference/places.md").read_text("utf-8")
+    assert support_table() in (Path(__file__).parents[3] / "docs" / "internals/mechanisms.md").read_text("utf-8")

@@ -2,4 +2,4 @@
 
 from tests.docs.markdown import DOCS, blocks
 
-EXAMPLE = blocks(DOCS / "guides/test.md", "yaml")[0].text
+EXAMPLE = blocks(DOCS / "reference/nemesis.md", "yaml")[1].text

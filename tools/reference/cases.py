@@ -1,0 +1,143 @@
+"""Lists the cases of `fencepost test`, by building them for sample locks of every kind.
+
+A case's row is its name and its title. A section's text is the docstring of the module that builds its cases, unless
+that is only a summary line.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
+from types import ModuleType
+from typing import Any
+
+from cluster.container_spec import Deployment, Role, Tier
+from fencepost.locktest.cases import (
+    baseline_cases,
+    client_fault_cases,
+    combined_cases,
+    contention_cases,
+    file_race_cases,
+    lease_cases,
+    request_cases,
+    server_cases,
+    usage_cases,
+    wait_cases,
+)
+from fencepost.locktest.clusters import (
+    deposed_leaders,
+    disk_faults,
+    failing_links,
+    faults,
+    keep_alives,
+    lock_states,
+    operator_commands,
+    other_services,
+    restarts,
+    upgrades,
+)
+from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
+from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.scenario.reader import for_test
+from tools.reference.markdown import code, table
+
+TOPICS = {
+    "Contention": contention_cases,
+    "File races": file_race_cases,
+    "Waiting": wait_cases,
+    "Leases": lease_cases,
+    "Client faults": client_fault_cases,
+    "Usage": usage_cases,
+    "Server faults": server_cases,
+}
+CLUSTER_TOPICS = {
+    "Node faults": faults,
+    "Restarts": restarts,
+    "Failing links": failing_links,
+    "Deposed leaders": deposed_leaders,
+    "Keep-alives": keep_alives,
+    "Power cuts and stalled disks": disk_faults,
+    "Other services": other_services,
+    "Operators' commands": operator_commands,
+    "Upgrades": upgrades,
+}
+HEADER = ("name", "what happens")
+THOROUGH = " (with `--thorough`)"
+
+
+def blocks() -> Iterator[str]:
+    locks = list(_sample_locks())
+    yield "# Cases"
+    yield (
+        "[`fencepost test`](../guides/test.md) runs those of these cases that apply to your lock, and `-k` selects "
+        "them by any part of their name. Times are for the default lease. "
+        "[What a test does](../explanation/method.md) gives the overview."
+    )
+    yield from _section("## Calls", baseline_cases, _rows(baseline_cases.situations_of, locks))
+    at_requests = [
+        (one.name, one.title.format("the request") + THOROUGH * (one in request_cases.THOROUGH_FAULTS))
+        for one in (*request_cases.FAULTS, *request_cases.THOROUGH_FAULTS)
+    ]
+    yield from _section("## Faults at each request", request_cases, at_requests, "CALL.REQUEST.{}")
+    meanwhile = [(name, title or "nothing else") for name, title in combined_cases.MEANWHILE.items()]
+    yield from _section("## Combinations", combined_cases, meanwhile, "combined.CALL.FAULT.{}")
+    for title, module in TOPICS.items():
+        yield from _section(f"## {title}", module, _rows(module.cases, locks))
+    yield from _cluster_cases(locks[0])
+
+
+def _sample_locks() -> Iterator[LockUnderTest]:
+    """Yield locks that together get every case, the most ordinary one first."""
+    safe_for = ("handover", "threads")
+    for name in ("redis-py", "tooz-files", "kubernetes"):
+        yield (lock := subject_of(for_test(name, LockTestSpec())))
+        if lock.adapter.form == "election":
+            continue
+        able = replace(lock.adapter, may_have_more=True, form="context", asynchronous=None, safe_for=safe_for)
+        for promises in ({"lease": "ends", "shared": True}, {"lease": "ends", "permits": 2}, {"lease": "renewed"}):
+            yield replace(lock, adapter=able, promises=replace(lock.promises, **promises))
+    lock = subject_of(for_test("pottery", LockTestSpec()))
+    yield replace(lock, base=replace(lock.base, system="redis-independent", nodes=3))
+
+
+def _rows(build: Callable[[LockUnderTest], Iterable[Any]], locks: Sequence[LockUnderTest]) -> Iterable[tuple[str, str]]:
+    """Return the name and the title of all that `build` yields for any of the locks."""
+    titles: dict[str, str] = {}
+    for thorough in (False, True):
+        for lock in locks:
+            for case in build(replace(lock, spec=replace(lock.spec, thorough=thorough))):
+                titles.setdefault(case.name, case.title + THOROUGH * thorough)
+    return titles.items()
+
+
+def _cluster_cases(lock: LockUnderTest) -> Iterator[str]:
+    yield "## Cluster cases"
+    yield (
+        "A name ends with the node or role that the fault hits, if it has one. Of the node faults, a library on a "
+        f"shipped server gets only {code(*(one.name for one in faults.SHORT))} unless you pass `--thorough`."
+    )
+    yield from _section("### Lock states", lock_states, ((one.name, one.title) for one in lock_states.STATES))
+    project = replace(lock.base, deployment=Deployment(commands=(("NAME", ()),), tiers=(Tier(Role.OTHER, ("NAME",)),)))
+    built = {
+        faults: [*faults.FAULTS, *(replace(one, title=one.title + THOROUGH) for one in faults.pairs())],
+        failing_links: failing_links.FAULTS,
+        keep_alives: keep_alives.faults(lock),
+        disk_faults: [disk_faults.in_command("NAME")],
+        other_services: other_services.faults(project, thorough=False),
+        operator_commands: operator_commands.faults(project),
+    }
+    listed: set[str] = set()
+    for title, module in CLUSTER_TOPICS.items():
+        named = (one for one in vars(module).values() if isinstance(one, faults.ClusterFault))
+        own = (one for one in (*named, *built.get(module, ())) if one.name not in listed)
+        titles = {one.name: one.title.format("a node") for one in own}
+        listed.update(titles)
+        yield from _section(f"### {title}", module, titles.items(), "cluster.{}")
+
+
+def _section(heading: str, module: ModuleType, rows: Iterable[tuple[str, str]], form: str = "{}") -> Iterator[str]:
+    yield heading
+    text = inspect.getdoc(module) or ""
+    yield text if "\n" in text else ""
+    yield table(HEADER, ((code(form.format(name)), title) for name, title in rows))

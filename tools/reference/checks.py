@@ -1,0 +1,27 @@
+"""Lists the checker's claims, and the counters for which a scenario can set a minimum."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from checker import CATALOG, NEVER_INVALID
+from checker.claims.coverage import FAULT_KINDS, MINIMUM_KEYS
+from tools.reference.markdown import code, table
+
+
+def blocks() -> Iterator[str]:
+    yield "# Checks"
+    yield "These names appear in a scenario's [`checks`](scenarios.md#checks), in `--claims` and in JSON."
+    yield table(
+        ("check", "kind", "what a pass means"),
+        (
+            (code(name), "never fails" if name in NEVER_INVALID else one.severity, one.description)
+            for name, one in CATALOG.items()
+        ),
+    )
+    yield "## Coverage counters"
+    yield "A scenario's [`coverage`](scenarios.md#coverage) can set a minimum for each."
+    yield table(
+        ("name", "counts", "faults"),
+        ((code(name), about, code(*sorted(FAULT_KINDS.get(name, ())))) for name, about in MINIMUM_KEYS.items()),
+    )

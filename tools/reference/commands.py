@@ -1,0 +1,55 @@
+"""Lists every command with the texts of its `--help`."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Iterator
+from typing import Any
+
+from fencepost.commands import command_groups
+from fencepost.commands.app import EXIT_CODES
+from tools.reference.markdown import code, table
+
+
+def blocks() -> Iterator[str]:
+    yield "# Commands"
+    yield (
+        "`fencepost COMMAND --help` prints the same. See also the [exit codes](../start/install.md#exit-codes) and "
+        "[option defaults](../start/install.md#option-defaults)."
+    )
+    for title, rows in command_groups.SECTIONS.items():
+        yield f"## {title}"
+        for name, *_ in rows:
+            yield from _command(name, command_groups.load(name))
+
+
+def _command(name: str, command: Any) -> Iterator[str]:
+    parameters = [one for one in command.params if not one.hidden]
+    arguments = [_spelling(one) for one in parameters if one.param_type_name == "argument"]
+    children = getattr(command, "commands", {})
+    yield f"### {name}"
+    yield code(" ".join(["fencepost", name, *arguments, *["COMMAND"] * bool(children)]))
+    for paragraph in inspect.cleandoc(command.help or "").split("\n\n"):
+        # Click keeps the layout of a paragraph that starts with a backspace.
+        yield f"```text{paragraph[1:]}\n```" if paragraph.startswith("\b") else paragraph
+    yield (command.epilog or "").replace(EXIT_CODES, "")
+    yield table(("argument or option", "meaning"), ((code(_spelling(one)), _meaning(one)) for one in parameters))
+    for child in children:
+        if not children[child].hidden:
+            yield from _command(f"{name} {child}", children[child])
+
+
+def _spelling(parameter: Any) -> str:
+    # Markdown dialects disagree on how to escape a bar in code in a table.
+    value: str = (parameter.metavar or parameter.name.upper()).replace("|", "/")
+    if parameter.param_type_name == "argument":
+        return value if parameter.required or value.startswith("[") else f"[{value}]"
+    names = ", ".join([*parameter.opts, *parameter.secondary_opts])
+    return names if parameter.is_flag or parameter.count else f"{names} {value}"
+
+
+def _meaning(parameter: Any) -> str:
+    parts = [parameter.help or ""]
+    if parameter.show_default and not isinstance(parameter.default, bool | None) and parameter.default != "":
+        parts.append(f"Default: `{parameter.default}`.")
+    return " ".join(parts)
