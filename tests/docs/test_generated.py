@@ -21,8 +21,8 @@ def test_every_fault_and_option_is_described() -> None:
 
 
 def test_the_sample_locks_get_every_case_that_the_source_names() -> None:
-    # The neighbour cases test whether cases disturb one another, rather than the lock.
-    files = [file for file in (ROOT / "fencepost/locktest").rglob("*.py") if file.stem != "neighbour_cases"]
+    unlisted = {"neighbour_cases", "sequences"}  # these check the test itself, or belong to `fuzz`
+    files = [file for file in (ROOT / "fencepost/locktest").rglob("*.py") if file.stem not in unlisted]
     source = "".join(file.read_text(encoding="utf-8") for file in files)
     named = re.findall(r'(?:\.case|ClusterFault)\(\s*f?"([a-z][\w-]+)', source)
     page = (DIRECTORY / "cases.md").read_text(encoding="utf-8")

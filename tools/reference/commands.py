@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from fencepost.commands import command_groups
-from fencepost.commands.app import EXIT_CODES
+from fencepost.commands.app import EPILOG
 from tools.reference.markdown import code, table
 
 
@@ -32,7 +32,7 @@ def _command(name: str, command: Any) -> Iterator[str]:
     for paragraph in inspect.cleandoc(command.help or "").split("\n\n"):
         # Click keeps the layout of a paragraph that starts with a backspace.
         yield f"```text{paragraph[1:]}\n```" if paragraph.startswith("\b") else paragraph
-    yield (command.epilog or "").replace(EXIT_CODES, "")
+    yield (command.epilog or "").replace(EPILOG, "")
     yield table(("argument or option", "meaning"), ((code(_spelling(one)), _meaning(one)) for one in parameters))
     for child in children:
         if not children[child].hidden:
