@@ -105,7 +105,10 @@ def plain(text: str) -> str:
     """
     text = re.sub(r"\b(EVAL|EVALSHA) [0-9a-f]{4}\b", r"\1", text)
     text = re.sub(r"(?<![\w/'-])c\d+-k1(?![\w'-]|\.\w)", "the lock", text)
-    text = text.replace("its grant was still in force", "it did")
+    text = re.sub(r"^[Kk]ey 'c\d+-k1': (.)", lambda found: found[1].upper(), text)
+    text = text.replace("its grant was still in force", "it did").replace(
+        "client held it, but", "client held the lock, but"
+    )
     return re.sub(
         r"no acquire succeeded from (\d+\.\d+) s to (\d+\.\d+) s",
         lambda found: f"no acquire succeeded for {float(found[2]) - float(found[1]):.1f} s",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import webbrowser
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Annotated
 
@@ -14,12 +14,14 @@ import typer
 
 import checker
 from checker.history import Event
+from fencepost import vocabulary
 from fencepost.atomic_files import document
-from fencepost.commands.app import JsonOption, make_console, print_json
+from fencepost.commands import bug_ids
+from fencepost.commands.app import JsonOption, StoreOption, make_console, print_json
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.histories import check as checking
 from fencepost.histories import external_formats
-from fencepost.locktest.results import result
+from fencepost.locktest.results import html_report, result
 from fencepost.report import explanation as story
 from fencepost.report import explanation_text, timeline_drawing
 from fencepost.run_folder import RunFolder
@@ -35,18 +37,29 @@ RunArgument = Annotated[Path, typer.Argument(metavar="RUN", help="A run director
 
 @app.command()
 def explain(
-    run: RunArgument = Path("store/latest"),
-    claim: Annotated[str | None, typer.Option(metavar="NAME", help="Explain a violation of this claim.")] = None,
-    number: Annotated[int, typer.Option("--finding", min=1, metavar="N", help="Explain the N-th violation.")] = 1,
+    run: Annotated[Path, typer.Argument(metavar="ID|RUN", help="A bug ID or a run directory.")] = Path("store/latest"),
+    claim: Annotated[str | None, typer.Option(metavar="NAME", help="Explain a failure of this check.")] = None,
+    number: Annotated[int, typer.Option("--finding", min=1, metavar="N", help="Explain the N-th failure.")] = 1,
+    store: StoreOption = Path("store"),
     as_json: JsonOption = False,
 ) -> None:
-    """Explain a violation step by step.
+    """Show a failure step by step.
 
-    Prints a headline, a timeline, the sequence of events and their meaning. RUN may also be a history file. Exits with
+    Prints a diagram, the sequence of events and their meaning. RUN may also be a history file. Exits with
     1 if there is a violation, otherwise with 0.
     """
-    if (test := result.read(run)) is not None:
-        run, claim, number = *_failure(test, run, claim, number, as_json), 1
+    failure = None
+    if run == Path("store/latest"):
+        run = store / "latest"
+    if bug_ids.is_id(run):
+        run, failure = bug_ids.find(str(run), store)
+    elif (test := result.read(run)) is not None:
+        failure = _failure(test, run, claim, number, as_json)
+    if failure is not None:
+        if failure.folder is None:
+            make_console(as_json).print(indented(f"{failure.title}: {failure.message}"), markup=False)
+            raise Finished(Exit.VIOLATED)
+        run, claim, number = run / failure.folder, failure.claim, 1
     results, events = _results(run)
     if claim is not None and claim not in (checked := results.claims):
         raise UserError(f"--claim: found {claim!r}; expected a claim that was checked: {', '.join(checked) or 'none'}")
@@ -61,17 +74,22 @@ def explain(
     stored = StoredRun(RunFolder.context_of(run))
     explanation = story.explain_finding(*found, events, stored.drawing_options, stored.wire)
     explanation = story.with_logs(explanation, stored.folder)
+    if failure is not None:
+        explanation = replace(explanation, requests=html_report.diagram(stored.folder, failure.claim))
     if as_json:
         print_json(asdict(explanation))
         raise Finished(Exit.VIOLATED)
     console = make_console(False)
-    console.print(indented(explanation.headline), style="bold red", highlight=False, markup=False)
+    console.print(indented(vocabulary.plain(explanation.headline)), style="bold red", highlight=False, markup=False)
     console.print()
-    for line in timeline_drawing.lines(explanation, min(console.width, 120)):
-        console.print(line, no_wrap=True, crop=True)
+    if explanation.requests is not None:
+        console.print("\n".join([*explanation.requests.lines(), ""]), highlight=False, markup=False, soft_wrap=True)
+    else:
+        for line in timeline_drawing.lines(explanation, min(console.width, 120)):
+            console.print(line, no_wrap=True, crop=True)
     for step_text in explanation_text.steps(explanation):
         console.print(step_text, highlight=False, markup=False)
-    for step_text in (*explanation_text.logs(explanation), *explanation_text.requests(explanation)):
+    for step_text in explanation_text.logs(explanation):
         console.print(step_text, highlight=False, markup=False, soft_wrap=True)
     console.print()
     for paragraph in explanation.meaning:
@@ -81,10 +99,10 @@ def explain(
 
 def _failure(
     test: result.LockTestResult, folder: Path, claim: str | None, number: int, as_json: bool
-) -> tuple[Path, str]:
-    """Return the run directory and claim of the `number`-th failure of a `fencepost test`, counting from 1.
+) -> result.Failure:
+    """Return the `number`-th failure of a `fencepost test`, counting from 1.
 
-    With `claim`, only that claim's failures count. Raises Finished if there is no run to explain, and UserError if
+    With `claim`, only that claim's failures count. Raises Finished if there is none, and UserError if
     `number` is too large.
     """
     failures = test.failures if claim is None else [failure for failure in test.parts if failure.claim == claim]
@@ -95,11 +113,7 @@ def _failure(
         raise Finished(Exit.VALID)
     if number > len(failures):
         raise UserError(f"--finding: found {number}; expected at most {len(failures)}, the number of failures")
-    failure = failures[number - 1]
-    if failure.folder is None:
-        make_console(as_json).print(indented(f"{failure.title}: {failure.message}"), markup=False)
-        raise Finished(Exit.VIOLATED)
-    return folder / failure.folder, failure.claim
+    return failures[number - 1]
 
 
 def _results(path: Path) -> tuple[checker.Results, Sequence[Event]]:

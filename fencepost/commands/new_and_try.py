@@ -15,9 +15,11 @@ from checker.claims.catalog import OF_SEVERAL
 from cluster.pip_requirements import INSTALLED
 from cluster.registry import UnknownNameError, extend_import_path
 from cluster.venvs import InstallError
+from fencepost import vocabulary
 from fencepost.ci import workflow
 from fencepost.commands.adapter_options import adapter_scenario
 from fencepost.commands.app import ComposeOption, StoreOption, make_console
+from fencepost.console.progress import Status, shown
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.libraries import starter_files, try_session
 from fencepost.libraries.adapter_checks import AdapterChecks, CheckStatus
@@ -87,7 +89,7 @@ def try_adapter(
     ] = False,
     store: StoreOption = Path("store"),
 ) -> None:
-    """Try an adapter on a healthy server, and describe how the lock behaves.
+    """Check your lock without faults, and describe how it behaves.
 
     Exits with 1 if the lock or its adapter misbehaves, and with 2 if a check has no verdict.
     """
@@ -105,21 +107,29 @@ def try_adapter(
     folder = layout.create(store, f"try-{found.class_name}", link=False).path
     colours = {CheckStatus.FINE: "green", CheckStatus.WRONG: "bold red"}
     marks: set[CheckStatus] = set()
+    status = Status("preparing the code under test")
 
     def say(line: str) -> None:
+        status.doing = line.partition("\n")[0]
         console.print(Text(indented(line), style="dim"), soft_wrap=True)
 
     async def tried() -> AdapterChecks:
         async with try_session.open_session(scenario, RunFolder(folder), say) as clients:
             trial = AdapterChecks(clients, promises)
+            status.doing = "waiting for the next check"
             async for answer in trial.run():
                 marks.add(answer.mark)
-                mark = Text(f"{answer.mark:<5} ", style=colours.get(answer.mark, "yellow"))
-                console.print(mark + Text(indented(f"{answer.tried}: {answer.found}"), style=""), soft_wrap=True)
+                mark = Text(f"{vocabulary.state(answer.mark):<6} ", style=colours.get(answer.mark, "yellow"))
+                console.print(Text.assemble(mark, indented(f"{answer.tried}: {answer.found}")), soft_wrap=True)
+            status.doing = "stopping the servers"
             return trial
 
     try:
-        asyncio.run(tried())
+        with shown(status, console):
+            asyncio.run(tried())
+    except KeyboardInterrupt:
+        say(f"interrupted, so the other checks did not run; the logs are in {folder}")
+        raise Finished(Exit.VIOLATED if CheckStatus.WRONG in marks else Exit.UNKNOWN) from None
     except (UnknownNameError, InstallError) as problem:
         raise UserError(str(problem)) from problem
     console.print()
@@ -127,12 +137,10 @@ def try_adapter(
         if claim in OF_SEVERAL and not promises.several:
             continue  # these claims apply only to locks with several holders
         if (reason := adapters.why_inapplicable(claim, found, promises)) is None:
-            console.print(f"can be judged      {claim}", soft_wrap=True)
+            console.print(f"can check     {vocabulary.check(claim)} ({claim})", soft_wrap=True)
         else:
-            console.print(f"cannot be judged   {claim}: {reason}", soft_wrap=True)
+            console.print(f"cannot check  {vocabulary.check(claim)} ({claim}): {reason}", soft_wrap=True)
     if CheckStatus.WRONG in marks:
-        console.print(
-            f"fix the checks marked wrong first; the clients' logs are in {folder / 'clients'}", soft_wrap=True
-        )
+        console.print(f"fix the failed checks first; the clients' logs are in {folder / 'clients'}", soft_wrap=True)
         raise Finished(Exit.VIOLATED)
     raise Finished(Exit.UNKNOWN if CheckStatus.UNKNOWN in marks else Exit.VALID)

@@ -10,6 +10,7 @@ from typing import Annotated
 import typer
 
 from fencepost import run_or_test
+from fencepost.commands import bug_ids
 from fencepost.commands.app import (
     EPILOG,
     AcceptOption,
@@ -108,7 +109,9 @@ def _print_failures(outcomes: list[Outcome]) -> None:
 
 @app.command(epilog=EPILOG)
 def repro(
-    scenario: Annotated[Path, typer.Argument(metavar="FILE", help="A run's repro.yaml, or any scenario file.")],
+    scenario: Annotated[
+        Path, typer.Argument(metavar="ID|FILE", help="A bug ID, a run's repro.yaml, or any scenario file.")
+    ],
     place: Annotated[
         str | None, typer.Option(metavar="NAME", help="Override where the nodes run, such as docker.")
     ] = None,
@@ -142,13 +145,18 @@ def repro(
     verbose: VerboseOption = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Reproduce a run or a bug report from its YAML file.
+    """Replay a failure, by its bug ID or from its YAML file.
 
     Exit codes are those of `run`. With several runs the worst counts, so one violation gives 1. `git bisect` treats 2
     and 3 as bad and aborts on 254 and 255, so `--bisect` turns them into 125 (skip). It stops the bisection
     rather than test an image of another commit.
     """
     console = make_console(as_json, quiet=quiet, verbose=verbose)
+    if bug_ids.is_id(scenario):
+        test, failure = bug_ids.find(str(scenario), folder)
+        if failure.folder is None:
+            raise UserError(f"{scenario} was found without faults: `fencepost try` on its adapter replays it")
+        scenario = test / failure.folder
     file = RunFolder(scenario).repro if RunFolder(scenario).repro.is_file() else scenario
     if build and not bisecting.build(build):
         if not bisect:

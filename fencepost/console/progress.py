@@ -21,11 +21,12 @@ from rich.text import Text
 from checker.history import NEMESIS, Event
 from checker.timeline import LoggedFault, TimelineBuilder
 from checker.verdict import name_fault
+from fencepost.terminal_escaping import escape_controls
+from fencepost.vocabulary import OUTCOMES
 
 #: The sliding window for operation rates.
 RATE_WINDOW_S = 2.0
-LINE_EVERY_S = 5.0
-OUTCOMES = ("ok", "fail", "info")
+LINE_EVERY_S, STATUS_EVERY_S = 5.0, 10.0
 _STYLES = {"ok": "green", "fail": "yellow", "info": "magenta"}
 
 
@@ -83,13 +84,15 @@ class Progress:
 
     def line(self) -> str:
         """Return the run's progress as one line of plain text."""
-        rates = ", ".join(f"{outcome} {self.counts[outcome]} ({self.rate(outcome):.0f}/s)" for outcome in OUTCOMES)
+        rates = ", ".join(
+            f"{OUTCOMES[outcome]} {self.counts[outcome]} ({self.rate(outcome):.0f}/s)" for outcome in OUTCOMES
+        )
         return " · ".join(
             [
                 self._elapsed_text(),
                 self.phase,
                 rates,
-                f"leader {self._leader_text()}",
+                *[f"leader {self._leader_text()}"] * bool(self._timeline.leaders),
                 f"faults: {self._fault_text()}",
             ]
         )
@@ -100,7 +103,7 @@ class Progress:
 
     def _leader_text(self) -> str:
         leaders = self._timeline.leaders
-        return f"{leaders[-1].node}{leaders[-1].in_term}" if leaders else "not known"
+        return f"{leaders[-1].node}{leaders[-1].in_term}" if leaders else ""
 
     def _fault_text(self) -> str:
         return "; ".join(name_fault(one.kind, one.targets, one.cuts) for one in self._active()) or "none"
@@ -120,12 +123,13 @@ class Progress:
         )
         rates = Text()
         for outcome in OUTCOMES:
-            rates.append(f"{outcome} ", style=_STYLES[outcome])
+            rates.append(f"{OUTCOMES[outcome]} ", style=_STYLES[outcome])
             rates.append(f"{self.counts[outcome]:,}", style="bold")
             rates.append(f"  {self.rate(outcome):,.0f}/s     ", style="dim")
         body = Table.grid(padding=(0, 2))
         body.add_row(Text("operations", style="dim"), rates)
-        body.add_row(Text("leader", style="dim"), Text(self._leader_text()))
+        if self._timeline.leaders:
+            body.add_row(Text("leader", style="dim"), Text(self._leader_text()))
         faults = Text(self._fault_text(), style="red" if self._active() else "dim", overflow="fold")
         body.add_row(Text("faults", style="dim"), faults)
         whole = Table.grid()
@@ -134,17 +138,36 @@ class Progress:
         return whole
 
 
+class Status:
+    """The elapsed time and what a command is `doing`, for phases that have nothing else to show."""
+
+    def __init__(self, doing: str = "", clock: Callable[[], float] = time.monotonic) -> None:
+        self.doing, self._clock, self._began = doing, clock, clock()
+
+    @property
+    def elapsed_s(self) -> float:
+        return self._clock() - self._began
+
+    def line(self) -> str:
+        minutes, seconds = divmod(int(self.elapsed_s), 60)
+        return escape_controls(f"{minutes}:{seconds:02} elapsed  {self.doing}".rstrip())
+
+    def __rich__(self) -> RenderableType:
+        return Text(self.line(), style="dim")
+
+
 @contextmanager
-def shown(progress: Progress, console: Console) -> Iterator[None]:
-    """Display the run's progress on `console` while the block runs."""
+def shown(progress: Progress | Status, console: Console) -> Iterator[None]:
+    """Display the progress on `console` while the block runs, even while that blocks its thread."""
+    refreshes, every_s = (5, LINE_EVERY_S) if isinstance(progress, Progress) else (2, STATUS_EVERY_S)
     if console.is_terminal:
-        with Live(progress, console=console, refresh_per_second=5, transient=True):
+        with Live(progress, console=console, refresh_per_second=refreshes, transient=True):
             yield
         return
     over = threading.Event()
 
     def lines() -> None:
-        while not over.wait(LINE_EVERY_S):
+        while not over.wait(every_s):
             console.print(progress.line(), markup=False, highlight=False, soft_wrap=True)
 
     thread = threading.Thread(target=lines, name="progress", daemon=True)

@@ -270,6 +270,7 @@ def _explain_calls(
         *_client_rows(scene, numbers),
     ]
     margin = max((end - start) // 12, 1_000_000)
+    drawn = diagram(replace(finding, data={**data, "renewals": list(scene.renewed)}), view, wire) if wire else None
     return Explanation(
         claim,
         headline(claim, finding, view.timeline, None if both is None else both[1] - both[0]),
@@ -280,7 +281,7 @@ def _explain_calls(
         both,
         _meaning(claim, data),
         sorted(cited),
-        diagram(replace(finding, data={**data, "renewals": list(scene.renewed)}), view.events, wire),
+        drawn if drawn and drawn.has_requests else None,
         has_cause=cause is not None or scene.late is not None,
     )
 

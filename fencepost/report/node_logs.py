@@ -96,7 +96,9 @@ def around(folder: RunFolder, moments: Sequence[int], faults: Sequence[tuple[int
     for node, file in files(folder).items() if moments else ():
         timed = file == folder.timed_log(node)
         with contextlib.suppress(OSError):
-            lines = _between(_timed(file), moments) if timed else _last_lines(file)
+            lines = (
+                (one for one in _between(_timed(file), moments) if one[0] != START_UP) if timed else _last_lines(file)
+            )
             excerpt = Excerpt(node, file.relative_to(folder.path).as_posix(), timed, ())
             found.append(_selected(excerpt, _entries(lines), moments, faults))
     return tuple(found)
@@ -121,7 +123,7 @@ def as_text(excerpts: Sequence[Excerpt]) -> list[str]:
     width = max((len(one.node) for one in excerpts), default=0)
     lines = []
     for node, entry in merged(excerpts):
-        time = "" if entry.time is None else "start-up" if entry.time < 0 else f"{entry.time / 1e9:.3f} s"
+        time = "" if entry.time is None else f"{entry.time / 1e9:.3f} s"
         lines.append(f"{time:>9}  {node:<{width}} | {entry.text}" + f" ({entry.count} times)" * (entry.count > 1))
     for one in excerpts:
         notes = [

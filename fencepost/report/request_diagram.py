@@ -1,20 +1,24 @@
-"""Draws the recorded network requests that led to a violation as a sequence diagram. Nothing is inferred."""
+"""Draws the recorded network requests that led to a violation as a sequence diagram, with the lock's holders."""
 
 from __future__ import annotations
 
+import math
 import textwrap
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from functools import partial
+from typing import NamedTuple
 
-from checker.history import Event
-from checker.timeline import NANOSECONDS, Timeline
+from checker.claims.catalog import EXCLUSION
+from checker.timeline import NANOSECONDS
 from checker.verdict import Finding
 from cluster.wire.log import Record
-from fencepost.report.call_pairing import Call, pair
-from fencepost.stored_results import finding_of
+from fencepost import vocabulary
+from fencepost.report.call_pairing import Call
+from fencepost.report.history_view import HistoryView
+from fencepost.report.hold_intervals import Grant
 from fencepost.terminal_escaping import escape_controls
 from nemesis.kinds import MESSAGE_FAULTS
 
@@ -23,21 +27,30 @@ ROWS_MAX = 70
 CONTEXT_CALLS = 3
 #: The longest block of rows whose repetitions are folded.
 PERIOD_MAX = 12
-#: Characters between two lifelines in a terminal, and of an error message.
-LANE_WIDTH, ERROR_WIDTH = 12, 48
+#: Characters of an error message.
+ERROR_WIDTH = 48
 #: What Redis clients send on each new connection.
 _HANDSHAKE = ("CLIENT", "HELLO")
+_LEASE_ENDS = "lease ends"
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One line of the diagram. `arrow` is "request", "reply", or empty for an event on the lifeline."""
+    """One line of the diagram. `arrow` is "request", "reply", or empty for an event on the lifeline.
+
+    `holders` has the lanes that hold the lock from this line on; with `overlap`, they are too many.
+    """
 
     time: int
     lane: int
     text: str
     arrow: str = ""
     fault: bool = False
+    at_fault: bool = False
+    holders: tuple[int, ...] = ()
+    overlap: bool = False
+    #: Whether the line is about no single client.
+    general: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,31 +58,38 @@ class Diagram:
     clients: list[str]
     rows: list[Row]
 
+    @property
+    def has_requests(self) -> bool:
+        return any(row.arrow for row in self.rows)
+
     def lines(self) -> Iterator[str]:
-        """Yield the diagram as text."""
-        width = max(LANE_WIDTH * len(self.clients), *(LANE_WIDTH * row.lane + len(row.text) + 8 for row in self.rows))
-        lifelines = "".join("│".ljust(LANE_WIDTH) for _ in self.clients).ljust(width)
-        yield " " * 11 + "".join(name.ljust(LANE_WIDTH) for name in self.clients).ljust(width) + "server"
-        for row in self.rows:
-            left = LANE_WIDTH * row.lane
+        """Yield the diagram as text. Labels stand beside the lifelines, where they cannot hide a holder."""
+        texts = [row.text + " [AT FAULT]" * row.at_fault for row in self.rows]
+        width = 8 + max([16, *(len(text) for row, text in zip(self.rows, texts, strict=True) if row.arrow)])
+        name_width = max(map(len, self.clients)) + 1
+        numbers = "".join(f"{name.split()[-1]:<3}" for name in self.clients)
+        yield f"   client  {numbers}{' ' * (name_width + width)}{'server' * self.has_requests}".rstrip()
+        for row, text in zip(self.rows, texts, strict=True):
+            marks = ("▒█"[row.overlap] if lane in row.holders else "│" for lane in range(len(self.clients)))
             drawn = {
-                "request": f"├── {row.text} ".ljust(width - left - 1, "─") + ">",
-                "reply": f"│<╌ {row.text} ".ljust(width - left, "╌"),
-            }.get(row.arrow, f"{'✗' if row.fault else '●'} {row.text} ")
-            yield escape_controls(
-                f"{row.time / NANOSECONDS:7.3f} s  {lifelines[:left]}{drawn}{lifelines[left + len(drawn) :]}│"
-            )
+                "request": f"─── {text} ".ljust(width - 1, "─") + ">│",
+                "reply": f"<╌╌ {text} ".ljust(width, "╌") + "│",
+            }.get(row.arrow, "✗ " * row.fault + text)
+            name = "" if row.general else self.clients[row.lane].ljust(name_width)
+            yield escape_controls(f"{row.time / NANOSECONDS:7.3f} s  {'  '.join(marks)}  {name}{drawn}")
+        yield " " * 11 + "▒ holds the lock" + "   █ too many holders" * any(row.overlap for row in self.rows)
 
 
 class _Recording:
     """Relates a history's calls to the requests and replies that the proxies recorded in `wire.jsonl`."""
 
-    def __init__(self, events: Sequence[Event], wire: Sequence[Record]) -> None:
-        self.timeline = Timeline.of(events)
+    def __init__(self, view: HistoryView, wire: Sequence[Record]) -> None:
+        self.timeline = view.timeline
         self.records = {one.index: one for one in wire}
         self.fates = {one.of: one for one in wire if one.kind in ("held", "delivered", "dropped", "rejected")}
-        self._count = self.timeline.clients or 1 + max(map(_client, wire))
-        self.calls = [call for call in pair(events) if isinstance(call.invoke.process, int)]
+        self._replies = [one for one in wire if one.kind == "reply"]
+        self._count = self.timeline.clients or 1 + max(map(_client, wire), default=len(view.events))
+        self.calls = [call for call in view.calls if isinstance(call.invoke.process, int)]
         self._by_client: defaultdict[int, list[Call]] = defaultdict(list)
         for call in self.calls:
             self._by_client[self.client(call.invoke.process)].append(call)
@@ -90,18 +110,32 @@ class _Recording:
         call = calls[position - 1] if position else None
         return call if call is not None and (call.completion is None or time <= call.completion.time) else None
 
+    def answered(self, client: int, start: int, end: int) -> int:
+        """Return when the server last replied to the client between two times, or else `start`."""
+        times = (one.time for one in self._replies if start <= one.time <= end and _client(one) == client)
+        return max(times, default=start)
+
+
+class _Hold(NamedTuple):
+    """A time in which a client held the lock. `ending` says how it ended, unless that was the client's own call."""
+
+    lane: int
+    start: int
+    end: int
+    ending: str = ""
+
 
 def _client(record: Record) -> int:
     return int(record.client.removeprefix("client-"))
 
 
-def diagram(finding: Finding | Mapping[str, Any], events: Sequence[Event], wire: Sequence[Record]) -> Diagram | None:
-    """Return the sequence diagram of the requests around a finding, or None if none was recorded at that time."""
-    finding = finding_of(finding)
-    cited = finding.operations
-    if not wire or not cited:
+def diagram(
+    finding: Finding, view: HistoryView, wire: Sequence[Record], culprit: Record | None = None
+) -> Diagram | None:
+    """Return the sequence diagram around a finding, or None if it cites no call. `culprit` is the request at fault."""
+    if not (cited := finding.operations):
         return None
-    seen, key = _Recording(events, wire), finding.key
+    seen, key = _Recording(view, wire), finding.key
     calls = [call for call in seen.calls if call.invoke.key == key]
     first = min(one.index for one in cited)
     granted = [call.invoke.time for call in calls if call.invoke.index <= first and _outcome(call) == "ok"]
@@ -109,19 +143,67 @@ def diagram(finding: Finding | Mapping[str, Any], events: Sequence[Event], wire:
         granted[-CONTEXT_CALLS - 1] if len(granted) > CONTEXT_CALLS else min((c.invoke.time for c in calls), default=0)
     )
     end = (max(one.completed_s or one.invoked_s for one in cited) + 1e-6) * NANOSECONDS
-    renewals = [call for call in calls if call.invoke.index in finding.data.get("renewals", ())]
+    needed = {*finding.data.get("renewals", ()), finding.data.get("late_renewal")}
+    renewals = [call for call in calls if call.invoke.index in needed]
     end = max([end, *(call.completion.time for call in renewals if call.completion is not None)])
-    rows = [*_call_rows(seen, calls), *_message_rows(seen, wire, key), *_fault_rows(seen)]
+    if culprit is not None and (sender := seen.call(culprit)) in calls and sender is not None:
+        start = min(start, sender.invoke.time)
+    grants = [one for one in view.grants if one.key == key and one.start <= end and one.believed >= start]
+    holds = [hold for one in grants for hold in _holds(one, grants, finding, seen, view)]
+    rows = [*_call_rows(seen, calls, grants), *_message_rows(seen, wire, key, culprit), *_fault_rows(seen)]
+    rows += [Row(hold.end, hold.lane, hold.ending) for hold in holds if hold.ending]
     rows = _folded(sorted((row for row in rows if start <= row.time <= end), key=lambda row: row.time))
-    if not any(row.arrow for row in rows):
+    if not rows:
         return None
     if len(rows) > ROWS_MAX:
         half = ROWS_MAX // 2
         rows[half:-half] = [
-            Row(rows[half].time, rows[0].lane, f"({len(rows) - ROWS_MAX} lines omitted: see wire.jsonl)")
+            Row(rows[half].time, rows[0].lane, f"({len(rows) - ROWS_MAX} lines omitted: see wire.jsonl)", general=True)
         ]
-    lanes = sorted({row.lane for row in rows})
-    return Diagram([f"client {lane}" for lane in lanes], [replace(row, lane=lanes.index(row.lane)) for row in rows])
+    # The overlap begins when the last of the cited holders gets the lock, or gets it again by a late renewal.
+    indexes = {one.index for one in cited}
+    starts = [one.start for one in grants if one.index in indexes]
+    allowed = view.options.promises.permits if view.options.promises else 1
+    since = max(starts) if finding.claim in EXCLUSION and starts else math.inf
+
+    def holding(time: int) -> list[_Hold]:
+        return [hold for hold in holds if hold.start <= time < max(hold.end, hold.start + 1)]
+
+    def overlaps(time: int) -> bool:
+        return time >= since and len(holding(time)) > allowed
+
+    if (place := next((n for n, row in enumerate(rows) if overlaps(row.time)), None)) is not None:
+        row = rows[place]
+        rows.insert(
+            place + 1, Row(row.time, row.lane, f"{len(holding(row.time))} holders at once", fault=True, general=True)
+        )
+    lanes = sorted({row.lane for row in rows} | {hold.lane for row in rows for hold in holding(row.time)})
+    for place, row in enumerate(rows):
+        holders = tuple(sorted({lanes.index(hold.lane) for hold in holding(row.time)}))
+        rows[place] = replace(row, lane=lanes.index(row.lane), holders=holders, overlap=overlaps(row.time))
+    return Diagram([f"client {lane}" for lane in lanes], rows)
+
+
+def _holds(
+    grant: Grant, grants: Sequence[Grant], finding: Finding, seen: _Recording, view: HistoryView
+) -> Iterator[_Hold]:
+    """Yield the times in which a grant was held: two if it was renewed after it had been lost."""
+    lane, start, end = seen.client(grant.client), grant.start, grant.end
+    asked, answered, lease = grant.invoked, grant.start, grant.lease
+    for renewal in grant.renewals:
+        if renewal.outcome == "ok" and renewal.completion is not None:
+            asked, answered, lease = renewal.invoke.time, renewal.completion.time, renewal.lease_ns or lease
+            if renewal.index == finding.data.get("late_renewal"):
+                yield _Hold(lane, start, round(finding.data["lease_ended_s"] * NANOSECONDS), _LEASE_ENDS)
+                start = answered
+    calls = (one.invoke for one in seen.calls if one.invoke.f == "release" and one.invoke.key == grant.key)
+    released = next((one.time for one in calls if one.time >= end and seen.client(one.process) == lane), view.end + 1)
+    ending = "may have lost the lock"
+    if grant.lease and lease and grant.in_force_until >= asked + int(lease * (1 - view.options.clock_error)):
+        # The checker counts a lease from the start of its call. A waiter's starts later, as the server's reply shows.
+        expiry, ending = seen.answered(lane, asked, answered) + lease, _LEASE_ENDS
+        end = max(end, min([expiry, released, *(one.start for one in grants if one.start > end)]))
+    yield _Hold(lane, start, end + (end == view.end), ending if end < min(released, view.end) else "")
 
 
 def _outcome(call: Call) -> str:
@@ -129,9 +211,14 @@ def _outcome(call: Call) -> str:
     return "open" if end is None else textwrap.shorten(end.error or end.type, ERROR_WIDTH, placeholder=" ...")
 
 
-def _call_rows(seen: _Recording, calls: Sequence[Call]) -> Iterator[Row]:
+def _call_rows(seen: _Recording, calls: Sequence[Call], grants: Sequence[Grant]) -> Iterator[Row]:
+    leases = {one.index: f" for {one.lease / NANOSECONDS:g} s" for one in grants if one.lease}
     plain = {
         "acquire: ok": "acquire: granted",
+        "release: ok": "release: succeeded",
+        "renew: ok": "renew: succeeded",
+        "release: not-held": "release: not the holder",
+        "renew: not-held": "renew: not the holder",
         "acquire: held": "acquire: refused",
         "held?: ok": "held?: no",
         "held?: held": "held?: yes",
@@ -141,30 +228,34 @@ def _call_rows(seen: _Recording, calls: Sequence[Call]) -> Iterator[Row]:
         yield Row(call.invoke.time, lane, f"calls {name}")
         if call.completion is not None:
             text = f"{name}: {_outcome(call)}"
-            yield Row(call.completion.time, lane, plain.get(text, text))
+            yield Row(call.completion.time, lane, plain.get(text, text) + leases.get(call.invoke.index, ""))
 
 
-def _message_rows(seen: _Recording, wire: Sequence[Record], key: str | None) -> Iterator[Row]:
+def _message_rows(seen: _Recording, wire: Sequence[Record], key: str | None, culprit: Record | None) -> Iterator[Row]:
     several_nodes = len({one.node for one in wire}) > 1
     for record in wire:
         call, lane = seen.call(record), _client(record)
         if (call is not None and call.invoke.key != key) or record.index in seen.fates:
             continue
-        label = record.label + f" ({record.node})" * several_nodes
+        label = vocabulary.plain(record.label) + f" ({record.node})" * several_nodes
+        blamed = culprit is not None and culprit.index == (
+            record.index if record.kind in ("request", "reply") else record.of
+        )
+        row = partial(Row, record.time, lane, at_fault=blamed and record.kind != "held")
         if record.kind in ("request", "reply"):
             if seen.request(record).label not in _HANDSHAKE:
-                yield Row(record.time, lane, label, record.kind)
+                yield row(label, record.kind)
         elif record.of in seen.records:
             kind = seen.records[record.of].kind
             if record.kind == "delivered":
                 late = "after the client closed the connection" if record.abandoned else "late"
-                yield Row(record.time, lane, f"{label} arrives {late}", kind, fault=True)
+                yield row(f"{label} arrives {late}", kind, fault=True)
             elif record.kind == "dropped":
-                yield Row(record.time, lane, f"{kind} '{label}' is lost; connection reset", fault=True)
+                yield row(f"{kind} '{label}' is lost; connection reset", fault=True)
             elif record.kind == "rejected":
-                yield Row(record.time, lane, f"{kind} '{label}' is not executed; the reply is an error", fault=True)
+                yield row(f"{kind} '{label}' is not executed; the reply is an error", fault=True)
             elif seen.fates[record.of].kind not in ("dropped", "rejected"):
-                yield Row(record.time, lane, f"{kind} '{label}' is delayed", fault=True)
+                yield row(f"{kind} '{label}' is delayed", fault=True)
 
 
 def _fault_rows(seen: _Recording) -> Iterator[Row]:
@@ -178,13 +269,17 @@ def _fault_rows(seen: _Recording) -> Iterator[Row]:
                         lane,
                         f"{fault.kind} of {', '.join(fault.targets)} {verb}",
                         fault=True,
+                        general=True,
                     )
 
 
 def _folded(rows: Sequence[Row]) -> list[Row]:
     """Replace the repetitions of a block of rows, as in a polling loop, by their count."""
     # A poll's reply may be a number that changes each time, such as the rest of a lease.
-    shapes = [(row.lane, "" if row.text.isdigit() and int(row.text) > 1 else row.text, row.arrow) for row in rows]
+    shapes = [
+        (row.lane, "" if row.text.isdigit() and int(row.text) > 1 else row.text, row.arrow, row.at_fault)
+        for row in rows
+    ]
     folded: list[Row] = []
     start = 0
     while start < len(rows):
@@ -193,7 +288,12 @@ def _folded(rows: Sequence[Row]) -> list[Row]:
             while shapes[end : end + period] == shapes[start : start + period]:
                 end += period
             if (repeats := (end - start) // period - 1) > 1:
-                note = Row(rows[end - 1].time, rows[start].lane, f"(last {period} lines repeated {repeats} more times)")
+                note = Row(
+                    rows[end - 1].time,
+                    rows[start].lane,
+                    f"(last {period} lines repeated {repeats} more times)",
+                    general=True,
+                )
                 folded += [*rows[start : start + period], note]
                 start = end
                 break

@@ -8,13 +8,15 @@ from pathlib import Path
 from typing import Any
 
 import checker
-from cluster.wire import log
 from fencepost import command_hints, report
 from fencepost.atomic_files import document
+from fencepost.locktest.blame import Blame
 from fencepost.locktest.results.result import Failure, LockTestResult, Mistake, State
 from fencepost.locktest.results.terminal import facts
 from fencepost.report import explanation, request_diagram
+from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results.stored_run import StoredRun
 from fencepost.vocabulary import CLAIMS, VERDICTS
 
 _CHIPS = {State.HELD: "valid", State.BROKEN: "invalid", State.UNKNOWN: "unknown", State.ERROR: "unknown"}
@@ -42,14 +44,23 @@ def _evidence(failure: Failure, folder: Path, directory: Path) -> dict[str, Any]
     if failure.folder is None:
         return None
     run = RunFolder(folder / failure.folder)
-    found = explanation.first_violation(document(run.results), failure.claim)
     return {
-        "diagram": found and request_diagram.diagram(found[1], checker.read(run.history).events, log.read(run.wire)),
+        "diagram": diagram(run, failure.claim),
         "fix": failure.mistake and _section(failure.mistake),
         "report": os.path.relpath(run.report, directory),
         "command": command_hints.command(["repro", str(run.repro)]),
         "repro": run.repro.read_text("utf-8"),
     }
+
+
+def diagram(run: RunFolder, claim: str) -> request_diagram.Diagram | None:
+    """Return the sequence diagram of a case's first violation of `claim`, with the request at fault marked."""
+    for _, finding in explanation.worst_first(document(run.results), claim):
+        stored, history = StoredRun(run), checker.read(run.history)
+        view, wire = HistoryView.of(history.events, stored.drawing_options), stored.wire
+        culprit = Blame(finding, history, wire, view.timeline.clients).request if view.timeline.clients else None
+        return request_diagram.diagram(finding, view, wire, culprit)
+    return None
 
 
 def _section(mistake: Mistake) -> list[str]:

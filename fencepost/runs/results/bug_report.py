@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from checker.history import Event
+from fencepost import vocabulary
 from fencepost.atomic_files import write_text
 from fencepost.report import explanation, node_logs
 from fencepost.report.explanation import Step
@@ -47,7 +48,10 @@ def _lines(folder: RunFolder, explanation: explanation.Explanation) -> Iterator[
     subject, recorded = folder.subject(), folder.recorded()
     yield f"# {escaped(f'{subject.release}: {explanation.headline}' if subject else explanation.headline)}\n"
     happened = steps(explanation.steps)
-    yield f"Violated guarantee: `{explanation.claim}`.\n\n## What happened\n\n{happened}\n"
+    yield f"Failed check: {vocabulary.check(explanation.claim)} (`{explanation.claim}`).\n"
+    yield f"## What happened\n\n{happened}\n"
+    if explanation.requests is not None:
+        yield from ("## Requests\n", *(f"    {line}" for line in explanation.requests.lines()), "")
     yield logs(node_logs.as_text(explanation.logs)) + "## Versions\n"
     facts = {
         "Tested": subject and subject.label,

@@ -41,7 +41,14 @@ def test_it_shows_counts_rates_leader_and_active_faults() -> None:
     assert progress.counts == {"ok": 40, "fail": 0, "info": 1}
     assert progress.rate("ok") == pytest.approx(10, rel=0.1)
     line = progress.line()
-    for part in ("3.9 of 20 s", "main", "ok 40", "info 1", "leader n2, term 3", "faults: partition of n1, n2"):
+    for part in (
+        "3.9 of 20 s",
+        "main",
+        "succeeded 40",
+        "unknown 1",
+        "leader n2, term 3",
+        "faults: partition of n1, n2",
+    ):
         assert part in line
     progress.event(Event(99, 4000 * MS, "nemesis", "info", "partition", value={"fault": "f1", "action": "healed"}))
     assert progress.line().endswith("faults: none")
@@ -75,7 +82,7 @@ def test_it_can_be_drawn_at_every_moment_of_a_run(width: int) -> None:
         if number % 20 == 0:
             console.print(progress)
     output = console.file.getvalue()  # type: ignore[attr-defined]
-    assert "not" in output
+    assert "[bold" in output
     assert "leader" in output
     if width > 100:
         assert "[bold]not markup[/]" in output

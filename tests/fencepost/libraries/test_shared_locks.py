@@ -53,7 +53,7 @@ def test_only_a_lock_with_readers_is_asked_by_some(tmp_path):
 def test_a_semaphore_is_tried_with_all_of_its_permits(tmp_path):
     scenario(tmp_path, "OneTooMany")
     tried = fencepost("try", "shared_locks:OneTooMany", cwd=tmp_path)
-    assert "wrong a second client that does not wait: got the lock as well: 3 CLIENTS HOLD IT" in tried.stdout
+    assert "failed a second client that does not wait: got the lock as well: 3 CLIENTS HOLD IT" in tried.stdout
 
 
 @pytest.mark.slow

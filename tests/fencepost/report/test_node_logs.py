@@ -134,10 +134,10 @@ def test_a_log_without_times_shows_its_end(run):
     assert "99.000 \ufffd" in report.render(*events_and_results(run), report.RunInfo(folder=run))
 
 
-def test_lines_from_before_the_history_are_shown_only_for_an_early_violation(run):
+def test_the_start_up_log_is_not_shown_even_for_an_early_violation(run):
     run.timed_log("a").parent.mkdir(parents=True)
     run.timed_log("a").write_bytes(node_logs.stamped(b"leads", None))
-    assert [len(node_logs.around(run, [time], ())[0].entries) for time in (S, 10 * S)] == [1, 0]
+    assert [len(node_logs.around(run, [time], ())[0].entries) for time in (S, 10 * S)] == [0, 0]
 
 
 @pytest.mark.parametrize(("homes", "nodes"), [(["lock1", "n1"], ["lock1"]), (["n1", "n2"], ["n1", "n2"])])
