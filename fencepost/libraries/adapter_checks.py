@@ -66,7 +66,7 @@ class CheckResult:
     """The result of one adapter check. `tried` describes the check, and `found` what happened and how to fix it.
 
     For a wrong result, `claim` is the checker's claim that the same behaviour would violate in a run, and `promise` is
-    the adapter's promise that it contradicts, if any.
+    the adapter's promise that it contradicts, if any. `observed` is the value that this promise has in fact.
     """
 
     tried: str
@@ -74,6 +74,7 @@ class CheckResult:
     mark: CheckStatus = CheckStatus.FINE
     claim: str = availability.CLAIM
     promise: str | None = None
+    observed: str | int | bool | None = None
 
 
 def first_lease_s(adapter: Adapter, short_lease_s: float = SHORT_LEASE_S) -> float:
@@ -298,6 +299,11 @@ class AdapterChecks:
             elif lost.type == "ok":
                 yield CheckResult("the holder of the expired lock", "is told that it has lost the lock")
             return
+        if self._promises.lease == "ends" and await self._ends_untouched(late_s):
+            self.lease = "ends"
+            found = f"ends only if no other client asks for it: refused acquires kept it held for {late_s:g} s"
+            yield CheckResult(what, found, CheckStatus.WRONG)
+            return
         await self._client(1)
         before = time.monotonic()
         await self._clients.kill([CLIENTS[0]])
@@ -319,6 +325,15 @@ class AdapterChecks:
                 what, f"stays while its client lives, and ends {free:.1f} s after the client is killed"
             )
 
+    async def _ends_untouched(self, seconds: float) -> bool:
+        """Return whether a lock ends within `seconds` if no client asks for it meanwhile."""
+        key = await self._key(lasting=True)
+        held, _ = await self._acquire(2, key)
+        await asyncio.sleep(seconds)
+        free, _ = await self._free_after(time.monotonic(), key, 0)
+        await self._release(2, key, held)
+        return held.type == "ok" and free is not None
+
     def _promised(self, what: str, found: str) -> CheckResult:
         promised = self._promises.lease
         if self.lease == promised:
@@ -328,7 +343,8 @@ class AdapterChecks:
         if self.lease in ("renewed", "session"):
             found += f'. A lock that is designed to behave so has `promises = {{"lease": "{self.lease}"}}`'
         early = self.lease == "ends" or promised == "never"
-        return CheckResult(what, found, CheckStatus.WRONG, self._exclusion if early else availability.CLAIM, "lease")
+        claim = self._exclusion if early else availability.CLAIM
+        return CheckResult(what, found, CheckStatus.WRONG, claim, "lease", self.lease)
 
     async def _free_after(self, since: float, key: str, budget_s: float) -> tuple[float | None, Outcome]:
         """Return the seconds from `since` until another client acquires the lock (None if never), and its last answer.
@@ -381,7 +397,9 @@ class AdapterChecks:
         permits = self._promises.permits
         if self._crowd < permits - 1:
             found = f"cannot be held at once: only {self._crowd + 1} were granted; {_WHICH}"
-            return CheckResult(f"its {permits} permits", found, CheckStatus.WRONG, promise="permits")
+            return CheckResult(
+                f"its {permits} permits", found, CheckStatus.WRONG, promise="permits", observed=self._crowd + 1
+            )
         return CheckResult(f"its {permits} permits", "can be held at once")
 
     async def _readers(self) -> AsyncIterator[CheckResult]:
@@ -400,7 +418,11 @@ class AdapterChecks:
                 yield self._overlap(what, found)
             else:
                 yield CheckResult(
-                    what, f"does not get the lock ({found}); {_WHICH}", CheckStatus.WRONG, promise="shared"
+                    what,
+                    f"does not get the lock ({found}); {_WHICH}",
+                    CheckStatus.WRONG,
+                    promise="shared",
+                    observed=False,
                 )
 
     def _increase(self) -> CheckResult:

@@ -10,7 +10,7 @@ from cluster.faulty.power import CALLS
 from fencepost.locktest.clusters import disk_faults, failing_links, faults, operator_commands, restarts, sequences
 from fencepost.locktest.clusters.cases import Plan, usable
 from fencepost.locktest.clusters.faults import Aim, Outage, Phase, Specs
-from fencepost.locktest.clusters.pace import GIVE_UP_S, Pace
+from fencepost.locktest.clusters.pace import FAILOVER_S, GIVE_UP_S, Pace, Timing
 from fencepost.locktest.clusters.rounds import ClusterScript, Placement
 from fencepost.locktest.clusters.sequences import Move
 from fencepost.scenario import Scenario, adapters
@@ -52,7 +52,11 @@ def _rounds(plan: Plan, draws: random.Random, first: int) -> ClusterScript:
     if adapters.wall_clock_limit(plan.base) is not None:  # a jump would only leave the run without a verdict
         singles, pairs = ([one for one in group if not one.shifts_clock] for group in (singles, pairs))
     script, fault = ClusterScript(plan.subject, plan.base), singles[first % len(singles)]
+    # Leases are fixed in advance, and a lost grant costs its whole lease. So only some runs allow for a slow failover.
+    failover_s = FAILOVER_S if plan.base.deployment is None else draws.choice((FAILOVER_S, GIVE_UP_S / 2))
     while len(script.rounds) < ROUNDS:
+        patience_s = GIVE_UP_S if plan.must_fail_over(fault) else failover_s
+        script.timing = Timing(patience_s, failover_s, recovery_s=2 * failover_s)
         for node in draws.sample(plan.nodes, 1 if fault.untargeted else min(TURNS_MAX, len(plan.nodes))):
             placements = _placements(plan, draws)
             delay_s = draws.choice((0, draws.uniform(0, plan.subject.lease_s)))
@@ -67,7 +71,9 @@ def _sequences(plan: Plan, draws: random.Random) -> ClusterScript:
     kinds = draws.sample(kinds, draws.randint(min(2, len(kinds)), len(kinds)))
     timing = plan.timing(sequences.fault_of((), target_answers=plan.resilient), Pace())
     # A search has not measured the service's failovers.
-    script = ClusterScript(plan.subject, plan.base, replace(timing, progress_s=GIVE_UP_S * plan.judges_progress))
+    recovery_s = timing.recovery_s if plan.base.deployment is None else GIVE_UP_S
+    timing = replace(timing, recovery_s=recovery_s, progress_s=GIVE_UP_S * plan.judges_progress)
+    script = ClusterScript(plan.subject, plan.base, timing)
     for _ in range(SEQUENCES):
         aims = [faults.aim_at(draws.choice(plan.nodes), plan.nodes) for _ in range(draws.randint(*MOVES))]
         moves: list[Move] = []

@@ -67,8 +67,8 @@ class RollingRound(Round):
         lanes, self._returns = [self._lane_at(node) for node in nodes], list[str]()
         for number, id in enumerate(self.fault_ids, 1):
             own, other = lanes[number - 1], lanes[number % len(nodes)]
-            served = spare.turns(f"without{number}", other, (id,), retry_s=script.recovery_s)
-            back = spare.turns(f"back{number}", own, (served, id + HEALED), retry_s=script.recovery_s)
+            served = spare.served_by(f"without{number}", other, (id,))
+            back = spare.served_by(f"back{number}", own, (served, id + HEALED))
             if self.lingers and number < len(nodes):
                 back = spare.turns(f"mixed{number}", own, (back,), at_s=script.expiry_s + MARGIN_S)
             self._returns.append(back)

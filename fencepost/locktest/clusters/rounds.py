@@ -99,7 +99,6 @@ class ClusterScript:
         self.subject = subject
         self.base = base
         self.timing = timing or Timing()
-        self.recovery_s = self.timing.recovery_s
         #: Whether the service reports a leader, and no other roles.
         self.probed = fault_plan.has_leader(base) and not fault_plan.roles(base)
         self.steps: list[Step] = []
@@ -111,8 +110,16 @@ class ClusterScript:
         #: The node of each seat.
         self.seats = [*nodes] * math.ceil(ROLES / len(nodes))
         self.expiry_s = subject.expiry_s(subject.lease_s)
-        #: The most that one round's fault lasts.
-        self.fault_s = self.timing.patience_s + self.expiry_s + 2
+        self._faults_s: list[float] = []
+
+    @property
+    def recovery_s(self) -> float:
+        return self.timing.recovery_s
+
+    @property
+    def fault_s(self) -> float:
+        """The most that a round's fault lasts. `timing` may change between rounds."""
+        return self.timing.patience_s + self.expiry_s + 2
 
     def add_round(
         self,
@@ -126,6 +133,7 @@ class ClusterScript:
         added = (kind or kind_of(fault))(self, fault, aim, self.rounds[-1].ends() if self.rounds else ())
         added.write(placements, delay_s)
         self.rounds.append(added)
+        self._faults_s.append(self.fault_s)
         return added
 
     def new_key(self, placement: Placement | None) -> str:
@@ -142,7 +150,7 @@ class ClusterScript:
             clients=self.clients,
             keys=len(self.keys),
             lease_ms=self.subject.spec.lease_ms,
-            timeout_ms=round((self.fault_s + self.recovery_s + CALL_S) * 1000),
+            timeout_ms=round((max(self._faults_s) + self.recovery_s + CALL_S) * 1000),
             steps=tuple(self.steps),
             wire=False,
         )
@@ -155,7 +163,7 @@ class ClusterScript:
             name=name,
             workload=workload,
             nemesis=tuple(self.faults),
-            time_limit_ns=to_ns(len(self.rounds) * self.fault_s + recoveries * self.recovery_s),
+            time_limit_ns=to_ns(sum(self._faults_s) + recoveries * self.recovery_s),
             recovery_ns=max(self.base.recovery_ns, to_ns(self.recovery_s)),
         )
 
@@ -305,14 +313,14 @@ class Round:
         overdue_s = script.timing.failover_s + script.expiry_s
         spare.turns("overdue", inside, (self.settled,), at_s=overdue_s, until=(self.over,))
         if fault.aftermath_s:
-            last = spare.turns("resumed", inside, (*healed, last), retry_s=script.recovery_s)
+            last = spare.served_by("resumed", inside, (*healed, last))
             # A balancer may leave the connections of earlier callers where they are.
             lane, retry_s = (self.lane(0), script.recovery_s) if fault.restarts else (inside, 0)
             last = spare.turns("aftermath", lane, (last,), at_s=fault.aftermath_s, retry_s=retry_s)
         if fault.target_answers:
             last = self._depend_on_target(spare, inside, (*healed, last))
             healed, inside = self.healed, self._lane_at(self.aim.sides().dropped[0])
-        spare.turns("recovered", inside, (*healed, last), retry_s=script.recovery_s)
+        spare.served_by("recovered", inside, (*healed, last))
         self._strike(prepared, delay_s)
 
     def _opening(self) -> list[str]:
@@ -321,8 +329,8 @@ class Round:
 
     def _depend_on_target(self, spare: Key, lane: Lane, after: tuple[str, ...]) -> str:
         """Add the steps in which only the target has the latest write, and return the last. `lane` is on the target."""
-        sides, recovery_s = self.aim.sides(), self.script.recovery_s
-        rejoined = spare.turns(_REJOINED, lane, after, retry_s=recovery_s)
+        sides = self.aim.sides()
+        rejoined = spare.served_by(_REJOINED, lane, after)
         behind = self._cut("behind", sides.rest, (rejoined,), until=self._id("isolation"))
         ahead = self._need_majority("ahead", spare, lane, sides.partners, behind)
         self._cut("isolation", sides.dropped, (ahead,), until=self._id("answered") + STARTED)
@@ -338,7 +346,7 @@ class Round:
     def _need_majority(self, name: str, spare: Key, lane: Lane, others: Sequence[str], after: str) -> str:
         """Add a turn on `lane`. If it takes long, clients of the majority's `others` ask too, as `progress` needs."""
         retry_s = max(self.script.recovery_s, self.script.timing.progress_s) + 2 * OVERDUE_S
-        turn = spare.turns(name, lane, (after,), retry_s=retry_s)
+        turn = spare.served_by(name, lane, (after,), retry_s)
         for number, other in enumerate(map(self._lane_at, others), 1):
             spare.turns(f"{name}-too{number}", other, (after,), at_s=OVERDUE_S, retry_s=retry_s, until=(turn,))
         return turn
@@ -364,10 +372,10 @@ class Round:
         """Add the steps that decide how long the fault lasts, and return the one whose start ends it."""
         script, lane = self.script, spare.rival
         patience_s = script.recovery_s if self.fault.for_s else script.timing.patience_s
-        served = spare.turns("served", lane, self.struck, retry_s=patience_s)
+        served = spare.served_by("served", lane, self.struck, patience_s)
         if self.awaits_leader:
             lane = self.lane_after_failover(lane)
-            served = spare.turns("served-again", lane, self.replaced, retry_s=patience_s)
+            served = spare.served_by("served-again", lane, self.replaced, patience_s)
         elif self.doubt_s:
             spare.turns("served-again", lane, self.replaced, at_s=self.doubt_s, retry_s=patience_s - self.doubt_s)
         waited = spare.turns("lease-passed", lane, (served,), at_s=self.outlasts_lease * (script.expiry_s + MARGIN_S))
@@ -423,7 +431,7 @@ class Key:
     def warm_up(self, after: tuple[str, ...]) -> str:
         """Add a turn for each caller, and take all but one permit of a semaphore."""
         for number, lane in enumerate(dict.fromkeys((self.holder, self.rival, self.witness)), 1):
-            after = (self.turns(f"warm-up{number}", lane, after, retry_s=self.recovery_s),)
+            after = (self.served_by(f"warm-up{number}", lane, after),)
         for number in range(1, self.subject.promises.permits if self.placement else 1):
             after = (self.acquire(f"permit{number}", self.round.lane(2), after, retry_s=self.recovery_s),)
             self._fillers += after
@@ -477,6 +485,10 @@ class Key:
         """Add `count` acquires whose grants are released."""
         fields = {"turns": count, "hold_ns": to_ns(hold_s), "retry_ns": to_ns(retry_s), "until": until}
         return self._add(name, lane, "acquire", after, at_s, value=self._terms(), **fields)
+
+    def served_by(self, name: str, lane: Lane, after: Sequence[str], within_s: float = 0) -> str:
+        """Add a step that waits until the lane's node grants the lock, by default as long as a recovery may take."""
+        return self.turns(name, lane, after, retry_s=within_s or self.recovery_s)
 
     def set_up(self) -> str:
         """Add the step in which the holder acquires the lock before the fault."""

@@ -44,7 +44,7 @@ class SequenceRound(BusyRound):
     def _outlast(self, spare: Key) -> str:
         self._keep_busy()
         healed, lane = tuple(id + HEALED for id in self.fault_ids), spare.rival
-        served = spare.turns("served", lane, healed, retry_s=self.script.recovery_s)
+        served = spare.served_by("served", lane, healed)
         return spare.turns("over", lane, (spare.turns("lease-passed", lane, (served,), at_s=MARGIN_S),))
 
     def _strike(self, after: tuple[str, ...], delay_s: float) -> None:
