@@ -43,8 +43,18 @@ SESSION_NS = 30 * NANOSECONDS
 #: The exemptions that the promise `survives` removes.
 RESTART, FAILOVER, SERVER_LOSS = "server restart", "failover", "loss of a server"
 STATE_LOSSES = frozenset({RESTART, FAILOVER, SERVER_LOSS})
+#: The exemption that the promise `fsync: deferred` adds.
+POWER_LOSS = "power failure"
 #: The exemptions of a lock that depends on a live client, besides those of `checker.faults.client_contact`.
 CLOSED, CLIENT_CLOCK, SERVER_CLOCK = "closed connection", "clock fault", "server clock jump"
+#: By exemption: the promise that removes it.
+WITHDRAWN_BY = {
+    RESTART: "survives: [restart]",
+    FAILOVER: "survives: [failover, minority]",
+    SERVER_LOSS: "survives: [failover, minority]",
+    POWER_LOSS: "fsync: always",
+    SERVER_CLOCK: "clock: monotonic",
+}
 
 #: The kinds of doubt, as `data["kind"]` of a finding.
 STARVATION, LATE_LOSS, SHORT_SESSION, OTHER_SERVER = "cpu-starvation", "late-loss", "session-timeout", "other-server"
@@ -106,7 +116,9 @@ def declaration(reason: str, promises: Promises) -> str:
     if reason in STATE_LOSSES:
         return f"{promises.declared_by or 'the lock'} declares survives: [{', '.join(promises.survives)}]"
     if reason == SERVER_CLOCK:
-        return "the lock declares clock: wall"
+        return "the lock declares clock: wall" if promises.clock else "the lock does not declare clock: monotonic"
+    if reason == POWER_LOSS:
+        return "the lock declares fsync: deferred"
     return f"the lock declares lease: {promises.lease}"
 
 

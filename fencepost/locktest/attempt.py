@@ -1,36 +1,139 @@
-"""One run of a case."""
+"""What one run of a case shows: violations, doubts and a gap. None of the three hides another.
+
+A *violation* is a finding that the history proves, and a *doubt* one that it cannot decide. A *gap* is why the run does
+not show its case. The case's waiver turns the findings that it covers into known limits.
+"""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import re
+from collections import Counter
+from dataclasses import dataclass, replace
 from functools import cached_property
 
-import checker
-from fencepost.locktest.cases.case_scenario import Case
+from checker import COVERAGE, Finding, History, Results, Verdict
+from checker.claims.catalog import EXCLUSION
+from checker.faults.exemptions import SERVER_CLOCK
+from checker.severity import is_safety, worst_first
+from checker.timeline import NANOSECONDS
+from checker.verdict import ASSUMPTION_BROKEN
+from fencepost.locktest.cases.case_scenario import KEY, Case
 from fencepost.locktest.cases.requirements import Evidence
+from fencepost.locktest.results.result import State
 from fencepost.runs.results.outcome import Outcome
+
+#: A case that passed with more CPU starvation than this may have missed its violation.
+STARVED_NS, STARVED_SHARE = 2 * NANOSECONDS, 0.1
 
 
 @dataclass(frozen=True)
 class Attempt:
-    """One run of a case."""
-
     case: Case
     outcome: Outcome
-    history: checker.History | None
+    history: History | None
     seconds: float
+
+    @cached_property
+    def evidence(self) -> Evidence:
+        history, results = self.history or History.of([]), self.outcome.results or Results({}, {}, {}, 0)
+        return Evidence(history, results, self.outcome.folder.wire)
 
     @property
     def violated(self) -> tuple[str, ...]:
-        return () if self.outcome.results is None else self.outcome.results.violated
+        """The violated claims, whether or not they are waived."""
+        return self.evidence.results.violated
+
+    @cached_property
+    def _findings(self) -> list[Finding]:
+        claims = self.evidence.results.claims
+        names = sorted(claims.keys() - {COVERAGE}, key=worst_first)
+        return [one for name in names for one in claims[name].findings if one.verdict is not Verdict.VALID]
+
+    @cached_property
+    def waived(self) -> list[Finding]:
+        """The findings that the waiver covers, or the lock's own terms: it never expires, or relies on a clock."""
+        terms, waiver = ("held-forever", ASSUMPTION_BROKEN), self.case.waiver
+        steps = self.case.scenario.workload.steps or ()
+        return [
+            one for one in self._findings if one.data.get("kind") in terms or waiver.covers(one, self.evidence, steps)
+        ]
+
+    @cached_property
+    def violations(self) -> list[Finding]:
+        return [one for one in self._findings if one.verdict is Verdict.INVALID and one not in self.waived]
+
+    @cached_property
+    def doubts(self) -> list[Finding]:
+        """The undecided findings. A run that ended early cannot show that a lock becomes free, which is no doubt."""
+        found = (one for one in self._findings if one.verdict is Verdict.UNKNOWN and one not in self.waived)
+        return [one for one in found if is_safety(one.claim) or not (self.violated or self.error)]
 
     @property
-    def unmet(self) -> str | None:
-        """Why a run without a violation did not reach the situation that its case requires; None if it did."""
-        return None if self.violated else self.missed
+    def error(self) -> str | None:
+        """How the harness failed; None if it did not."""
+        return self.outcome.failure or ("nothing was recorded" if self.outcome.results is None else None)
 
     @cached_property
     def missed(self) -> str | None:
-        if self.history is None or self.outcome.results is None:
-            return None
-        return self.case.unmet(Evidence(self.history, self.outcome.results, self.outcome.folder.wire))
+        """Why the run did not reach the situation that its case requires; None if it did."""
+        return None if self.history is None else self.case.unmet(self.evidence)
+
+    @cached_property
+    def unmet(self) -> str | None:
+        """Like `missed`, without the unexpected answers of a lock on which a violation was found."""
+        failed = frozenset(one.key for one in self._findings if one.verdict is Verdict.INVALID)
+        return self.case.unmet(replace(self.evidence, failed=failed)) if failed and self.missed else self.missed
+
+    @cached_property
+    def gap(self) -> str | None:
+        results = self.evidence.results
+        floor = () if self.violated else results.below_floor  # it counts on the final phase, which a violation skips
+        idle = "no claim was exercised" if results.nothing_judged or not results.claims else None
+        return self.error or next(iter(floor), None) or self.unmet or idle
+
+    @cached_property
+    def starved(self) -> bool:
+        end = max((one.time for one in self.evidence.history.events[-1:]), default=0)
+        return self.evidence.timeline.busy_ns(0, end) > max(STARVED_NS, STARVED_SHARE * end)
+
+    @cached_property
+    def overlaps(self) -> dict[str, int]:
+        """How often the run had too many holders as a known limit, by reason."""
+        claims = self.evidence.results.claims
+        reasons = Counter(self.excuse(one) for one in self.waived if one.claim in EXCLUSION)
+        return dict(sum((Counter(claims[name].exempted) for name in EXCLUSION if name in claims), reasons))
+
+    def excuse(self, waived: Finding) -> str:
+        return SERVER_CLOCK if waived.data.get("kind") == ASSUMPTION_BROKEN else self.case.waiver.reason
+
+    @cached_property
+    def guarantees(self) -> dict[str, State]:
+        steps, states = self.case.scenario.workload.steps or (), {}
+        asked = any(step.key == KEY for step in steps if step.do in ("lost", "renew"))  # not only in the warm-up
+        for name, claim in self.evidence.results.claims.items():
+            # An exclusion claim's exemptions are real overlaps. Those of others count calls that a fault disturbed.
+            if claim.verdict is Verdict.NOT_PROMISED or (name in EXCLUSION and any(claim.exempted.values())):
+                states[name] = State.NOT_PROMISED
+            elif name != COVERAGE:
+                shown = claim.verdict is Verdict.VALID and self.gap is None and (asked or name != "told")
+                states[name] = State.HELD if shown else State.NOT_EXERCISED
+        kinds = (self.waived, State.NOT_PROMISED), (self.doubts, State.UNKNOWN), (self.violations, State.BROKEN)
+        return states | {one.claim: state for findings, state in kinds for one in findings}
+
+    @property
+    def state(self) -> State:
+        return State.worst([*self.guarantees.values(), *[State.ERROR] * bool(self.error)])
+
+    @property
+    def reason(self) -> str:
+        """The reason for `state`; empty if the case passed."""
+        if self.state is not State.ERROR and (findings := self.violations or self.doubts or self.waived):
+            return headline(findings[0])
+        exempt = self.overlaps and not self.error
+        return f"two clients held the lock; known limit: {', '.join(self.overlaps)}" if exempt else self.gap or ""
+
+
+def headline(finding: Finding) -> str:
+    """Return a finding's first line without the key, whose name means nothing to the user."""
+    line = finding.message.partition("\n")[0].removeprefix(f"key {finding.key!r}: ")
+    return re.sub(rf"(?<!\S){re.escape(finding.key)}(?![\w-])", "the lock", line) if finding.key else line

@@ -20,8 +20,8 @@ from checker.run_warnings import message_kind
 from checker.severity import is_safety, worst_first
 from cluster.wire.fallback_decoder import UNLABELLED
 from fencepost.findings.lock_tests import Trigger
-from fencepost.locktest import guarantee_states, mistakes, root_causes, source_lines
-from fencepost.locktest.attempt import Attempt
+from fencepost.locktest import mistakes, root_causes, source_lines
+from fencepost.locktest.attempt import Attempt, headline
 from fencepost.locktest.blame import Blame
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.cases.case_scenario import Cause
@@ -58,13 +58,9 @@ class _Entry:
 def entries(findings: Findings, folder: Path, root: Path) -> tuple[list[Failure], list[Failure]]:
     """Return the entries of the confirmed failures, the worst first, and the failures that no rerun repeated.
 
-    A contradicted promise stands alone, unless a check saw two holders. `folder` is the test's directory, and `root`
-    the adapter's.
+    `folder` is the test's directory, and `root` the adapter's.
     """
     checks = [one for one in findings.basics if counts(one, findings)]
-    if findings.contradiction is not None:
-        shown = [one for one in checks if one.answer.promise or one.answer.claim in EXCLUSION]
-        return [_of_check(one).failure for one in sorted(shown, key=lambda one: one.answer.promise is None)], []
     found = [_of_cause(cause, runs, findings, folder, root) for cause, runs in findings.by_cause().items()]
     sure = [findings.is_confirmed(one.cause) for one in found] + [one.confirmed for one in checks]
     found += map(_of_check, checks)
@@ -102,7 +98,7 @@ def _same_bug(first: _Entry, other: _Entry) -> bool:
     """Return whether the evidence attributes `other` to the bug behind `first`, which is at least as serious."""
     cause, claim = other.cause, first.cause.claim
     if not other.runs:  # a case's run shows more than a check does: it has a history, and can be reproduced
-        return first.faultless and bool(first.runs) and cause.claim == claim
+        return first.faultless and bool(first.runs) and cause.claim == claim and not other.failure.promise
     if cause.kin == first.cause.kin or (cause.fault and cause.claim == claim and set(first.runs) & set(other.runs)):
         return True
     # One line of waiting can both overrun a limit and miss a wake-up, which are two bugs.
@@ -157,7 +153,7 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
     if example is None or (cause not in example.causes and example.confirms != cause):
         example = runs[0]
     attempt = example.attempt
-    finding = example.causes.get(cause) or root_causes.violations(attempt, cause.claim)[0]
+    finding = example.causes.get(cause) or next(one for one in attempt.violations if one.claim == cause.claim)
     blame = root_causes.blame_of(attempt, finding)
     # Which runs are repeated is chance, so only a cause that no first run shows is named after a later one.
     first_runs = [run for run in runs if run.confirms is None] or runs
@@ -178,7 +174,7 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
         cause.claim,
         f"{requests} in {cause.origin}" if requests else root_causes.dropped_request(attempt),
         f"{title} ({cause.origin})" if cause.fault and cause.origin not in title else title,
-        guarantee_states.headline(finding),
+        headline(finding),
         tuple(sorted({run.name for run in first_runs})),
         relative(attempt, folder),
         _trigger(cause, requests, faultless=faultless),

@@ -5,12 +5,10 @@ A cause is what a signature names, so accepting one failure never accepts anothe
 
 from __future__ import annotations
 
-from checker import Finding, Verdict
-from checker.claims import mutual_exclusion
+from checker import Finding
+from checker.claims import mutual_exclusion, node_exits
 from checker.explain.finding_messages import FINDINGS_MAX
-from checker.severity import is_safety, worst_first
-from checker.timeline import Timeline
-from cluster.wire import log
+from checker.severity import is_safety
 from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.blame import Blame
 from fencepost.locktest.cases.baseline_cases import NO_FAULT, PAUSED, USAGE
@@ -25,39 +23,34 @@ _ALIKE = {PAUSED: DISCONNECTED, DISCONNECTED: DISCONNECTED, CLOCK_JUMP: CLOCK_JU
 def causes_of(attempt: Attempt) -> dict[Cause, Finding]:
     """Return the causes of a run's violations that its case does not waive, the worst first, each with a finding."""
     causes: dict[Cause, Finding] = {}
-    earlier: list[Finding] = []
-    for claim in sorted(set(attempt.violated) - attempt.case.waiver.claims, key=worst_first):
-        findings = violations(attempt, claim)
-        for finding in findings:
-            if not any(_follows(finding, one) for one in earlier):
-                causes.setdefault(_cause(attempt, finding), finding)
-            earlier.append(finding)
+    # A node's exit explains why the service does not answer, not the reverse.
+    findings = sorted(attempt.violations, key=lambda one: (not is_safety(one.claim), one.claim != node_exits.CLAIM))
+    for place, finding in enumerate(findings):
+        if not any(_follows(finding, one) for one in findings[:place]):
+            causes.setdefault(_cause(attempt, finding), finding)
         # There may be more, on any key. Those of `mutual-exclusion` make room for each further key.
-        listed = {one.key for one in findings} if claim == mutual_exclusion.CLAIM else findings
+        keys = [one.key for one in findings[: place + 1] if one.claim == finding.claim]
+        listed = set(keys) if finding.claim == mutual_exclusion.CLAIM else keys
         if attempt.case.cause_of is not None and len(listed) >= FINDINGS_MAX:
-            causes.setdefault(attempt.case.cause_of(claim, None), findings[-1])
+            causes.setdefault(attempt.case.cause_of(finding.claim, None), finding)
     return causes
 
 
-def _follows(finding: Finding, earlier: Finding) -> bool:
-    """Return whether a finding is a consequence of an earlier one that is at least as serious.
+def _follows(finding: Finding, worse: Finding) -> bool:
+    """Return whether a finding is a consequence of one that is at least as serious.
 
     It is if it involves one of the same calls. A lock that has already failed also need not stay available.
     """
-    cited = {one.index for one in finding.operations}
-    same_lock = finding.key == earlier.key or None in (finding.key, earlier.key)
-    return any(one.index in cited for one in earlier.operations) or (same_lock and not is_safety(finding.claim))
-
-
-def violations(attempt: Attempt, claim: str) -> list[Finding]:
-    assert attempt.outcome.results is not None
-    return [one for one in attempt.outcome.results.claims[claim].findings if one.verdict is Verdict.INVALID]
+    if not {one.index for one in finding.operations}.isdisjoint(one.index for one in worse.operations):
+        return True
+    since_s = min((one.invoked_s for one in worse.operations), default=worse.data.get("exited_s", 0))
+    later = not finding.operations or any((one.completed_s or since_s) >= since_s for one in finding.operations)
+    same_lock = finding.key == worse.key or None in (finding.key, worse.key)
+    return same_lock and later and not is_safety(finding.claim) and finding.claim != node_exits.CLAIM
 
 
 def blame_of(attempt: Attempt, finding: Finding) -> Blame:
-    assert attempt.history is not None
-    wire, clients = log.read(attempt.outcome.folder.wire), attempt.case.scenario.workload.clients
-    return Blame(finding, attempt.history, wire, clients)
+    return Blame(finding, attempt.evidence.history, attempt.evidence.wire, attempt.case.scenario.workload.clients)
 
 
 def suspect(attempt: Attempt, finding: Finding) -> Suspect | None:
@@ -81,20 +74,18 @@ def dropped_request(attempt: Attempt) -> str | None:
     scenario = attempt.case.scenario
     steps = {fault.step for fault in scenario.nemesis} - {None}
     call = next((step.do for step in scenario.workload.steps or () if step.id in steps), None)
-    label = next((one.label for one in log.read(attempt.outcome.folder.wire) if one.kind == "dropped"), None)
+    label = next((one.label for one in attempt.evidence.wire if one.kind == "dropped"), None)
     return f"{label} in {call}" if label and call else None
 
 
 def missed_fault(attempt: Attempt) -> bool:
     """Return whether the case has faults, none of which took effect."""
-    assert attempt.outcome.results is not None
-    return bool(attempt.case.scenario.nemesis) and not attempt.outcome.results.coverage.get("faults")
+    return bool(attempt.case.scenario.nemesis) and not attempt.evidence.results.coverage.get("faults")
 
 
 def precedes_faults(attempt: Attempt, finding: Finding) -> bool:
     """Return whether a violation was complete before the first fault of its run began."""
-    assert attempt.history is not None
-    first = min((one.start for one in Timeline.of(attempt.history.events).faults), default=0)
+    first = min((one.start for one in attempt.evidence.timeline.faults), default=0)
     return bool(finding.operations) and all(one.end is not None and one.end < first for one in finding.operations)
 
 
@@ -108,7 +99,7 @@ def _cause(attempt: Attempt, finding: Finding) -> Cause:
     if case.cause_of is not None:
         return case.cause_of(finding.claim, finding.key)
     if case.event != CONTENTION and case.row != USAGE and precedes_faults(attempt, finding):
-        return Cause(finding.claim, NO_FAULT, faultless=True)
+        return Cause(finding.claim, case.event if case.row == NO_FAULT and case.event else NO_FAULT, faultless=True)
     if not is_faultless(attempt) and case.event != CONTENTION and blame_of(attempt, finding).short_lease:
         return Cause(finding.claim, NO_FAULT, faultless=True)
     # In free contention any request may have raced, so none is blamed.

@@ -1,8 +1,11 @@
 """The one list of everything that a `fencepost test` has run, and what follows from it.
 
-Runs are only ever appended: first runs, repeats, confirmations and each round of the basic checks. Schedulers read the
-list to choose the next run, and `result_aggregation` derives the result from all of it. So a rerun can confirm a
-violation or give a better example of it, but cannot remove it.
+Runs are only ever appended. The scheduler reads the list to choose the next run, and `result_aggregation` derives the
+result from all of it. A later run changes what an earlier one means only by these rules:
+
+1. A safety violation or a node's exit is a failure at once. Any other violation is one once a rerun repeats it.
+2. A violation is cleared only if an experiment shows its innocent cause. Failing to recur is not enough.
+3. A doubt is settled only by a repeat that exercised the case and lacked the doubt's cause.
 """
 
 from __future__ import annotations
@@ -11,15 +14,18 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from checker import Finding
+from checker.claims import node_exits
+from checker.faults.exemptions import STARVATION
+from checker.severity import is_safety, worst_first
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest import root_causes
 from fencepost.locktest.agenda import Agenda
 from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.cases.baseline_cases import Situation
 from fencepost.locktest.cases.baseline_requests import Request
-from fencepost.locktest.cases.case_scenario import Cause
+from fencepost.locktest.cases.case_scenario import Case, Cause
+from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.cases.neighbour_cases import BESIDE_OTHERS
-from fencepost.locktest.guarantee_states import state_of
 from fencepost.locktest.results.result import State
 
 
@@ -27,15 +33,13 @@ from fencepost.locktest.results.result import State
 class Run:
     """A run of a case, with the first finding of each cause that it shows.
 
-    `confirms` is the cause that the run was to repeat, on a server of its own and with separately started clients. A
-    `conclusive` run needs no such repetition for its safety violations and crashes. `earlier` names the cases whose
-    faults its cluster had been through.
+    `confirms` is the cause that the run was to repeat, on a server of its own and with separately started clients.
+    `earlier` names the cases whose faults its cluster had been through.
     """
 
     attempt: Attempt
     causes: Mapping[Cause, Finding]
     confirms: Cause | None = None
-    conclusive: bool = False
     earlier: tuple[str, ...] = ()
 
     @property
@@ -85,30 +89,66 @@ class Findings:
     skipped: int = 0
     #: What the schedulers have to tell the user.
     notes: list[str] = field(default_factory=list)
+    #: Whether the clients of first runs are forks of one process.
+    forks: bool = False
+    #: The runs that were judged by a promise that the lock does not keep.
+    misjudged: set[Run] = field(default_factory=set)
+    #: The cases that the scheduler decided against, each with the reason, and whether that leaves the test incomplete.
+    not_run: list[tuple[Case, str, bool]] = field(default_factory=list)
 
-    def add(
-        self,
-        attempt: Attempt,
-        *,
-        confirms: Cause | None = None,
-        conclusive: bool = False,
-        earlier: tuple[str, ...] = (),
-    ) -> Run:
-        self.log.append(run := Run(attempt, root_causes.causes_of(attempt), confirms, conclusive, earlier))
+    def add(self, attempt: Attempt, *, confirms: Cause | None = None, earlier: tuple[str, ...] = ()) -> Run:
+        self.log.append(run := Run(attempt, root_causes.causes_of(attempt), confirms, earlier))
         return run
+
+    def skip(self, case: Case, reason: str, *, blocks: bool = True) -> None:
+        self.agenda.close(case.name)
+        self.not_run.append((case, reason, blocks))
 
     @property
     def runs(self) -> list[Run]:
-        return [one for one in self.log if isinstance(one, Run)]
+        return [one for one in self.log if isinstance(one, Run) and one not in self.misjudged]
+
+    def of(self, name: str) -> list[Run]:
+        return [run for run in self.runs if run.name == name]
+
+    def doubts(self, run: Run) -> list[Finding]:
+        """Return a run's doubts that no repeat has settled. Of a confirming run, only news about safety count."""
+        doubts = run.attempt.doubts
+        if run.confirms is not None:
+            doubts = [one for one in doubts if is_safety(one.claim) and one.claim != run.confirms.claim]
+        return [one for one in doubts if not any(_settles(later, run.attempt, one) for later in self._later(run))]
+
+    def error(self, run: Run) -> str | None:
+        """Return the harness failure that cost the run's case; None if there was none, or a repeat made up for it."""
+        failed = run.attempt.error and run.confirms is None
+        return run.attempt.error if failed and all(later.error for later in self._later(run)) else None
+
+    def _later(self, run: Run) -> list[Attempt]:
+        runs = self.of(run.name)
+        return [one.attempt for one in runs[runs.index(run) + 1 :]]
+
+    def wants_repeat(self, name: str) -> bool:
+        """Return whether another ordinary run of a case can close its gap, settle a doubt, or blame the forks."""
+        runs = self.of(name)
+        if any(self.error(run) or any(map(_may_pass, self.doubts(run))) for run in runs):
+            return True
+        return self._failed_forks(name) == 1 or all(run.attempt.gap and not run.causes for run in runs)
 
     @property
     def latest(self) -> list[Run]:
-        """The run that stands for each case: its last, unless that only had to confirm a violation."""
-        excused, latest = self.disturbed_runs(), dict[str, Run]()
-        for run in self.runs:
-            if run.confirms is None or latest.get(run.name) in excused:
-                latest[run.name] = run
-        return list(latest.values())
+        """The run that stands for each case: its worst or, of equals, its last. A confirming run needs a new cause."""
+
+        def rank(run: Run) -> tuple[object, ...]:
+            worst = min((worst_first(one.claim) for one in run.causes), default=())
+            return not worst, worst, not self.error(run), not self.doubts(run), bool(run.attempt.gap)
+
+        cleared, cases = self.disturbed_runs(), dict[str, list[Run]]()
+        runs, replaced = [run for run in self.runs if run not in cleared], {run.name for run in cleared}
+        known = {cause for run in runs if run.confirms is None for cause in run.causes}
+        for run in runs:
+            if run.confirms is None or run.name in replaced or not known.issuperset(run.causes):
+                cases.setdefault(run.name, []).insert(0, run)
+        return [min(runs, key=rank) for runs in cases.values()]
 
     @property
     def attempts(self) -> list[Attempt]:
@@ -149,27 +189,42 @@ class Findings:
         alike = (
             run
             for run in repeated
-            if run.confirms is not None and run.confirms.kin == cause.kin and cause.claim in run.attempt.violated
+            if run.confirms is not None and run.confirms.kin == cause.kin
+            if any(one.claim == cause.claim for one in run.attempt.violations)
         )
         return next(same, None) or next(alike, None)
 
+    def is_repeated(self, cause: Cause) -> bool:
+        """Return whether a confirming run repeated the cause, or another violation of its claim in the same run."""
+        siblings = {one for run in self.runs if cause in run.causes for one in run.causes if one.claim == cause.claim}
+        return any(map(self.confirmation, siblings))
+
     def is_confirmed(self, cause: Cause) -> bool:
-        """Return whether a cause is beyond doubt. Repeating one violation of a claim confirms the others of its run."""
-        runs = [run for run in self.runs if cause in run.causes]
-        siblings = {one for run in runs for one in run.causes if one.claim == cause.claim}
-        proven = cause.proves_itself and any(run.conclusive for run in runs)
-        return proven or any(map(self.confirmation, siblings))
+        """Return whether a cause is a failure."""
+        return (cause.proves_itself and not (cause.safety and self.forks_differ)) or self.is_repeated(cause)
+
+    @property
+    def forks_differ(self) -> bool:
+        """Whether forked clients share something, such as an owner ID, that makes a case fail again and again."""
+        return any(self._failed_forks(name) > 1 for name in {run.name for run in self.runs if run.confirms})
+
+    def _failed_forks(self, name: str) -> int:
+        """Count the forked runs of a case that is no race, if all were unsafe and it passed without forks."""
+        runs = [run for run in self.of(name) if run.confirms is None] if self.forks else []
+        scripted = all(run.attempt.case.forks and run.attempt.case.event != CONTENTION for run in runs)
+        unsafe = all(any(one.safety and not self.is_repeated(one) for one in run.causes) for run in runs)
+        return len(runs) if scripted and unsafe and self.passed_alone(name) and not self.disturbed else 0
 
     def passed_alone(self, name: str) -> bool:
         """Return whether a case has run on a server of its own, and always passed there.
 
         A lock may be unable to reach the case's situation. A run that misses it counts if those that failed did too.
         """
-        runs = [run for run in self.runs if run.name == name]
+        runs = self.of(name)
         alone = [run for run in runs if run.confirms is not None]
         if not alone or any(run.causes for run in alone):
             return False
-        if any(state_of(run.attempt)[0] in (State.HELD, State.NOT_PROMISED) for run in alone):
+        if any(run.attempt.state in (State.HELD, State.NOT_PROMISED) for run in alone):
             return True
         missed = {run.attempt.missed for run in runs if run.causes}
         return None not in missed and not missed.isdisjoint(run.attempt.unmet for run in alone)
@@ -177,13 +232,31 @@ class Findings:
     @property
     def disturbed(self) -> bool:
         """Whether cases on one server disturb one another, as the case that provokes this has shown."""
-        provoked = (run for run in self.runs if run.name == BESIDE_OTHERS and run.confirms is None)
+        provoked = (run for run in self.of(BESIDE_OTHERS) if run.confirms is None)
         return any(cause.safety for run in provoked for cause in run.causes) and self.passed_alone(BESIDE_OTHERS)
 
     def disturbed_runs(self) -> set[Run]:
         """Return the runs whose violations came from other cases on their server."""
         shared = (run for run in self.runs if run.causes and not run.attempt.case.own_server)
+        shared = (run for run in shared if node_exits.CLAIM not in run.attempt.violated)  # no lease explains that
         return {run for run in shared if self.passed_alone(run.name)} if self.disturbed else set()
 
     def confirmed_causes(self) -> set[Cause]:
         return set(filter(self.is_confirmed, self.by_cause()))
+
+
+def _may_pass(doubt: Finding) -> bool:
+    """Return whether a repeat can lack a doubt's cause. Of the causes that put safety in doubt, only load passes."""
+    return not is_safety(doubt.claim) or doubt.data.get("kind") in (STARVATION, "undecided")
+
+
+def _settles(repeat: Attempt, doubted: Attempt, doubt: Finding) -> bool:
+    def stall_ns(attempt: Attempt) -> int:
+        timeline = attempt.evidence.timeline
+        return max((end - start for start, end in (*timeline.busy, *timeline.starved)), default=0)
+
+    if not _may_pass(doubt) or repeat.error or any(one.claim == doubt.claim for one in repeat.doubts):
+        return False
+    if not is_safety(doubt.claim):
+        return repeat.gap is None or doubted.gap is not None  # a lock may be unable to reach the case's situation
+    return repeat.gap is None and not repeat.starved and stall_ns(repeat) < max(1, stall_ns(doubted))

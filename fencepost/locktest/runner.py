@@ -26,7 +26,7 @@ from fencepost.exits import Exit, UserError
 from fencepost.locktest import case_directories, client_traces, failure_entries, result_aggregation
 from fencepost.locktest.case_executor import Executor, started
 from fencepost.locktest.clusters import schedule as cluster_schedule
-from fencepost.locktest.clusters.cases import PREFIX, cluster_of
+from fencepost.locktest.clusters.cases import cluster_of
 from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
 from fencepost.locktest.results import html_report, result, terminal
 from fencepost.locktest.results.merged_outcome import merged
@@ -131,7 +131,7 @@ class _Test:
         self._jobs = jobs
         self._exit_first = exit_first
         self._interrupts = Interrupts()
-        self._findings = Findings(keep_going=keep_going)
+        self._findings = Findings(keep_going=keep_going, forks=subject.forks)
         self._ended: list[tuple[Exit, str]] = []
         self._server: Service | None = None
         self._executor: Executor | None = None
@@ -160,7 +160,7 @@ class _Test:
         if not (self._ended or findings.agenda.complete or findings.unusable):
             self._ended.append((Exit.COVERAGE, "the time was up before the lock's requests had been recorded"))
         for attempt in self._executor.cut_short() if self._executor and not interrupts.hurried else ():
-            findings.add(attempt, conclusive=attempt.case.name.startswith(f"{PREFIX}."))
+            findings.add(attempt)
 
     def _progress(self) -> str:
         return self._findings.agenda.progress() + f", {counted(self._failures, 'failure')}" * bool(self._failures)

@@ -22,7 +22,6 @@ from typing import Any
 
 from checker.claims.catalog import EXCLUSION
 from checker.severity import is_safety
-from checker.timeline import NANOSECONDS, Timeline
 from cluster.libraries.fork_launcher import shared_launcher
 from cluster.wire import log
 from fencepost.libraries.adapter_checks import CheckStatus
@@ -41,15 +40,12 @@ from fencepost.locktest.cases import (
 from fencepost.locktest.cases.baseline_cases import Situation
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.cases.case_scenario import Case, Cause
-from fencepost.locktest.guarantee_states import state_of
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import State
 from fencepost.locktest.run_log import BasicRound, Findings, Run
 
 #: Runs to confirm a violation: per case, and per cause. Those of one cause run one after another.
 CONFIRMATIONS_MAX, CAUSE_CONFIRMATIONS_MAX = 2, 4
-#: A case that passed with more CPU starvation than this may have missed its violation.
-STARVED_NS, STARVED_SHARE = 2 * NANOSECONDS, 0.1
 #: If more cases than this are starved, the machine stays busy and repeating them only adds to that.
 STARVED_REPEATS_MAX = 12
 #: The same for cases without a verdict.
@@ -114,13 +110,13 @@ class Scheduler:
     async def _unusable(self) -> str | None:
         """Return the reason if no case could show anything: a free lock is not granted, or a held one is. Else None."""
         attempt = (await self._traces[baseline_cases.ACQUIRE.name]).attempt
-        state, reason = state_of(attempt)
+        state, reason = attempt.state, attempt.reason
         if state in (State.NOT_EXERCISED, State.ERROR) or await self._has_overlap(baseline_cases.ACQUIRE):
             return reason
         if self._broken[baseline_cases.ACQUIRE.name] and attempt.missed is not None:
             return reason
         contended = await self._traces.get(baseline_cases.REFUSED.name, self._traces[baseline_cases.WAIT.name])
-        return None if set(contended.attempt.violated).isdisjoint(EXCLUSION) else state_of(contended.attempt)[1]
+        return None if set(contended.attempt.violated).isdisjoint(EXCLUSION) else contended.attempt.reason
 
     async def _has_overlap(self, situation: Situation) -> bool:
         """Note the claims that a situation violates without any fault. Return whether it has too many holders.
@@ -130,7 +126,7 @@ class Scheduler:
         run = await self._traces[situation.name]
         if (rerun := self._reruns.get(run.name)) is not None:
             await asyncio.wait({rerun})
-        sure = any(map(self._findings.is_confirmed, run.causes))
+        sure = any(map(self._findings.is_repeated, run.causes))
         doubted = set() if run in self._findings.disturbed_runs() else set(run.attempt.violated) & set(EXCLUSION)
         self._broken[situation.name] = set(run.attempt.violated) if sure else doubted
         return not self._broken[situation.name].isdisjoint(EXCLUSION)
@@ -165,6 +161,7 @@ class Scheduler:
             else:
                 self._findings.selected += 1
                 self._findings.skipped += 1
+                self._findings.skip(case, "they would only repeat a failure without a fault; --keep-going runs them")
 
     async def _requests(self, situation: Situation) -> list[Request]:
         attempt = (await self._traces[situation.name]).attempt
@@ -200,7 +197,7 @@ class Scheduler:
             run = await self._once(case)
             self._agenda.close(name)
             self._seconds += [run.attempt.seconds] * (name not in self._traces)
-            while case.fallback is not None and run.attempt.unmet is not None:
+            while case.fallback is not None and run.attempt.unmet is not None and not run.causes:
                 run = await self._once(case := case.fallback)
             if self._needs_repeat(attempt := run.attempt):
                 if attempt.unmet is not None and self._subject.promises.lease == "ends" and not case.own_server:
@@ -214,13 +211,13 @@ class Scheduler:
             self._agenda.drop(one)
         if run.causes:
             self._reruns[case.name] = self._group.create_task(self._settle(run, case))
-        elif state_of(run.attempt)[0] is State.HELD:
+        elif run.attempt.state is State.HELD:
             self._start_all(case.then)
         return run
 
     def _needs_repeat(self, attempt: Attempt) -> bool:
-        state, _ = state_of(attempt)
-        if state is State.HELD and starved(attempt):
+        state = attempt.state
+        if state is State.HELD and attempt.starved:
             self._starved += 1
             return self._starved <= STARVED_REPEATS_MAX
         # A poll can come too early for a fault, and a lease can end before a slow step.
@@ -234,7 +231,7 @@ class Scheduler:
         findings = self._findings
         for cause in run.causes:
             await self._confirm(cause, case)
-        doubted = [cause for cause in run.causes if not findings.is_confirmed(cause)]
+        doubted = [cause for cause in run.causes if not findings.is_repeated(cause)]
         if not doubted or case.own_server or findings.contradiction is not None:
             return
         if any(cause.safety for cause in doubted) or self._experiment is not None:
@@ -247,12 +244,12 @@ class Scheduler:
             crowded = False
             for _ in range(CONFIRMATIONS_MAX):
                 self._confirmations[cause] += 1
-                known = self._findings.is_confirmed(cause) or self._findings.contradiction
+                known = self._findings.is_repeated(cause) or self._findings.contradiction
                 if known or self._confirmations[cause] > CAUSE_CONFIRMATIONS_MAX:
                     return
                 async with self._executor.admission.quiet() if crowded else contextlib.nullcontext():
                     attempt = (await self._alone(case, cause)).attempt
-                crowded = starved(attempt) or state_of(attempt)[0] is State.UNKNOWN
+                crowded = attempt.starved or attempt.state is State.UNKNOWN
 
     async def _alone(self, case: Case, cause: Cause) -> Run:
         async with shared_launcher(fork=False, trace=True):
@@ -285,16 +282,11 @@ class Scheduler:
         if findings.contradiction is not None:
             for task in self._open:  # traces always finish
                 task.cancel()
+            await asyncio.wait(self._traces.values())
+            findings.misjudged.update(findings.runs)
         elif any(one.wrong and not one.confirmed and is_safety(one.answer.claim) for one in findings.basics):
             await self._try_neighbours()
 
 
 def _was_crowded_out(attempt: Attempt) -> bool:
-    return state_of(attempt)[0] is State.UNKNOWN and starved(attempt)
-
-
-def starved(attempt: Attempt) -> bool:
-    if attempt.history is None or not (events := attempt.history.events):
-        return False
-    end = events[-1].time
-    return Timeline.of(events).busy_ns(0, end) > max(STARVED_NS, STARVED_SHARE * end)
+    return attempt.state is State.UNKNOWN and attempt.starved

@@ -7,7 +7,8 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
-from checker.bounds import CALL_S, STUCK_S
+from checker import Finding
+from checker.bounds import CALL_S, SETTLE_NS, STUCK_S
 from checker.claims import node_exits
 from checker.claims.catalog import CATALOG, EXCLUSION
 from checker.operations import UNLIMITED
@@ -21,6 +22,7 @@ from nemesis.faults.clients import client_name
 from nemesis.kinds import CLIENT_KILL, Value
 from nemesis.spec import FaultSpec
 from nemesis.step_signals import HEALED, STARTED
+from workloads.script_thread_mapping import STEP
 from workloads.spec import ANSWER, Step
 
 #: The fault's target, the client that competes with it, and one that must be refused while the rival holds the lock.
@@ -76,24 +78,39 @@ class Cause(NamedTuple):
 
 
 class Waiver(NamedTuple):
-    """The claims that a lock need not keep in one case, and why. Nearly every lock needs a `usual` waiver.
+    """The claims that a lock need not keep after one event of a case, and why. Most locks need a `usual` waiver.
 
-    A waiver that is not `proven` may not apply, so the violation is no failure, but the test is incomplete.
+    `promise` is the declaration that withdraws it. `after` names the event: kinds of fault, or a step's grant or call.
+    Without it, any fault is one. A waiver that is not `proven` may not apply, which leaves the test incomplete.
     """
 
     claims: frozenset[str] = frozenset()
     reason: str = ""
+    promise: str = ""
+    after: tuple[str, ...] = ()
     usual: bool = False
     proven: bool = True
 
     def unless(self, promised: bool) -> Waiver:
         return NO_WAIVER if promised else self
 
+    def covers(self, finding: Finding, evidence: Evidence, steps: Sequence[Step]) -> bool:
+        """Return whether a finding came after the event. No fault explains an overlap of grants made after its end."""
+        if finding.claim not in self.claims:
+            return False
+        calls, ids = finding.operations, {one.id for one in steps if one.grant in self.after or one.do in self.after}
+        first_s = min((one.invoked_s for one in calls if finding.claim in EXCLUSION), default=0) - SETTLE_NS / 1e9
+        faults = (one for one in evidence.timeline.faults if one.kind in self.after or not self.after)
+        starts = [one.start for one in faults if one.took_effect and first_s <= (one.end_s or math.inf)]
+        starts += [one.index for one in evidence.history.events if (one.value or {}).get(STEP) in ids]
+        return min(starts, default=math.inf) < max((one.end or math.inf for one in calls), default=math.inf)
+
 
 NO_WAIVER = Waiver()
-EVERY_CLAIM = frozenset(CATALOG)
+#: The claims about what clients see. No waiver covers a node's exit.
+OF_CLIENTS = frozenset(CATALOG) - {node_exits.CLAIM}
 #: For a grant that nothing ends. That never excuses a second holder.
-STUCK = Waiver(frozenset(claim for claim in CATALOG if not is_safety(claim)), "no lease ends a grant that is left over")
+STUCK = Waiver(frozenset(claim for claim in OF_CLIENTS if not is_safety(claim)), "a leftover grant", "lease: ends")
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,7 +157,7 @@ class Case:
 
     def safety_only(self) -> Case:
         """Return the case without the claims that its unusual call would break in a correct lock."""
-        return self.without(EVERY_CLAIM - {*EXCLUSION, "fencing", "told"})
+        return self.without(OF_CLIENTS - {*EXCLUSION, "fencing", "told"})
 
     def without(self, claims: Collection[str]) -> Case:
         checks = tuple(name for name in self.scenario.checks if name not in claims)

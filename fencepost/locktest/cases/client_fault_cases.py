@@ -21,8 +21,8 @@ from fencepost.locktest.cases.baseline_cases import (
     holding,
 )
 from fencepost.locktest.cases.case_scenario import (
-    EVERY_CLAIM,
     EXPIRY_SLACK_S,
+    OF_CLIENTS,
     RIVAL,
     STUCK,
     VICTIM,
@@ -42,7 +42,7 @@ CLOCK_JUMP = "client clock jumps"
 JUMPS_NS = {"forward": 3600 * 10**9, "back": -3600 * 10**9}
 #: A clock that is off by just over a lease. Some servers reject one that is off by minutes.
 SMALL_JUMP_S = 13
-CLIENT_CLOCKS = Waiver(EVERY_CLAIM, "a client's clock jump", usual=True)
+CLIENT_CLOCKS = Waiver(OF_CLIENTS, "a client's clock jump", CLOCKS, (CLIENT_CLOCK,), usual=True)
 
 
 def cases(subject: LockUnderTest) -> Iterator[Case]:
@@ -130,8 +130,9 @@ def _outages(subject: LockUnderTest) -> Iterator[Case]:
     script.release(OWN)
     # A release that reports nothing is best effort: if it fails, a fixed lease is meant to expire instead.
     best_effort = "answers" in subject.adapter.unpromised and subject.promises.lease == "ends"
+    waiver = STUCK._replace(reason="a failed release", promise="answers").unless(not best_effort)
     title = "a release during an outage is retried afterwards"
-    yield script.case("release-in-outage", DISCONNECTED, title, waiver=STUCK.unless(not best_effort))
+    yield script.case("release-in-outage", DISCONNECTED, title, waiver=waiver)
 
     if subject.thorough and subject.promises.lease == "renewed":
         script = holding(subject, 45)

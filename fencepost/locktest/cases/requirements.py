@@ -31,6 +31,8 @@ class Evidence:
     history: History
     results: Results
     wire_file: Path
+    #: The keys with a violation, which explains their unexpected answers. None stands for all.
+    failed: frozenset[str | None] = frozenset()
 
     @cached_property
     def timeline(self) -> Timeline:
@@ -58,7 +60,8 @@ def all_faults_took_effect(evidence: Evidence) -> str | None:
 def _of_last_call(step: str, who: str, missed: str, reached: Callable[[Operation], bool]) -> Requirement:
     def unmet(evidence: Evidence) -> str | None:
         calls = evidence.calls(step)
-        if calls and reached(calls[-1]):
+        explained = evidence.failed & {None, calls[-1].key} if calls else evidence.failed
+        if explained or (calls and reached(calls[-1])):
             return None
         return f"{who} {missed}: {_outcome(calls[-1]) if calls else 'its step did not run'}"
 

@@ -13,7 +13,7 @@ from cluster.places.base import Capability
 from cluster.systems.base import node_counts
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.baseline_cases import OWN, holding
-from fencepost.locktest.cases.case_scenario import EVERY_CLAIM, OTHER_KEY, RIVAL, VICTIM, Case, Script, Waiver
+from fencepost.locktest.cases.case_scenario import OF_CLIENTS, OTHER_KEY, RIVAL, VICTIM, Case, Script, Waiver
 from fencepost.locktest.cases.client_fault_cases import JUMPS_NS
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
 from fencepost.scenario import Scenario, fault_plan
@@ -25,7 +25,7 @@ ROWS = RESTART, FAILOVER, CLOCK_JUMP = "server restart", "failover", "server clo
 LEASE_S = 12.0
 RECONNECT_S = 20.0
 CLUSTER_NODES = 3
-WALL_CLOCK = Waiver(EVERY_CLAIM, SERVER_CLOCK, usual=True)
+WALL_CLOCK = Waiver(OF_CLIENTS, SERVER_CLOCK, "clock: monotonic", (CLOCK,), usual=True)
 
 
 def cases(subject: LockUnderTest) -> Iterator[Case]:

@@ -17,10 +17,10 @@ from fencepost.locktest.cases.baseline_cases import (
     holding,
 )
 from fencepost.locktest.cases.case_scenario import (
-    EVERY_CLAIM,
     EXPIRY_SLACK_S,
     KEY,
     NO_WAIVER,
+    OF_CLIENTS,
     OTHER_KEY,
     RIVAL,
     STUCK,
@@ -36,10 +36,10 @@ from workloads import usage_patterns
 
 #: What a lock need not keep without each word in its adapter's `safe_for`.
 USAGE_WAIVERS = {
-    "nesting": Waiver(EVERY_CLAIM, "a nested acquire"),
-    "threads": Waiver(EVERY_CLAIM, "a second thread"),
-    "fork": Waiver(EVERY_CLAIM, "a fork", usual=True),
-    "cancellation": STUCK._replace(reason="a cancelled call"),
+    "nesting": Waiver(OF_CLIENTS, "a nested acquire", "safe_for: [nesting]", ("inner", "second", "again")),
+    "threads": Waiver(OF_CLIENTS, "a second thread", "safe_for: [threads]", ("inner", "second", "thread")),
+    "fork": Waiver(OF_CLIENTS, "a fork", "safe_for: [fork]", ("inner", "fork"), usual=True),
+    "cancellation": Waiver(STUCK.claims, "a cancelled call", "safe_for: [cancellation]", ("first-0",)),
 }
 
 

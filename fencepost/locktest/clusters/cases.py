@@ -16,7 +16,7 @@ from cluster.places.base import Capability
 from cluster.places.networks import privileges
 from cluster.systems.base import client_nodes
 from fencepost.locktest.cases import requirements
-from fencepost.locktest.cases.case_scenario import EVERY_CLAIM, Case, Cause, Waiver
+from fencepost.locktest.cases.case_scenario import OF_CLIENTS, Case, Cause, Waiver
 from fencepost.locktest.cases.requirements import Evidence, Requirement
 from fencepost.locktest.cases.server_cases import CLUSTER_NODES, WALL_CLOCK, is_clustered
 from fencepost.locktest.clusters import (
@@ -47,7 +47,7 @@ LEADER, FOLLOWER, PRIMARY, REPLICA = "leader", "follower", "primary", "replica"
 
 #: A lock that may be lost with a node may also lose a release, a token or what a holder is told. Whether that loss
 #: explains a second holder is for the checker to say.
-STATE_LOSS = Waiver(EVERY_CLAIM - set(EXCLUSION), "the loss of a node")
+STATE_LOSS = Waiver(OF_CLIENTS - set(EXCLUSION), "the loss of a node", "survives: [failover, minority]")
 
 #: The role of each node that reports one.
 Roles = Mapping[str, str]
@@ -288,7 +288,8 @@ class Plan:
         if fault.row == disk_faults.POWER_FAILURE and promises.fsync == "deferred":
             return disk_faults.DEFERRED
         moves_leader = fault.deposes or fault.upgrades or fault.name == kinds.TRANSFER
-        return STATE_LOSS.unless(not moves_leader or not {"failover", "minority"}.isdisjoint(promises.survives))
+        loss = STATE_LOSS._replace(after=tuple(one.fault for one in fault.specs(self.aim(None, {}))))
+        return loss.unless(not moves_leader or not {"failover", "minority"}.isdisjoint(promises.survives))
 
     def _case(self, fault: ClusterFault, title: str, script: ClusterScript, scenario: Scenario) -> Case:
         cause_of = partial(_cause, fault, script)

@@ -11,17 +11,15 @@ from checker.claims import mutual_exclusion
 from checker.timeline import Timeline
 from cluster.plurals import counted
 from fencepost.locktest.attempt import Attempt
-from fencepost.locktest.cases.case_scenario import EVERY_CLAIM, Waiver
+from fencepost.locktest.cases.case_scenario import OF_CLIENTS, Waiver
 from fencepost.locktest.clusters import disk_faults
 from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned
 from fencepost.locktest.clusters.faults import ClusterFault
-from fencepost.locktest.guarantee_states import state_of
 from fencepost.locktest.results.result import State
-from fencepost.locktest.root_causes import violations
 from fencepost.locktest.run_log import Run
 
 UNUSED = "the nodes write nothing to their volumes or data directories; `data` names a container's data directory"
-FIXED_LEASE = Waiver(EVERY_CLAIM, "a lease that the servers may fix", proven=False)
+FIXED_LEASE = Waiver(OF_CLIENTS, "a lease that the servers may fix", proven=False)
 
 
 def is_unused(planned: Planned, attempt: Attempt) -> bool:
@@ -60,7 +58,7 @@ class DiskFollowUps:
         if lease_s <= usual_s or attempt.history is None or mutual_exclusion.CLAIM not in attempt.violated:
             return attempt
         start_s = min(one.start_s for one in Timeline.of(attempt.history.events).faults)
-        findings = violations(attempt, mutual_exclusion.CLAIM)
+        findings = [one for one in attempt.violations if one.claim == mutual_exclusion.CLAIM]
         early = {one.key for one in findings if start_s < _overlap_s(one) < start_s + lease_s / 2}
         if any(one.key not in early for one in findings):
             return attempt
@@ -79,7 +77,7 @@ class DiskFollowUps:
         if any(cause.safety for cause in run.causes):
             self._note(disk_faults.ADVICE)
         if fault in self._plan.recording and attempt.history is not None:
-            if state_of(attempt)[0] is State.HELD:
+            if attempt.state is State.HELD:
                 self._recordings[planned] = disk_faults.recorded(Timeline.of(attempt.history.events))
             elif run.causes:
                 self._note("no power cut before single disk calls was tried where a plain one had already failed")

@@ -38,7 +38,6 @@ from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned, cluste
 from fencepost.locktest.clusters.confirmations import Confirmations
 from fencepost.locktest.clusters.faults import ClusterFault
 from fencepost.locktest.clusters.pace import Failover, Pace
-from fencepost.locktest.guarantee_states import state_of
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import State
 from fencepost.locktest.run_log import Findings, Run
@@ -335,7 +334,7 @@ class _Schedule:
             failover = built.failover(evidence)
             if fault is faults.RESTART_ALL:
                 pace.restart_s = failovers.outage_s(built.script.rounds[0], evidence)
-                pace.restart_excused = state_of(attempt)[0] is State.NOT_PROMISED
+                pace.restart_excused = attempt.state is State.NOT_PROMISED
         if failover is not None:
             self._failovers[planned] = failover
             if math.isinf(failover.seconds) and planned.target and self._plan.must_fail_over(fault):
@@ -344,7 +343,7 @@ class _Schedule:
         pace.saw(fault, attempt.seconds, failover)
         self._cases_s.append(attempt.seconds)
         self._agenda.close(planned.name)
-        return built, self._findings.add(attempt, conclusive=not self._distrusts_forks(), earlier=earlier)
+        return built, self._findings.add(attempt, earlier=earlier)
 
     async def _start(self, lane: _Lane) -> worker.Worker:
         folder = RunFolder(self._executor.folder.path / "clusters" / str(next(self._numbers)))
@@ -363,11 +362,6 @@ class _Schedule:
             "cluster %s started in %.1f s; %d run, at %s each", folder.path.name, seconds, len(self._lanes), cost
         )
         return cluster
-
-    def _distrusts_forks(self) -> bool:
-        findings = self._findings
-        doubted = (one for one in findings.by_cause() if not one.fault and not findings.is_confirmed(one))
-        return self._plan.subject.forks and any(one.claim in EXCLUSION for one in doubted)
 
     def _follow_up(self, planned: Planned, built: ClusterCase, run: Run) -> None:
         """Queue the repeats and the further passes that the runs so far call for."""
@@ -408,7 +402,7 @@ class _Schedule:
                     self._agenda.close(other.name)
             if planned.fault in self._unexercised or self._pace.is_hopeless(planned.fault):
                 return False
-        elif state_of(run.attempt)[0] not in (State.UNKNOWN, State.ERROR):
+        elif run.attempt.state not in (State.UNKNOWN, State.ERROR):
             return False
         self._repeats += 1
         return self._repeats <= REPEATS_MAX
@@ -469,7 +463,7 @@ def _uses_own_nodes(run: Run) -> bool:
 
 def _may_have_damaged(fault: ClusterFault, run: Run, failover: Failover | None) -> bool:
     """Return whether a run without a failure may have left its cluster broken, such as split for good."""
-    state, _ = state_of(run.attempt)
+    state = run.attempt.state
     # A lock that is kept alive rightly ends in most faults. Nodes give up on one another only in a long one.
     long = failover is not None and failover.lasted_s > faults.LONG_S / 2
     excused = state is State.NOT_PROMISED and (fault.shifts_clock or long)

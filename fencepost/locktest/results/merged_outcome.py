@@ -44,6 +44,7 @@ def _coverage(decision: Decision) -> ClaimResult:
 
 def _claim(test: LockTestResult, claim: str) -> ClaimResult:
     states = [(case, case.state if case.fault == claim else case.guarantees.get(claim)) for case in test.cases]
+    states += [(case, State.UNKNOWN) for case in test.reruns if claim in case.doubts]
     judged = [(case, _VERDICTS[state]) for case, state in states if state is not None and state in _VERDICTS]
     findings = [
         Finding(claim, verdict, f"{case.title}: {case.reason}")

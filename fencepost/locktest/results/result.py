@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from enum import StrEnum
 from pathlib import Path
 
@@ -11,7 +11,7 @@ import msgspec
 from msgspec.structs import force_setattr
 
 from checker import severity
-from checker.claims import fencing
+from checker.claims import fencing, node_exits
 from checker.claims.catalog import EXCLUSION
 from cluster.plurals import counted
 from fencepost.exits import UserError
@@ -23,7 +23,7 @@ from fencepost.run_folder import RunFolder
 FILE = "test.json"
 #: Stands for both the fault and the claim in the checks of `fencepost try`.
 BASICS = "basic use"
-UNCONFIRMED = "seen once, but not again alone with separately started clients (if forking is the cause, use --no-fork)"
+UNCONFIRMED = "seen, but not again when it ran alone"
 
 
 class State(StrEnum):
@@ -49,6 +49,7 @@ class CaseResult(msgspec.Struct, frozen=True):
     An `optional` case tries something that an adapter need not offer. `unconfirmed` has the claims that the case
     violated once, but not again. `exempted` counts all its overlaps that are no failure, by reason, and `waived` has
     the safety claims that it violated outside the promises. A `disturbed` run failed only beside other cases.
+    `doubts` (by claim) and `error` say what the run left open and no repeat settled. A `starved` one lacked CPU.
     """
 
     name: str
@@ -66,6 +67,9 @@ class CaseResult(msgspec.Struct, frozen=True):
     exempted: dict[str, int] = {}
     waived: tuple[str, ...] = ()
     disturbed: bool = False
+    doubts: dict[str, str] = {}
+    error: str | None = None
+    starved: bool = False
 
     def claims_in(self, state: State) -> list[str]:
         return [claim for claim, one in self.guarantees.items() if one is state]
@@ -75,6 +79,20 @@ class CaseResult(msgspec.Struct, frozen=True):
         """Whether the checker left a safety claim undecided."""
         undecided = set(self.claims_in(State.UNKNOWN)) - set(self.unconfirmed)
         return any(map(severity.is_safety, undecided))
+
+
+class KnownLimit(msgspec.Struct, frozen=True):
+    """Violations of `claims` in `cases` that are no failure, because of what is `declared`.
+
+    `remedy` says how to make them one; it is empty if nothing does. Nearly every lock has the `usual` limits.
+    """
+
+    reason: str
+    declared: str
+    remedy: str
+    usual: bool
+    claims: tuple[str, ...] = ()
+    cases: tuple[str, ...] = ()
 
 
 class Frame(msgspec.Struct, frozen=True):
@@ -172,9 +190,9 @@ class LockTestResult(msgspec.Struct, frozen=True):
     (`fencepost.locktest.cases.baseline_cases`), and `problems` says why the test is incomplete. `summary` says in one
     line how bad the result is.
 
-    `cases` has each case's last run, and any rerun that showed a new violation. `reruns` has all other runs.
+    `cases` has each case's worst run, and `reruns` all other runs.
     `unconfirmed` has the failures that no rerun repeated. `skipped` counts the cases that a failure made meaningless.
-    `left_out` has the names of the cases that `--for`, `-x` or an interrupt kept from running, by fault.
+    `left_out` has the names of the cases that did not run, by fault.
     """
 
     library: str
@@ -194,72 +212,62 @@ class LockTestResult(msgspec.Struct, frozen=True):
     unconfirmed: list[Failure] = []
     skipped: int = 0
     left_out: dict[str, list[str]] = {}
+    limits: list[KnownLimit] = []
 
     def __post_init__(self) -> None:
-        force_setattr(self, "summary", "; ".join(self._summary()))
+        force_setattr(self, "summary", self.summary or "; ".join([self.news, *self.caveats]))
 
-    def _summary(self) -> Iterator[str]:
-        violated = [fencing.CLAIM if one.stale_token else one.violated for one in self.failures]
-        states = [item for case in self.cases for item in case.guarantees.items()]
-        if self.contradicted:
-            yield severity.headline(violated) if any(one.safety for one in self.failures) else "no verdict on safety"
-            yield self.failures[0].headline
-            return
-        unsafe = any(map(severity.is_safety, violated))
-        once = [claim for case in self.cases for claim in case.unconfirmed if severity.is_safety(claim)]
-        minor = [counted(len(violated), "availability problem")] if violated else []
-        if once and not unsafe:
-            yield f"possibly unsafe: {severity.harm_of(min(once, key=severity.worst_first))}, but not in a second run"
-            yield from minor
-        elif unsafe or any(claim in EXCLUSION and state is State.HELD for claim, state in states):
-            judged = sum(case.state not in (State.NOT_EXERCISED, State.ERROR) for case in self.cases)
-            undecided = (claim for claim, state in states if state is State.UNKNOWN)
-            yield severity.headline(violated, cases=judged, undecided=undecided)
-        else:
-            yield "no verdict on safety"
-            yield from minor
-        yield from self.caveats
-        if self.unexercised:
-            yield f"not exercised: {', '.join(self.unexercised)}"
-        if self.left_out:
-            tried = {case.fault for case in self.cases}
-            untried = ", ".join(fault for fault in self.left_out if fault not in tried)
-            count = counted(sum(map(len, self.left_out.values())), "case")
-            yield f"{count} left out" + f", among them all for: {untried}" * bool(untried)
-        if self.problems and not unsafe:
-            yield "incomplete"
-        if self.skipped:
-            yield "more may follow"
+    @property
+    def news(self) -> str:
+        """The worst that is known about the lock."""
+        violated = [fencing.CLAIM if one.stale_token else one.violated for one in self.failures if not one.promise]
+        worst, *others = severity.headline(violated).split("; ")
+        if not any(map(severity.is_safety, violated)):
+            doubted = [
+                one for case in self.runs for one in (*case.unconfirmed, *case.doubts) if severity.is_safety(one)
+            ]
+            if doubted:
+                worst = f"possibly unsafe: {severity.harm_of(min(doubted, key=severity.worst_first))}"
+            elif not any(case.guarantees.get(claim) is State.HELD for case in self.cases for claim in EXCLUSION):
+                worst = "no verdict on safety"
+        crashed = [severity.harm_of(node_exits.CLAIM)] * any(one.claim == node_exits.CLAIM for one in self.parts)
+        return "; ".join([worst, *others, *crashed, *(one.headline for one in self.failures if one.promise)])
 
     @property
     def caveats(self) -> Iterator[str]:
-        """Yield a phrase for each kind of safety violation that was seen or suspected, and is no failure."""
-        if self.overlaps:
-            reasons = ", ".join(dict.fromkeys(reason for case in self.overlaps for reason in case.exempted))
-            cases = counted(len(self.overlaps), "case")
-            yield f"too many holders in {cases} outside the lock's promises" + f" ({reasons})" * bool(reasons)
-        usual = self._once(lambda case: bool(case.exempted) and not case.overlap)
-        if counts := sum((Counter(case.exempted) for case in usual), Counter[str]()):
-            yield f"{counted(counts.total(), 'usual overlap')} ({', '.join(sorted(counts))})"
-        if waived := self._once(lambda case: bool(case.waived) and not case.exempted):
-            claims = ", ".join(dict.fromkeys(claim for case in waived for claim in case.waived))
-            yield f"{claims} broken in {counted(len(waived), 'case')} outside the lock's promises"
-        if disturbed := self._once(lambda case: case.disturbed):
-            yield f"{counted(len(disturbed), 'case')} broken only beside other cases"
-        if doubts := sum(one.doubts_safety for one in self.reruns):
-            yield f"no verdict on safety in {counted(doubts, 'run')} of a repeated case"
+        """Yield a phrase for everything that weakens the result."""
+        grave = [one for one in self.limits if not one.usual and any(map(severity.is_safety, one.claims))]
+        for one in grave:
+            harm = severity.harm_of(min(one.claims, key=severity.worst_first))
+            yield f"known limit: {harm} ({one.reason}: {', '.join(filter(None, (one.declared, one.remedy)))})"
+        if lesser := [one.reason for one in self.limits if one not in grave]:
+            yield f"known limits: {', '.join(lesser)}"
+        if tolerated := [str(one.id) for one in (*self.parts, *self.unconfirmed) if one.tolerated]:
+            yield f"tolerated: {', '.join(tolerated)}"
+        for phrase, cases in {
+            "failed only beside other cases": [one for one in self.reruns if one.disturbed],
+            "undecided": [one for one in self.runs if one.doubts or one.unconfirmed],
+            "ended in an error": [one for one in self.runs if one.error],
+            "lacked CPU and may hide a bug": [one for one in self.cases if one.starved],
+            "skipped": [one for one in self.cases if one.state is State.NOT_EXERCISED and not one.optional],
+        }.items():
+            if cases:
+                yield f"{counted(len({one.name for one in cases}), 'case')} {phrase}"
+        if self.left_out:
+            yield f"{counted(sum(map(len, self.left_out.values())), 'case')} not run"
+        tried = {case.fault for case in self.cases}
+        if untested := [*self.unexercised, *(fault for fault in self.left_out if fault not in tried)]:
+            yield f"not tested: {', '.join(untested)}"
+        if self.problems:
+            yield "incomplete"
 
     @property
     def runs(self) -> list[CaseResult]:
         return [*self.cases, *self.reruns]
 
-    def _once(self, wanted: Callable[[CaseResult], bool]) -> list[CaseResult]:
-        """Return one `wanted` run of each case that has any."""
-        return list({case.name: case for case in self.runs if wanted(case)}.values())
-
     @property
     def contradicted(self) -> bool:
-        """Whether the basic checks contradicted a promise, which is then the first failure."""
+        """Whether the basic checks contradicted a promise."""
         return any(failure.promise for failure in self.failures)
 
     @property
@@ -276,7 +284,7 @@ class LockTestResult(msgspec.Struct, frozen=True):
 
     @property
     def overlaps(self) -> list[CaseResult]:
-        return self._once(lambda case: case.overlap)
+        return list({case.name: case for case in self.runs if case.overlap}.values())
 
     @property
     def unexercised(self) -> list[str]:

@@ -1,8 +1,6 @@
 """Decides a `fencepost test`. The command, suites, audits and pytest all take their answer from `decide`.
 
-1. A violation fails the test unless its own signature is tolerated. One that no rerun repeated leaves it unknown.
-2. Tolerance covers violations only. What a run left undecided, and what did not run, stays a gap.
-3. A violation that a promise waives, or that other cases caused, is no failure. The result's summary counts it.
+A violation fails the test unless its own signature is tolerated. Tolerance leaves every doubt and gap in place.
 """
 
 from __future__ import annotations
@@ -13,7 +11,7 @@ from typing import NamedTuple
 from checker import Verdict
 from checker.severity import is_safety
 from fencepost.exits import Exit, worst
-from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
+from fencepost.locktest.results.result import UNCONFIRMED, CaseResult, Failure, LockTestResult, State
 
 
 class Gap(NamedTuple):
@@ -51,26 +49,24 @@ def decide(
     def counts(failure: Failure) -> bool:
         return not tolerant or failure.tolerated is None
 
-    def is_excused(case: CaseResult, failures: list[Failure]) -> bool:
-        own = [one for one in failures if case.name in one.cases]
-        return bool(own) and not any(map(counts, own))
-
     def gaps_of(case: CaseResult) -> Iterator[Gap]:
-        undecided = [claim for claim in case.claims_in(State.UNKNOWN) if claim not in case.unconfirmed]
-        if case.state is State.BROKEN or case.unconfirmed:  # such a run ends early, before availability is shown
-            if unsafe := [claim for claim in undecided if is_safety(claim)]:
-                yield Gap(Exit.UNKNOWN, f"no verdict on {', '.join(unsafe)}", case)
-            if case.unconfirmed and not is_excused(case, result.unconfirmed):
-                yield Gap(Exit.UNKNOWN, case.reason, case)
-        elif case.state is State.ERROR:
-            yield Gap(Exit.HARNESS, case.reason, case)
-        elif case.state is State.UNKNOWN and not (safety_only and undecided and not any(map(is_safety, undecided))):
-            yield Gap(Exit.UNKNOWN, case.reason, case)
+        if case.error:
+            yield Gap(Exit.HARNESS, case.error, case)
+        doubts = (reason for claim, reason in case.doubts.items() if is_safety(claim) or not safety_only)
+        yield from (Gap(Exit.UNKNOWN, reason, case) for reason in doubts)
 
     violated = [failure.violated for failure in result.parts if counts(failure)]
-    for case in result.cases:
-        if not is_excused(case, result.parts):
-            violated += case.claims_in(State.BROKEN) or [case.fault] * (case.state is State.BROKEN and not result.parts)
     gaps = [Gap(incomplete, problem) for problem in result.problems]
-    gaps += [gap for case in result.cases for gap in gaps_of(case)]
+    gaps += [gap for case in result.runs for gap in gaps_of(case)]
+    for one in filter(counts, result.unconfirmed):
+        gaps += [
+            Gap(Exit.UNKNOWN, f"{one.message}; {UNCONFIRMED}", case) for case in result.cases if case.name in one.cases
+        ]
+    # Basic checks, and the results of earlier releases, may have only a state.
+    listed = {name for one in (*result.parts, *result.unconfirmed) for name in one.cases}
+    for case in (one for one in result.cases if not (one.name in listed or one.doubts or one.error)):
+        if case.state is State.BROKEN and not result.parts:
+            violated += case.claims_in(State.BROKEN) or [case.fault]
+        elif case.state in (State.UNKNOWN, State.ERROR):
+            gaps.append(Gap(Exit.HARNESS if case.state is State.ERROR else Exit.UNKNOWN, case.reason, case))
     return Decision(tuple(dict.fromkeys(violated)), tuple(gaps))

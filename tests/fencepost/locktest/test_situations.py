@@ -14,7 +14,6 @@ from fencepost.locktest import scheduler
 from fencepost.locktest.cases import baseline_cases, combined_cases, requirements, standard_cases, traced_cases
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.cases.case_scenario import KEY, VICTIM, WITNESS
-from fencepost.locktest.guarantee_states import guarantees, state_of
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
@@ -76,9 +75,9 @@ def test_a_situation_is_read_from_the_history(requirement, text, reached, tmp_pa
 def test_an_unmet_requirement_voids_a_pass_but_not_a_violation(tmp_path):
     case = replace(baseline_cases.ACQUIRE.traced(lock("planted")), requires=(lambda _: "the reason",))
     passed = replace(scripted_lock.attempt(case, scripted_lock.FINE, tmp_path / "a"), case=case)
-    assert state_of(passed) == ("not exercised", "the reason")
-    assert set(guarantees(passed).values()) == {"not exercised"}
-    assert state_of(replace(scripted_lock.attempt(case, scripted_lock.TWO_HOLDERS, tmp_path / "b"), case=case))[0] == (
+    assert passed.state, passed.reason == ("not exercised", "the reason")
+    assert set(passed.guarantees.values()) == {"not exercised"}
+    assert replace(scripted_lock.attempt(case, scripted_lock.TWO_HOLDERS, tmp_path / "b"), case=case).state == (
         "broken"
     )
 

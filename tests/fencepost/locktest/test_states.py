@@ -4,9 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from fencepost.locktest import guarantee_states, root_causes
+from fencepost.locktest import root_causes
 from fencepost.locktest.cases.case_scenario import (
-    EVERY_CLAIM,
     NO_WAIVER,
     STUCK,
     VICTIM,
@@ -14,15 +13,18 @@ from fencepost.locktest.cases.case_scenario import (
     Cause,
     Script,
     Suspect,
-    Waiver,
 )
 from fencepost.locktest.cases.client_fault_cases import CLIENT_CLOCKS
+from fencepost.locktest.cases.usage_cases import USAGE_WAIVERS
 from fencepost.locktest.results.result import State
 from nemesis.kinds import DROP_REQUEST
 from tests.fencepost.locktest.scripted_lock import FINE, LATE_RELEASE, SLOW, TWO_HOLDERS, attempt, subject
 
-TWO_THREADS = "0 acquire k1\n0 ok\n0 acquire k1 thread=1\n0 ok"
-NESTING = Waiver(EVERY_CLAIM, "nesting")
+NESTING = USAGE_WAIVERS["nesting"]._replace(after=("own",))
+NESTED = TWO_HOLDERS.replace("wait_ms=0", 'wait_ms=0 step="own"', 1)
+JUMP = 'nemesis client-clock {"fault": "f1", "action": "injected", "targets": ["client-2"], "evidence": "seen"}\n'
+OVER = JUMP + JUMP.replace("injected", "healed") + "@ 9\n"
+CRASH = 'nemesis exit {"node": "n1"}\n'
 
 
 def case(row="a row", fault=None, **fields):
@@ -39,32 +41,29 @@ def case(row="a row", fault=None, **fields):
     [
         (FINE, NO_WAIVER, None, State.HELD),
         (TWO_HOLDERS, NO_WAIVER, None, State.BROKEN),
-        (TWO_HOLDERS, NESTING, None, State.NOT_PROMISED),
-        (TWO_HOLDERS, STUCK, None, State.BROKEN),
-        (SLOW, STUCK, None, State.NOT_PROMISED),
+        (NESTED, NESTING, None, State.NOT_PROMISED),
+        (TWO_HOLDERS, NESTING, None, State.BROKEN),
+        (JUMP + TWO_HOLDERS, STUCK, None, State.BROKEN),
+        (JUMP + SLOW, STUCK, None, State.NOT_PROMISED),
+        (SLOW, STUCK, None, State.BROKEN),
+        (JUMP + TWO_HOLDERS, CLIENT_CLOCKS, None, State.NOT_PROMISED),
+        (f"{TWO_HOLDERS}\n{JUMP}", CLIENT_CLOCKS, None, State.BROKEN),
+        (OVER + TWO_HOLDERS, CLIENT_CLOCKS, None, State.BROKEN),
+        (JUMP.replace("seen", "") + TWO_HOLDERS, CLIENT_CLOCKS, None, State.BROKEN),
+        (JUMP.replace("client-clock", "client-pause") + TWO_HOLDERS, CLIENT_CLOCKS, None, State.BROKEN),
+        (JUMP + CRASH + FINE, CLIENT_CLOCKS, None, State.BROKEN),
         (FINE, NO_WAIVER, "the server died", State.ERROR),
         (TWO_HOLDERS, NO_WAIVER, "the server died", State.BROKEN),
     ],
 )
 def test_the_state_of_a_case(history, waiver, failure, state, tmp_path):
     run = attempt(case(waiver=waiver), history, tmp_path / "run", failure=failure)
-    assert guarantee_states.state_of(run)[0] is state
+    assert run.state is state
 
 
 def test_a_run_that_the_harness_cut_short_holds_nothing(tmp_path):
-    states = guarantee_states.guarantees(attempt(case(), SLOW, tmp_path / "run", failure="the server died"))
+    states = attempt(case(), SLOW, tmp_path / "run", failure="the server died").guarantees
     assert (states["timely"], states["mutual-exclusion"]) == (State.BROKEN, State.NOT_EXERCISED)
-
-
-@pytest.mark.parametrize(
-    ("history", "waiver", "counted", "notable"),
-    [(TWO_THREADS, NESTING, 1, True), (TWO_HOLDERS, CLIENT_CLOCKS, 1, False), (SLOW, NESTING, 0, False)],
-)
-def test_every_waived_overlap_is_counted_and_an_uncommon_one_is_notable(history, waiver, counted, notable, tmp_path):
-    run = attempt(case(waiver=waiver), history, tmp_path / "run")
-    assert run.violated
-    assert sum(guarantee_states.overlaps(run).values()) == counted
-    assert bool(guarantee_states.notable_overlaps(run)) is notable
 
 
 @pytest.mark.parametrize(
