@@ -13,7 +13,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from checker.claims import acquire_timeouts, availability
+from checker.claims import acquire_timeouts, availability, node_exits
 from checker.claims.catalog import EXCLUSION
 from checker.error_reasons import Reason
 from checker.run_warnings import message_kind
@@ -68,7 +68,8 @@ def entries(findings: Findings, folder: Path, root: Path) -> tuple[list[Failure]
         entry.failure = replace(entry.failure, former=_former(entry, found))
     bugs: list[list[_Entry]] = []
     for entry in sorted((one for one, confirmed in zip(found, sure, strict=True) if confirmed), key=_rank):
-        alike = (bug for bug in bugs if _same_bug(bug[0], entry) or any(_same_symptom(one, entry) for one in bug))
+        near = (bug for bug in bugs if not any(_differ(one.failure, entry.failure) for one in bug))
+        alike = (bug for bug in near if _same_bug(bug[0], entry) or any(_same_symptom(one, entry) for one in bug))
         if (bug := next(alike, None)) is None:
             bugs.append(bug := [])
         bug.append(entry)
@@ -92,6 +93,12 @@ def _rank(entry: _Entry) -> tuple[object, ...]:
     vague = cause.origin == CONTENTION, cause.late is None, cause.origin != NO_FAULT
     unrepeated = not any(run.confirms for run in entry.runs)
     return worst_first(cause.claim), not entry.runs, not entry.faultless, vague, unrepeated, cause.origin, cause.fault
+
+
+def _differ(first: Failure, other: Failure) -> bool:
+    """Return whether two failures need an entry each, however alike they are: each has its own line, or its own log."""
+    lines = {one.source.frames[0] for one in (first, other) if one.source is not None}
+    return len(lines) > 1 or (first.claim == node_exits.CLAIM) != (other.claim == node_exits.CLAIM)
 
 
 def _same_bug(first: _Entry, other: _Entry) -> bool:
@@ -234,7 +241,11 @@ def _former(entry: _Entry, found: Sequence[_Entry]) -> tuple[tuple[str, Trigger]
     triggers = [(one.cause.claim, one.failure.trigger) for one in roots]
     if not entry.runs and entry.cause.claim == acquire_timeouts.CLAIM:  # a waiter that hung counted as this claim
         triggers.append((availability.CLAIM, entry.failure.trigger))
-    return tuple(dict.fromkeys((claim, replace(one, fault=None)) for claim, one in triggers if one is not None))
+    former = [(claim, replace(one, fault=None)) for claim, one in triggers if one is not None]
+    early = any(root_causes.precedes_faults(run.attempt, run.causes[entry.cause]) for run in entry.runs)
+    if early and entry.cause.faultless and entry.cause.origin != NO_FAULT and not entry.cause.fault:
+        former.insert(0, (entry.cause.claim, Trigger(NO_FAULT, fault="")))  # whatever its case was about
+    return tuple(dict.fromkeys(former))
 
 
 def _absorbed(entry: _Entry, root: _Entry) -> bool:

@@ -109,12 +109,12 @@ def _limit(reason: str, case: Case, subject: LockUnderTest) -> KnownLimit:
     own = reason == case.waiver.reason
     promise, usual = (case.waiver.promise, case.waiver.usual) if own else (WITHDRAWN_BY.get(reason), is_usual(reason))
     if promise in subject.adapter.unpromised:
-        return KnownLimit(
-            reason, f"the adapter lists {promise} as unpromised", "remove it to make this a failure", usual
-        )
-    undeclared = own and promise and reason not in WITHDRAWN_BY
-    declared = f"the lock does not declare {promise}" if undeclared else declaration(reason, subject.promises)
-    return KnownLimit(reason, declared, f"declare {promise} to make this a failure" if promise else "", usual)
+        declared, remedy = f"the adapter lists {promise} as unpromised", "remove it"
+    elif own and promise and reason not in WITHDRAWN_BY:
+        declared, remedy = f"the lock does not declare {promise}", "declare it"
+    else:
+        declared, remedy = declaration(reason, subject.promises), f"declare {promise}"
+    return KnownLimit(reason, declared, f"{remedy} to make this a failure" if promise else "", usual)
 
 
 def _known_limits(subject: LockUnderTest, findings: Findings) -> list[KnownLimit]:
@@ -227,6 +227,9 @@ def _notes(findings: Findings) -> Iterator[str]:
         yield "clients end the grants of other locks with a longer lease or another clock, so those cases ran alone"
     if findings.forks_differ:
         yield "cases fail only with forked clients, which share what the library computes at import; use --no-fork"
+    doubted = (run for run in findings.runs if any(is_safety(one.claim) for one in run.attempt.doubts))
+    if settled := [run.name for run in doubted if run.confirms is None and not findings.doubts(run)]:
+        yield f"undecided about safety under load, but not in a repeat without it: {', '.join(dict.fromkeys(settled))}"
     for run in findings.runs:
         if run.earlier and run.causes and not any(map(findings.confirmation, run.causes)):
             yield f"{run.name} was not repeated on a fresh cluster, and may need these first: {', '.join(run.earlier)}"

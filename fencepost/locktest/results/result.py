@@ -239,7 +239,7 @@ class LockTestResult(msgspec.Struct, frozen=True):
         grave = [one for one in self.limits if not one.usual and any(map(severity.is_safety, one.claims))]
         for one in grave:
             harm = severity.harm_of(min(one.claims, key=severity.worst_first))
-            yield f"known limit: {harm} ({one.reason}: {', '.join(filter(None, (one.declared, one.remedy)))})"
+            yield f"known limit ({one.reason}): {harm}, as {one.declared}" + f" ({one.remedy})" * bool(one.remedy)
         if lesser := [one.reason for one in self.limits if one not in grave]:
             yield f"known limits: {', '.join(lesser)}"
         if tolerated := [str(one.id) for one in (*self.parts, *self.unconfirmed) if one.tolerated]:

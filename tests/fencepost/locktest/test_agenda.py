@@ -13,6 +13,7 @@ from rich.console import Console
 from fencepost.exits import Exit
 from fencepost.locktest import runner, scheduler
 from fencepost.locktest.admission import Admission, Slots
+from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.results.result import State
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.run_folder import RunFolder
@@ -43,10 +44,10 @@ def test_a_repeat_that_starves_is_run_once_more_when_few_others_run(tmp_path, mo
             return await super().run(case)
 
     def state_of(attempt):
-        return states[runs.count("run")] if attempt.case.name == "contend-free" else State.HELD, ""
+        return states[runs.count("run")] if attempt.case.name == "contend-free" else State.HELD
 
-    monkeypatch.setattr(scheduler, "starved", lambda attempt: attempt.case.name == "contend-free")
-    monkeypatch.setattr(scheduler, "state_of", state_of)
+    monkeypatch.setattr(Attempt, "starved", property(lambda attempt: attempt.case.name == "contend-free"))
+    monkeypatch.setattr(Attempt, "state", property(state_of))
     result_of(tmp_path, {}, only=("contend-free",), executor=Counting)
     assert runs == ["run", "run", "quiet", "run"]
 

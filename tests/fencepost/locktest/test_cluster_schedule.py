@@ -193,7 +193,7 @@ def test_clock_jumps_do_not_spoil_a_second_cluster_while_it_has_other_work():
 
 @pytest.mark.parametrize(("lasted_s", "starts"), [(10, 1), (70, 2)])
 async def test_an_exempted_overlap_costs_a_cluster_only_after_a_long_fault(run, monkeypatch, lasted_s, starts):
-    monkeypatch.setattr(schedule, "state_of", lambda _: (State.NOT_PROMISED, "exempted"))
+    monkeypatch.setattr(Attempt, "state", State.NOT_PROMISED)
     happened, _ = await run(("cluster.kill.n1", "cluster.slow.n1"), {"kill.n1": failover(lasted_s - 4)})
     assert happened.count("start") == starts
 

@@ -25,7 +25,7 @@ def run(folder, histories, tolerance=None, basics=()):
         (MINOR, 0, "invalid"),
         (MINOR | RACE, 1, "invalid"),
         ({"holder-killed": [SLOW]}, 0, "unknown"),
-        (MINOR | {"release.DEL.hold-request": [LATE_RELEASE]}, 2, "invalid"),
+        (MINOR | {"release.DEL.hold-request": [LATE_RELEASE]}, 1, "invalid"),
     ],
 )
 def test_fail_on_safety(histories, code, verdict, tmp_path):
@@ -69,7 +69,7 @@ def test_every_form_leads_with_severity(histories, unsafe, tmp_path):
 
 
 def test_an_unpromised_overlap_is_prominent_unless_most_locks_have_it(tmp_path):
-    result = run(tmp_path, {"threads": TWO_HOLDERS, "fork-exit": TWO_HOLDERS})
+    result = run(tmp_path, dict.fromkeys(("threads", "fork-exit"), TWO_HOLDERS.replace("=0", '=0 step="s2"', 1)))
     threads, fork = (next(one for one in result.cases if one.name == name) for name in ("threads", "fork-exit"))
     assert (result.exit_code, result.overlaps, fork.state) == (0, [threads], State.NOT_PROMISED)
     text = "\n".join(terminal.details(result))

@@ -75,7 +75,7 @@ def test_a_race_in_contention_is_not_taken_for_a_late_release(tmp_path):
 def test_two_holders_in_a_trace_skip_only_the_cases_that_start_like_it(tmp_path, keep_going):
     result = result_of(tmp_path, {"wait": CONCURRENT, RACE: LATE_RELEASE}, keep_going=keep_going)
     assert len(result.failures) == 2
-    assert ("wait.SET.kill" in ran(result), not result.skipped, "follow" not in result.summary) == (keep_going,) * 3
+    assert ("wait.SET.kill" in ran(result), not result.skipped, not result.left_out) == (keep_going,) * 3
 
 
 def test_a_lesser_failure_in_a_trace_hides_no_race_and_is_blamed_on_no_fault(tmp_path):
@@ -158,14 +158,13 @@ def test_a_contradicted_promise_stands_alone(tmp_path):
 
 
 def test_a_contradicted_promise_does_not_hide_two_holders_in_the_basic_checks(tmp_path):
-    assert [one.cases for one in result_of(tmp_path, {}, [EARLY, PROMISE]).failures] == [("try.2",), ("try.1",)]
+    assert [one.cases for one in result_of(tmp_path, {}, [EARLY, PROMISE]).failures] == [("try.1",), ("try.2",)]
 
 
-def test_a_violation_that_does_not_recur_is_unknown_and_ends_nothing(tmp_path):
-    result = result_of(tmp_path, {"overrun": [TWO_HOLDERS]})
-    assert (result.exit_code, result.failures) == (2, [])
-    assert result.summary.startswith("possibly unsafe")
-    assert RACE in ran(result)
+@pytest.mark.parametrize(("history", "code"), [(TWO_HOLDERS, 1), (SLOW, 2)])
+def test_only_a_late_answer_must_recur_to_be_a_failure(tmp_path, history, code):
+    result = result_of(tmp_path, {"overrun": [history]}, only=("overrun", RACE))
+    assert (result.exit_code, RACE in ran(result)) == (code, True)
 
 
 def test_a_basic_check_without_a_verdict_is_not_a_pass(tmp_path):
