@@ -1,8 +1,22 @@
-"""Network addresses as text: HOST:PORT, with an IPv6 host in brackets."""
+"""Network addresses, and their text: HOST:PORT, with an IPv6 host in brackets."""
 
 from __future__ import annotations
 
 import ipaddress
+from dataclasses import dataclass
+
+LOOPBACK = "127.0.0.1"
+#: The name of the port in `NodeView.listen`.
+MAIN_PORT = "main"
+
+
+@dataclass(frozen=True, slots=True)
+class Address:
+    host: str
+    port: int
+
+    def __str__(self) -> str:
+        return join_address(self.host, self.port)
 
 
 def join_address(host: str, port: int) -> str:

@@ -2,11 +2,14 @@
 
 The libraries are copied from the testbed's environment, so nothing is downloaded and containers run the same code as
 local nodes. If the image has a different Python version, OS or architecture, uv fetches the same versions for it.
+
+A user's own containers need only the agent image, which has a few of those modules and no library.
 """
 
 from __future__ import annotations
 
 import ast
+import functools
 import hashlib
 import platform
 import re
@@ -24,6 +27,9 @@ from cluster.venvs.installer import InstallError, uv
 NOT_FOR_NODES = frozenset(
     {"image", "libraries", "fuse_disk", "places", "systems", "wire", "pip_requirements.py", "code_identity.py", "venvs"}
 )
+
+#: What runs from the agent image.
+AGENT_PROGRAMS = ("cluster.places.agents.network_agent", "cluster.places.processes.process_tree_clock")
 
 #: How many digits of the digest name an image.
 DIGEST_DIGITS = 12
@@ -72,7 +78,7 @@ class Content:
         libraries.mkdir()
         if sys.platform == "linux" and target == Target.here():
             _copy(self.libraries, libraries)
-        else:
+        elif self.libraries:
             _fetch(self.libraries, libraries, target)
         for path, source in self.sources.items():
             (sources / path).parent.mkdir(parents=True, exist_ok=True)
@@ -91,6 +97,23 @@ def read(also: Iterable[str] = (), without: Collection[str] = ()) -> Content:
     }
     libraries = _versions({*_imported(sources), *also}, without)
     return Content((Path(__file__).with_name("Dockerfile")).read_text(), sources, libraries)
+
+
+@functools.cache
+def of_agents() -> Content:
+    """Collect the agent image's inputs: its programs and the modules that they import.
+
+    It leaves out the packages' `__init__.py`, whose registries import every system and place.
+    """
+    root, sources, waiting = Path(__file__).parents[2], dict[str, bytes](), list(AGENT_PROGRAMS)
+    while waiting:
+        path = waiting.pop().replace(".", "/") + ".py"
+        if path.startswith("cluster/") and path not in sources and (root / path).is_file():
+            sources[path] = (root / path).read_bytes()
+            for statement in ast.parse(sources[path]).body:
+                if isinstance(statement, ast.ImportFrom) and (module := statement.module):
+                    waiting += [module, *(f"{module}.{alias.name}" for alias in statement.names)]
+    return Content(Path(__file__).with_name("agent.Dockerfile").read_text(), dict(sorted(sources.items())), {})
 
 
 def machine_name(name: str) -> str:

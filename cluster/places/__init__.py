@@ -200,7 +200,7 @@ def prepare(
         raise PlaceError(f"the place {name} needs Linux (on Windows, use WSL); --place sim runs anywhere")
     if isinstance(factory, OnHosts):
         factory.prepare_hosts(hosts, say, accept_new=accept_new_host_keys)
-    if isinstance(factory, Preparable):
+    if deployment is None and isinstance(factory, Preparable):
         factory.prepare(say)
     if deployment is not None:
         resolve("place", {}, _FOR_DEPLOYMENTS).prepare(deployment, say, system)

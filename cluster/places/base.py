@@ -9,24 +9,17 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any, NamedTuple, Protocol, runtime_checkable
 
+from cluster.address import LOOPBACK as LOOPBACK
 from cluster.errors import PlaceError as PlaceError
 from cluster.faulty.control import FORGETFUL as FORGETFUL
 from cluster.faulty.control import DiskMode as DiskMode
 from cluster.faulty.power import Activity, Keeps, Loss, Trap
+from cluster.places.fault_values import ClockOffset as ClockOffset
+from cluster.places.fault_values import Link as Link
+from cluster.places.fault_values import LinkCounts as LinkCounts
+from cluster.places.fault_values import PortCut as PortCut
+from cluster.places.fault_values import Shaping as Shaping
 from cluster.systems.base import Address, Feature, NodeStatus, System, features
-
-LOOPBACK = "127.0.0.1"
-
-
-class Link(NamedTuple):
-    """A one-way network link from one node to another."""
-
-    source: str
-    target: str
-
-    @property
-    def reverse(self) -> Link:
-        return Link(self.target, self.source)
 
 
 class ProcessState(StrEnum):
@@ -165,58 +158,6 @@ class Place(Protocol):
         """Stop every node, collect the logs into the run directory, and remove everything that the place created."""
 
 
-@dataclass(frozen=True, slots=True)
-class Shaping:
-    """The impairments of one link.
-
-    - `delay_ms`: the range of delays for each chunk of data. Chunks stay in order.
-    - `rate`: the bandwidth in bytes per second, or None for no limit.
-    - `stall`: existing connections carry no more data; new ones work.
-    - `largest`: a larger chunk is blocked, with everything after it on its connection.
-    - `duplicate`, `reorder`: the fraction of whole frames affected. The system needs Feature.FRAMES.
-    - `corrupt`: the fraction of chunks with a flipped bit.
-    - `loss`: the fraction of packets lost. Without real packets, chunks are delayed as by TCP retransmission.
-    """
-
-    delay_ms: tuple[int, int] = (0, 0)
-    rate: int | None = None
-    stall: bool = False
-    largest: int | None = None
-    duplicate: float = 0.0
-    reorder: float = 0.0
-    corrupt: float = 0.0
-    loss: float = 0.0
-
-    def __or__(self, other: Shaping) -> Shaping:
-        """Combine the impairments of two faults on the same link."""
-        return Shaping(
-            (self.delay_ms[0] + other.delay_ms[0], self.delay_ms[1] + other.delay_ms[1]),
-            _least(self.rate, other.rate),
-            self.stall or other.stall,
-            _least(self.largest, other.largest),
-            1 - (1 - self.duplicate) * (1 - other.duplicate),
-            1 - (1 - self.reorder) * (1 - other.reorder),
-            1 - (1 - self.corrupt) * (1 - other.corrupt),
-            1 - (1 - self.loss) * (1 - other.loss),
-        )
-
-
-def _least(left: int | None, right: int | None) -> int | None:
-    return right if left is None else left if right is None else min(left, right)
-
-
-class LinkCounts(NamedTuple):
-    """A link's cumulative counters, as evidence for shaping that probes cannot show. `held_bytes` is the current
-    backlog."""
-
-    forwarded_bytes: int
-    held_bytes: int
-    duplicated: int
-    reordered: int
-    corrupted: int
-    lost: int
-
-
 @runtime_checkable
 class ShapesLinks(Protocol):
     async def shape_links(self, shapings: Mapping[Link, Shaping]) -> None:
@@ -271,13 +212,6 @@ class HostsClients(Protocol):
         OSError."""
 
 
-class PortCut(NamedTuple):
-    """A cut of the traffic to and from one port on a link."""
-
-    link: Link
-    port: str
-
-
 @runtime_checkable
 class CutsPorts(Protocol):
     """A place that can cut individual ports of a system. `Place.set_cuts` affects all ports."""
@@ -303,13 +237,6 @@ class ClockSetting:
 
     step_ns: int = 0
     rate: float = 1.0
-
-
-class ClockOffset(NamedTuple):
-    """How far a wall clock was ahead of the true time, at the true time `at_ns`."""
-
-    at_ns: int
-    offset_ns: int
 
 
 @runtime_checkable

@@ -15,14 +15,8 @@ from typing import Any, Literal, NamedTuple, Protocol, runtime_checkable
 
 import msgspec
 
-
-@dataclass(frozen=True, slots=True)
-class Address:
-    host: str
-    port: int
-
-    def __str__(self) -> str:
-        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+from cluster.address import MAIN_PORT as MAIN_PORT
+from cluster.address import Address as Address
 
 
 class Feature(StrEnum):
@@ -64,10 +58,6 @@ def python_here() -> PythonLauncher:
     there = str(home) in given.split(os.pathsep) and not home.is_dir()
     path = given if there else os.pathsep.join(filter(None, [str(home), given]))
     return PythonLauncher([sys.executable, "-P", "-m"], {"PYTHONPATH": path})
-
-
-#: The name of the port in `NodeView.listen`.
-MAIN_PORT = "main"
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,8 +18,8 @@ import socket
 import struct
 from collections.abc import Callable, Mapping, Sequence
 
+from cluster.address import LOOPBACK
 from cluster.places.agents.packet_filter import PROXY_MARK
-from cluster.places.base import LOOPBACK
 
 DOCKER_RESOLVER = ("127.0.0.11", 53)
 #: An address on which nothing listens. A node may run a DNS server of its own on 127.0.0.1.

@@ -42,6 +42,7 @@ import sys
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
+from cluster.address import LOOPBACK, MAIN_PORT, Address
 from cluster.places.agents.name_server import NameServer
 from cluster.places.agents.packet_filter import (
     NODE_PORT,
@@ -54,9 +55,8 @@ from cluster.places.agents.packet_filter import (
 )
 from cluster.places.agents.packet_filter import filters as known_filters
 from cluster.places.agents.probe_connections import ProbePorts, pipe
-from cluster.places.base import LOOPBACK, Link, Shaping
+from cluster.places.fault_values import Link, Shaping
 from cluster.places.proxies.port_links import PortLinks
-from cluster.systems.base import MAIN_PORT, Address
 
 AGENT_PORT = 7419
 SECRET_VARIABLE = "FENCEPOST_SECRET"

@@ -10,9 +10,8 @@ import socket
 import struct
 from collections.abc import AsyncIterator, Awaitable, Callable
 
+from cluster.address import LOOPBACK, Address
 from cluster.places.agents.packet_filter import PROBE_PORTS
-from cluster.places.base import LOOPBACK
-from cluster.systems.base import Address
 
 #: An upper bound for connecting; callers time out earlier.
 CONNECT_BUDGET_S = 10.0

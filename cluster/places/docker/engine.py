@@ -170,12 +170,9 @@ def hook_containers(client: docker.DockerClient, run: str) -> list[Container]:
 
 def alive(client: docker.DockerClient, run: str, role: str) -> set[str]:
     """Return the names of the nodes that have a running or paused container labelled `role`. Raises PlaceError."""
-    return {
-        container.attrs["Labels"][NODE_LABEL]
-        for left in resources(client, run)
-        for container in left.containers
-        if container.attrs["Labels"].get(ROLE_LABEL) == role and container.attrs["State"] in ("running", "paused")
-    }
+    with explained("containers could not be listed"):
+        found = client.api.containers(all=True, filters={"label": [f"{RUN_LABEL}={run}", f"{ROLE_LABEL}={role}"]})
+    return {one["Labels"][NODE_LABEL] for one in found if one["State"] in ("running", "paused")}
 
 
 def collect_logs(left: RunResources, folder: Path) -> list[str]:

@@ -1,4 +1,4 @@
-"""Builds Fencepost's image, and its base if no registry is reachable.
+"""Builds Fencepost's images, and their base if no registry is reachable.
 
 The base is the first available of: one that the engine has, an official Python image that can be pulled, and one that
 mmdebstrap builds from Debian packages. Images are tagged with a digest of their content, so each is built once.
@@ -19,6 +19,7 @@ import tarfile
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 import docker
 import requests
@@ -30,7 +31,6 @@ from cluster.image.content import Target
 from cluster.places.docker.engine import error_text, explained, has_image
 from cluster.venvs import cache
 
-REPOSITORY = "fencepost/lockd"
 BASE_REPOSITORY = "fencepost/base"
 
 DEBIAN = "bookworm"
@@ -50,20 +50,36 @@ VERSIONS_LABEL = "fencepost.packages"
 Notify = Callable[[str], object]
 
 
-def name() -> str:
+class Kind(NamedTuple):
+    """One of Fencepost's own images."""
+
+    label: str
+    purpose: str
+    read: Callable[[], content.Content]
+
+    @property
+    def repository(self) -> str:
+        return f"fencepost/{self.label}"
+
+
+NODES = Kind("lockd", "lockd and the agents for network faults", content.read)
+AGENTS = Kind("agent", "the agents for network faults", content.of_agents)
+
+
+def name(kind: Kind = NODES) -> str:
     """Return the image name for the current content, whether or not it was built."""
-    return f"{REPOSITORY}:{content.read().digest()}"
+    return f"{kind.repository}:{kind.read().digest()}"
 
 
-def ensure(client: docker.DockerClient, say: Notify) -> str:
+def ensure(client: docker.DockerClient, say: Notify, kind: Kind = NODES) -> str:
     """Build the image if it is missing, and return its name. `say` reports slow steps.
     Raises PlaceError."""
-    image = name()
+    image = name(kind)
     if not has_image(client, image):
         with _one_builder(image):
             if not has_image(client, image):
-                say(f"building {image}, which runs lockd and the agents for network faults (first use only)")
-                return build(client, say)
+                say(f"building {image}, which runs {kind.purpose} (first use only)")
+                return build(client, say, kind)
     return image
 
 
@@ -76,13 +92,13 @@ def _one_builder(image: str) -> Iterator[None]:
         yield
 
 
-def build(client: docker.DockerClient, say: Notify, *, from_packages: bool = False) -> str:
+def build(client: docker.DockerClient, say: Notify, kind: Kind = NODES, *, from_packages: bool = False) -> str:
     """Build the image and return its name. Raises PlaceError.
 
     The base image is made from Debian packages if that is requested or no other base is available.
     """
-    parts = content.read()
-    image = f"{REPOSITORY}:{parts.digest()}"
+    parts = kind.read()
+    image = f"{kind.repository}:{parts.digest()}"
     base, python = _base(client, say, from_packages)
     with explained("the Docker engine did not report its architecture"):
         machine = content.machine_name(str(client.info()["Architecture"]))
@@ -94,7 +110,7 @@ def build(client: docker.DockerClient, say: Notify, *, from_packages: bool = Fal
                 path=folder,
                 tag=image,
                 buildargs={"BASE": base},
-                labels={"fencepost.image": "lockd", "fencepost.base": base},
+                labels={"fencepost.image": kind.label, "fencepost.base": base},
                 rm=True,
                 forcerm=True,
             )
@@ -110,10 +126,10 @@ def build(client: docker.DockerClient, say: Notify, *, from_packages: bool = Fal
 
 def outdated(client: docker.DockerClient) -> list[str]:
     """Return the names of images that were built from other content."""
-    present = name()
+    kinds = NODES, AGENTS
     with explained("images could not be listed"):
-        images = client.images.list(name=REPOSITORY)
-    return sorted({tag for image in images for tag in image.tags if tag != present})
+        images = [image for kind in kinds for image in client.images.list(name=kind.repository)]
+    return sorted({tag for image in images for tag in image.tags} - set(map(name, kinds)))
 
 
 def bases(client: docker.DockerClient) -> list[str]:

@@ -52,10 +52,15 @@ class ContainerNode:
                 await self._kill()
             if await self.state() is not ProcessState.DEAD:
                 return
-            container = await self._ensure_container()
+            await self._ensure_container()
             self._doomed, self._wall, self._pid = False, None, None
             await self.follow_log()
-            await self._containers.engine.call(f"{self._name} could not be started", container.start)
+            await self.start_created()
+
+    async def start_created(self) -> None:
+        """Start a container that exists, and whose log is already followed."""
+        assert self._container is not None
+        await self._containers.engine.call(f"{self._name} could not be started", self._container.start)
 
     async def _ensure_container(self) -> Container:
         assert self._container is not None

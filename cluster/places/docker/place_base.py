@@ -78,6 +78,7 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
         }
     )
     _networks: Networks
+    _agent_image = image_build.NODES
 
     def __init__(self, system: System, nodes: Sequence[str], folder: Path) -> None:
         self.system = system
@@ -102,7 +103,7 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
                 await self._reaper.start()
             except OSError as problem:
                 raise PlaceError(f"the clean-up process could not be started: {problem}") from problem
-            image = await engine.call("the image", image_build.ensure, engine.client, logger.info)
+            image = await engine.call("the image", image_build.ensure, engine.client, logger.info, self._agent_image)
             await self._launch(Containers(engine, self.run, self._folder, image))
             if Capability.HOST_CLIENTS in self._equipment:
                 nodes = {node: self.client_address(node) for node in self.nodes}

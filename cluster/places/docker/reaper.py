@@ -9,7 +9,6 @@ import time
 from pathlib import Path
 
 from cluster.errors import PlaceError
-from cluster.places.docker import engine
 from cluster.places.processes.reaper import SWEEPS_AFTER_CRASH, reap
 
 SWEEP_INTERVAL_S = 3.0
@@ -18,6 +17,8 @@ SWEEP_INTERVAL_S = 3.0
 def main(mark: str, run: str, folder: str) -> None:
     if reap(mark):
         return
+    from cluster.places.docker import engine  # slow to import, and needed only after a crash
+
     client = engine.connect()
     # Several sweeps, because the engine may still be creating a container that the harness requested.
     for sweep in range(SWEEPS_AFTER_CRASH):

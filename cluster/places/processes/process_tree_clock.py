@@ -21,7 +21,7 @@ from typing import TypeVar
 
 from cluster.concurrency import uncancellable
 from cluster.errors import PlaceError
-from cluster.places.base import ClockOffset
+from cluster.places.fault_values import ClockOffset
 from cluster.places.processes import vdso_clock
 from cluster.places.processes.vdso_clock import Skew, VdsoClock, VdsoError
 

@@ -15,10 +15,10 @@ import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
 
-from cluster.places.base import Link, LinkCounts, Shaping
+from cluster.address import Address
+from cluster.places.fault_values import Link, LinkCounts, Shaping
 from cluster.places.proxies.shaping import PLAIN
 from cluster.places.proxies.streams import Gate, ProxyListener
-from cluster.systems.base import Address
 
 
 class Links:

@@ -6,9 +6,9 @@ import contextlib
 import socket
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 
-from cluster.places.base import Link, LinkCounts, PortCut, Shaping
+from cluster.address import MAIN_PORT, Address
+from cluster.places.fault_values import Link, LinkCounts, PortCut, Shaping
 from cluster.places.proxies.links import Links
-from cluster.systems.base import MAIN_PORT, Address
 
 
 class PortLinks:

@@ -17,7 +17,7 @@ import struct
 from collections import deque
 from dataclasses import dataclass
 
-from cluster.places.base import Shaping
+from cluster.places.fault_values import Shaping
 
 #: The queue size for each direction of a connection, as in a router. When it is full, the sender is not read.
 QUEUE_BYTES_MAX = 256 * 1024

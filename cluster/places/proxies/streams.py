@@ -39,9 +39,9 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from cluster.places.base import LOOPBACK, Shaping
+from cluster.address import LOOPBACK, Address
+from cluster.places.fault_values import Shaping
 from cluster.places.proxies.shaping import PLAIN, Flow, LinkCounters
-from cluster.systems.base import Address
 
 with contextlib.suppress(ImportError):  # POSIX only; checks and simulations do not use it
     import fcntl

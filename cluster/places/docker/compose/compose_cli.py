@@ -7,6 +7,7 @@ import contextlib
 import functools
 import json
 import os
+import shutil
 import signal
 import subprocess
 from collections.abc import Mapping, Sequence
@@ -24,16 +25,20 @@ Document = dict[str, Any]
 
 @functools.cache
 def command() -> tuple[str, ...]:
-    for candidate in (("docker", "compose"), ("docker-compose",)):
-        with contextlib.suppress(OSError, subprocess.CalledProcessError):
-            _version(candidate)
-            return candidate
+    with contextlib.suppress(OSError, PlaceError):
+        _version(plugin := ("docker", "compose"))
+        return plugin
+    if shutil.which("docker-compose"):
+        return ("docker-compose",)
     raise PlaceError("`image:` and `compose:` need Docker Compose: install `docker compose` or `docker-compose`")
 
 
 @functools.cache
 def _version(program: tuple[str, ...]) -> bytes:
-    return subprocess.run([*program, "version"], capture_output=True, check=True).stdout
+    done = subprocess.run([*program, "version"], capture_output=True, check=False)
+    if done.returncode != 0:
+        raise _failure(done.stderr)
+    return done.stdout
 
 
 def resolve(

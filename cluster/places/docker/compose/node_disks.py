@@ -42,7 +42,7 @@ def unsupported(deployment: Deployment, system: str) -> str | None:
         return problem
     try:
         with contextlib.closing(engine.connect()) as client, engine.explained("Docker could not be queried"):
-            loaded = project.load(deployment)
+            loaded = project.load(deployment, reuse=True)
             entries = project.node_services(loaded, deployment.services, system)
             nodes = {entry.partition(":")[0]: (entry.partition(":")[0], "") for entry in entries}
             for name in nodes:

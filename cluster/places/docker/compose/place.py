@@ -18,7 +18,7 @@ from cluster.faulty.control import DiskMode
 from cluster.places import fuse_mount, node_names, ownership_markers
 from cluster.places.agents.network_agent import AGENT_PORT
 from cluster.places.base import DISK_FAULTS, Capability, Directory, DiskReport, Exit, Link, MountedDisk, ProcessState
-from cluster.places.docker import engine, networks, node_image
+from cluster.places.docker import engine, image_build, networks, node_image
 from cluster.places.docker.compose import (
     compose_cli,
     images,
@@ -28,6 +28,7 @@ from cluster.places.docker.compose import (
     ports,
     project,
     sockets,
+    start_order,
     tiers,
     upgrades,
 )
@@ -56,10 +57,11 @@ class ComposePlace(ContainerPlace[ContainerNode]):
     capabilities = ContainerPlace.capabilities | (
         frozenset() if fuse_mount.unsupported_for_volumes() else DISK_FAULTS | {Capability.MOUNT_VOLUMES}
     )
+    _agent_image = image_build.AGENTS
 
     def __init__(self, system: System, nodes: Sequence[str], folder: Path, deployment: Deployment) -> None:
         super().__init__(system, nodes, folder)
-        self._project = project.load(deployment, nodes)
+        self._project = project.load(deployment, nodes, reuse=True)
         self._masked = masking.masked(self._project)
         self._disks = NodeDisks(self._folder, deployment.data)
         self._commands = dict(deployment.commands)
@@ -109,6 +111,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         """Build or pull the images, which may take minutes. Then say what each service is taken for."""
         loaded = project.load(deployment)
         with contextlib.closing(engine.connect()) as client:
+            image_build.ensure(client, say, image_build.AGENTS)
             images.ensure(client, loaded, say)
             if deployment.previous is not None:
                 node_image.pull_if_missing(client, deployment.previous, say)
@@ -167,14 +170,20 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         for host, name in self._services.items():
             self._checks.start(name, self._node(host).execute)
         try:
-            await self._up(derived, "--detach")
+            await self._start_services(derived, created)
         except PlaceError as problem:
             hooks = await containers.engine.call("a hook's output could not be read", self._hook_output, containers)
-            accounts = await all_of(one.account() for one in created)
+            accounts = await all_of(one.account() for one in created.values())
             raise PlaceError("\n".join([str(problem), *hooks, *accounts])) from None
         if successors:
             await self._up(derived | {"services": independent | successors}, "--no-start")
             await self._adopt_successors(containers, copies)
+
+    async def _start_services(self, derived: Document, created: Mapping[str, ContainerNode]) -> None:
+        if (stages := start_order.stages(derived)) is None:
+            await self._up(derived, "--detach")
+        for stage in stages or ():
+            await all_of(created[name].start_created() for name in stage if name in created)  # unless scaled to 0
 
     async def _adopt_successors(self, containers: Containers, copies: Sequence[mounts.Copy]) -> None:
         call = containers.engine.call
@@ -211,9 +220,9 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         marks = {**ownership_markers.environment(self._folder), MARK_VARIABLE: self._reaper.mark}
         await compose_cli.up(engine.compose_project(self.run), document, option, marks)
 
-    async def _adopt(self, containers: Containers, copies: Sequence[mounts.Copy]) -> list[ContainerNode]:
+    async def _adopt(self, containers: Containers, copies: Sequence[mounts.Copy]) -> dict[str, ContainerNode]:
         """Copy the mounted files into the containers that Compose has created, and start following their logs."""
-        call, created = containers.engine.call, []
+        call, created = containers.engine.call, {}
         (found,) = await call("the containers", engine.resources, containers.engine.client, self.run)
         for container in found.containers:
             labels = container.attrs["Labels"]
@@ -222,13 +231,13 @@ class ComposePlace(ContainerPlace[ContainerNode]):
             for copy in (copy for copy in copies if copy.service == service):
                 await call(f"{copy.source} could not be copied", mounts.copy_into, containers, container, copy)
             if (node := labels.get(engine.NODE_LABEL)) is None:
-                created.append(ContainerNode(containers, service, self._folder / "services" / service, container))
-                self._others.append((service, container, created[-1]))
+                created[service] = ContainerNode(containers, service, self._folder / "services" / service, container)
+                self._others.append((service, container, created[service]))
             else:
                 name = node if node == service else f"{node} ({service})"
                 self._nodes[node] = ContainerNode(containers, name, self._home(node), container)
-                created.append(self._nodes[node])
-        await all_of(one.follow_log() for one in created)
+                created[service] = self._nodes[node]
+        await all_of(one.follow_log() for one in created.values())
         for numbered, node in zip(node_names(len(self.nodes)), self.nodes, strict=True):
             with contextlib.suppress(OSError):  # it exists if the nodes are numbered
                 self._home(numbered).symlink_to(node)

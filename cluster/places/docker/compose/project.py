@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Hashable, Mapping, Sequence
 from copy import deepcopy
+from dataclasses import replace
 from pathlib import Path
 
 from cluster.container_spec import Deployment, Role, split_reference
@@ -17,13 +18,23 @@ REPLICAS_MAX = 100
 
 _REPLICA_OF = "x-replica-of"
 
+#: What Compose returned since the latest fresh `load`, by input. It contains secrets, so it stays in memory.
+resolved: dict[Hashable, tuple[Document, str]] = {}
 
-def load(deployment: Deployment, nodes: Sequence[str] = ("n1",)) -> Document:
-    """Return the resolved project. Raises PlaceError, also if it cannot be isolated from the user's own containers."""
+
+def load(deployment: Deployment, nodes: Sequence[str] = ("n1",), *, reuse: bool = False) -> Document:
+    """Return the resolved project. Raises PlaceError, also if it cannot be isolated from the user's own containers.
+
+    With `reuse`, Compose is not asked again, so all clusters of a test run the project as it was prepared.
+    """
     files = with_override(deployment.files) if deployment.image is None else ()
     texts = (*deployment.command, *(value for _, value in deployment.environment))
     variables = masking.register_variables(files, texts, deployment.compose_environment())
-    project, name = _resolve(deployment, nodes, variables)
+    if not reuse:
+        resolved.clear()
+    key = replace(deployment, substitute=None), () if files else tuple(nodes), frozenset(variables.items())
+    answer = resolved[key] = resolved.get(key) or _resolve(deployment, nodes, variables)
+    project, name = deepcopy(answer)
     services = project["services"]
     images.share_builds(project, name)
     for service in services.values():
