@@ -208,6 +208,19 @@ def prepare(
         factory.prepare_system(system, say)
 
 
+def prepared(deployment: Deployment | None) -> object:
+    """Return what `prepare` has learned, for `preload` in another process. It may contain secrets."""
+    return deployment and resolve("place", {}, _FOR_DEPLOYMENTS).prepared()
+
+
+def preload(name: str, prepared: object) -> None:
+    """Do once what every fork of this process would repeat before it starts a cluster. This starts no thread."""
+    if name in _BUILTIN:
+        load(name)
+    if prepared is not None:
+        resolve("place", {}, _FOR_DEPLOYMENTS).preload(prepared)
+
+
 def loop_factory(name: str) -> Callable[[], asyncio.AbstractEventLoop] | None:
     """Return the factory of the event loop that the place needs, or None for the default. Raises UnknownNameError."""
     factory = load(name)

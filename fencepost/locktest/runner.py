@@ -26,6 +26,7 @@ from fencepost.exits import Exit, UserError
 from fencepost.locktest import case_directories, client_traces, failure_entries, result_aggregation
 from fencepost.locktest.case_executor import Executor, started
 from fencepost.locktest.clusters import schedule as cluster_schedule
+from fencepost.locktest.clusters import worker
 from fencepost.locktest.clusters.cases import cluster_of
 from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
 from fencepost.locktest.results import html_report, result, terminal
@@ -188,7 +189,8 @@ class _Test:
 
     async def _cases(self) -> None:
         """Run the cases until they are done, or the time is up."""
-        async with _within(self._findings.agenda.spare_s), asyncio.TaskGroup() as group:
+        async with worker.forks() as source, _within(self._findings.agenda.spare_s), asyncio.TaskGroup() as group:
+            worker.source.set(source)
             await self._server_cases(group, stopped := asyncio.Event())
             stopped.set()
 

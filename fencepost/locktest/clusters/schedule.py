@@ -349,7 +349,7 @@ class _Schedule:
         folder = RunFolder(self._executor.folder.path / "clusters" / str(next(self._numbers)))
         folder.path.mkdir(parents=True)
         began, base, lane.booting = time.monotonic(), self._plan.base, True
-        cluster = await lane.stack.enter_async_context(worker.started(base, folder.log, self._capacity.measured))
+        cluster = await lane.stack.enter_async_context(worker.started(base, folder.log))
         fitting = (one for one in self._selected if one.fault.upgrades == lane.upgrades)
         cases = (self._selected[one] for one in fitting if lane.on_disk or not one.fault.on_disk)
         every_fault = tuple(spec for case in cases for spec in case.scenario.nemesis)

@@ -8,16 +8,15 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
+import logging
 import pickle
 import socket
 import sys
-import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextvars import ContextVar
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from subprocess import DEVNULL
 from typing import Any
 
 from checker.claims import node_exits
@@ -26,14 +25,15 @@ from checker.history import Event
 from cluster.errors import PlaceError
 from cluster.libraries import fork_launcher
 from cluster.libraries.fork_launcher import Launcher, shared_launcher
-from fencepost.locktest.clusters.capacity import Usage, own_usage
+from cluster.redaction import redact
 from fencepost.locktest.clusters.cases import FOLLOWER, LEADER, Roles
 from fencepost.run_folder import RunFolder
-from fencepost.runs import child_process, event_loop, phases, userns_fork
+from fencepost.runs import event_loop, phases, userns_fork
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError, ready_budget_s
+from fencepost.runs.warm_process import WarmProcess
 from fencepost.scenario import Scenario, fault_plan
 from fencepost.store import layout
 from nemesis import targets
@@ -42,18 +42,22 @@ from nemesis import targets
 START_PATIENCE = 3
 _HEADER_BYTES = 4
 
-#: Receives what a shared cluster used during a case: CPU seconds, elapsed seconds and bytes of memory.
-Measured = Callable[[float, float, int], object]
+#: Calls a method of `_Cluster` by name, and returns its result. Raises PlaceError.
+Ask = Callable[..., Awaitable[Any]]
+#: Starts a worker, given the base scenario and the log file.
+Source = Callable[[Scenario, Path], contextlib.AbstractAsyncContextManager[Ask]]
+
+#: Where the workers of the current test come from.
+source: ContextVar[Source] = ContextVar("source")
+
+logger = logging.getLogger(__name__)
 
 
 class Worker:
     """The test's end of a worker process. A case starts its own cluster, unless `start` has started a shared one."""
 
-    def __init__(
-        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, log: Path, measured: Measured | None
-    ) -> None:
-        self._reader, self._writer, self._log, self._measured = reader, writer, log, measured
-        self._usage: tuple[float, Usage] | None = None
+    def __init__(self, ask: Ask) -> None:
+        self._ask = ask
 
     async def start(self, scenario: Scenario, folder: RunFolder, forks: bool) -> None:
         """Start the nodes of `scenario`, equipped for its faults. Raises PlaceError.
@@ -61,20 +65,10 @@ class Worker:
         `forks` is whether the Python clients of its cases may be forks of one process.
         """
         await self._ask("start", scenario, folder, forks)
-        await self._measure()
-
-    async def _measure(self) -> None:
-        with contextlib.suppress(PlaceError):  # the next case reports a cluster that has failed
-            now_s, usage = time.monotonic(), await self._ask("usage")
-            then_s, before = self._usage or (now_s, usage)
-            self._usage = now_s, usage
-            if self._measured is not None:
-                self._measured(usage.cpu_s_since(before), now_s - then_s, usage.memory_bytes)
 
     async def roles(self) -> Roles:
         """Return the current role of each node of the shared cluster that reports one. Raises PlaceError."""
-        roles: Roles = await self._ask("roles")
-        return roles
+        return dict(await self._ask("roles"))
 
     async def record(self, scenario: Scenario, folder: RunFolder) -> str | None:
         """Run a case and record its history in `folder`. Return the description of a harness failure, or None."""
@@ -82,46 +76,38 @@ class Worker:
             await self._ask("record", scenario, folder)
         except PlaceError as problem:
             return str(problem)
-        if self._usage is not None:
-            await self._measure()
         return None
-
-    async def _ask(self, *request: object) -> Any:
-        _send(self._writer, request)
-        if (reply := await _receive(self._reader)) is None:
-            raise PlaceError(f"the process of the cluster ended unexpectedly; see {self._log}")
-        failure, answer = reply
-        if failure is not None:
-            raise PlaceError(failure)
-        return answer
 
 
 @contextlib.asynccontextmanager
-async def started(base: Scenario, log: Path, measured: Measured | None = None) -> AsyncIterator[Worker]:
+async def started(base: Scenario, log: Path) -> AsyncIterator[Worker]:
     """Start a worker for clusters with the fields of `base`. At the end, wait until it has stopped its cluster."""
-    ours, theirs = socket.socketpair()
-    request = child_process.request(base, partial(_main, theirs.fileno(), log))
-    with theirs, log.open("ab") as errors:
-        process = await asyncio.create_subprocess_exec(
-            *child_process.COMMAND,
-            stdin=asyncio.subprocess.PIPE,
-            stdout=DEVNULL,
-            stderr=errors,
-            pass_fds=(theirs.fileno(),),
-            start_new_session=True,
-        )
-    assert process.stdin is not None
-    try:
-        with contextlib.closing(ours):  # the worker stops when this is closed, also if this process is killed
-            process.stdin.write(request)
-            process.stdin.close()
-            reader, writer = await asyncio.open_connection(sock=ours)
-            try:
-                yield Worker(reader, writer, log, measured)
-            finally:
-                writer.transport.abort()
-    finally:
-        await process.wait()
+    async with forks() as own, source.get(own)(base, log) as ask:
+        yield Worker(ask)
+
+
+@contextlib.asynccontextmanager
+async def forks(directory: Path | None = None) -> AsyncIterator[Source]:
+    """Yield a source of workers on this machine. They are forks of one process, which starts with the first."""
+    async with contextlib.aclosing(WarmProcess(_main, directory)) as warm:
+        yield partial(_forked, warm)
+
+
+@contextlib.asynccontextmanager
+async def _forked(warm: WarmProcess, base: Scenario, log: Path) -> AsyncIterator[Ask]:
+    # The worker stops when its socket is closed, also if this process is killed.
+    async with warm.child(base, log) as (reader, writer):
+        _send(writer, (base, log))
+
+        async def ask(*request: object) -> Any:
+            _send(writer, request)
+            ended = f"the process of the cluster ended unexpectedly; see {log}", None
+            failure, answer = await _receive(reader) or ended
+            if failure is not None:
+                raise PlaceError(failure)
+            return answer
+
+        yield ask
 
 
 def _send(writer: asyncio.StreamWriter, message: object) -> None:
@@ -152,17 +138,6 @@ class _Cluster:
         await self.service.start_nodes()
         self.launcher = Launcher(fork=forks)
         await self.launcher.reaper.start()
-
-    async def usage(self) -> Usage:
-        assert self.service is not None
-        parts = {"processes": own_usage()}
-        if self._base.place == "docker":
-            from cluster.places.docker import container_usage, place_base  # slow to import
-
-            place = self.service.place
-            assert isinstance(place, place_base.ContainerPlace)
-            parts |= await asyncio.to_thread(container_usage.of_run, place.run)
-        return Usage({name: cpu_s for name, (cpu_s, _) in parts.items()}, sum(size for _, size in parts.values()))
 
     async def roles(self) -> Roles:
         assert self.service is not None
@@ -204,8 +179,8 @@ def _patient(scenario: Scenario) -> Scenario:
     return replace(scenario, ready_timeout_ns=round(START_PATIENCE * ready_budget_s(scenario) * 1e9))
 
 
-async def _serve(base: Scenario, descriptor: int) -> None:
-    reader, writer = await asyncio.open_connection(sock=socket.socket(fileno=descriptor))
+async def _serve(base: Scenario, channel: socket.socket) -> None:
+    reader, writer = await asyncio.open_connection(sock=channel)
     cluster = _Cluster(base)
 
     async def answer(method: str, *arguments: object) -> None:
@@ -213,6 +188,9 @@ async def _serve(base: Scenario, descriptor: int) -> None:
             _send(writer, (None, await getattr(cluster, method)(*arguments)))
         except (PhaseError, PlaceError) as problem:
             _send(writer, (str(problem), None))
+        except Exception as problem:
+            logger.exception("%s failed", method)
+            _send(writer, (redact(f"{type(problem).__name__}: {problem}"), None))
 
     try:
         async with asyncio.TaskGroup() as group:
@@ -229,12 +207,13 @@ async def _serve(base: Scenario, descriptor: int) -> None:
             print(problem, file=sys.stderr)
 
 
-def _main(descriptor: int, log: Path, base: Scenario) -> None:
-    os.set_inheritable(descriptor, False)
-    with layout.logging_to(log):
-        work = partial(_run, base, descriptor)
-        userns_fork.run(work) if userns_fork.is_needed(base) else work()
+def _main(channel: socket.socket) -> None:
+    if header := channel.recv(_HEADER_BYTES, socket.MSG_WAITALL):
+        base, log = pickle.loads(channel.recv(int.from_bytes(header), socket.MSG_WAITALL))
+        with layout.logging_to(log):
+            work = partial(_run, base, channel)
+            userns_fork.run(work) if userns_fork.is_needed(base) else work()
 
 
-def _run(base: Scenario, descriptor: int) -> None:
-    event_loop.run(_serve(base, descriptor))
+def _run(base: Scenario, channel: socket.socket) -> None:
+    event_loop.run(_serve(base, channel))

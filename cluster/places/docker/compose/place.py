@@ -122,6 +122,17 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         for line in _summary(loaded, deployment, client_ports) if deployment.files else ():
             say(line)
 
+    @staticmethod
+    def prepared() -> project.Resolved:
+        return project.resolved
+
+    @staticmethod
+    def preload(resolved: project.Resolved) -> None:
+        project.resolved.update(resolved)
+        image_build.name(image_build.AGENTS)
+        with contextlib.suppress(PlaceError):  # the first cluster reports it
+            compose_cli.command()
+
     def equip(self, capabilities: Collection[Capability]) -> None:
         super().equip({*capabilities, Capability.MOUNT_VOLUMES})
 

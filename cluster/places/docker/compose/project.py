@@ -18,8 +18,9 @@ REPLICAS_MAX = 100
 
 _REPLICA_OF = "x-replica-of"
 
+Resolved = dict[Hashable, tuple[Document, str]]
 #: What Compose returned since the latest fresh `load`, by input. It contains secrets, so it stays in memory.
-resolved: dict[Hashable, tuple[Document, str]] = {}
+resolved: Resolved = {}
 
 
 def load(deployment: Deployment, nodes: Sequence[str] = ("n1",), *, reuse: bool = False) -> Document:
