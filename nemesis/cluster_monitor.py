@@ -21,7 +21,7 @@ from nemesis.targets import Leader, ask_node
 
 #: A leader that lasts less than this may be missed, but faster polling would add noticeable load.
 INTERVAL_S = 0.2
-#: A library's single server has no leader changes, and frequent polls would be most of its load.
+#: For a library's single server, and for nodes that neither report a leader nor are restarted.
 LONE_INTERVAL_S = 1.0
 TIMEOUT_S = 0.5
 

@@ -80,6 +80,7 @@ class _Worker:
 
     node: str
     client: LockClient | None = None
+    backed: ProcessBackedClient | None = None
     tagged: TagsRequests | None = None
     refused: int = 0
     call: asyncio.Task[None] | None = None
@@ -313,7 +314,7 @@ class Interpreter:
             worker.limit.cancel()
             worker.limit = None
         op = self._dispatcher.outstanding[done.thread]
-        backed = worker.client if isinstance(worker.client, ProcessBackedClient) else None
+        backed = worker.backed
         if backed is not None and op.f == "acquire" and done.outcome.type == "ok":
             release = Op(done.thread, "release", op.key, {**(done.outcome.value or {})})
             self._grants.setdefault(done.thread, []).append(release)
@@ -432,8 +433,9 @@ class Interpreter:
             worker.refused = 0
             if isinstance(worker.client, SupportsLossNotices):
                 worker.client.report_losses(self._notice)
+            worker.backed = worker.client if isinstance(worker.client, ProcessBackedClient) else None
             worker.tagged = worker.client if isinstance(worker.client, TagsRequests) else None
-        if op.f == "acquire" and isinstance(worker.client, SupportsDetach) and self._inherits(op):
+        if op.f == "acquire" and self._inherits(op) and isinstance(worker.client, SupportsDetach):
             # A reentrant library would grant the lock to this process again, which would look like two holders.
             return _Completion(op.thread, Outcome("fail", error=NOT_CONNECTED), BACKOFF_MS_MIN, outdated=True)
         if worker.tagged is not None:
@@ -447,7 +449,7 @@ class Interpreter:
 
     def _disconnect(self, worker: _Worker) -> None:
         """Close the worker's client without waiting for it."""
-        client, worker.client, worker.tagged = worker.client, None, None
+        client, worker.client, worker.tagged, worker.backed = worker.client, None, None, None
         if client is not None:
             closing = asyncio.create_task(_close(client))
             self._closing.add(closing)

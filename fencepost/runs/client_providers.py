@@ -7,6 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from checker.faults.traits import traits
 from cluster import places, venvs
 from cluster.libraries import cpu_contention
 from cluster.libraries.adapter_metadata import Adapter
@@ -16,7 +17,7 @@ from cluster.systems.base import Address, LockClient, System, client_nodes
 from cluster.systems.server import access_of
 from fencepost.runs.provenance.tested_code import Provenance
 from fencepost.runs.time_budgets import LIBRARY_BUDGET_S, PhaseError, bounded
-from fencepost.scenario import Scenario, adapters
+from fencepost.scenario import Scenario, adapters, fault_plan
 from fencepost.scenario.model import addresses as addresses_of
 from nemesis.cluster_monitor import INTERVAL_S, LONE_INTERVAL_S
 from nemesis.faults.clients import client_name
@@ -77,7 +78,8 @@ class LibraryProvider(ClientProvider):
             raise PhaseError(str(problem)) from problem
         self.processes = LibraryClients(adapter, self._environment.python, folder)
         self.call_timeout_s = None  # a process's own limit excludes the time for which it is paused
-        if len(scenario.node_names()) == 1:
+        restarts = any(traits(one.fault).may_end_process for one in fault_plan.faults(scenario))
+        if len(scenario.node_names()) == 1 or not (restarts or fault_plan.has_leader(scenario)):
             self.monitor_interval_s = LONE_INTERVAL_S
 
     def version(self, server_version: str) -> str | None:

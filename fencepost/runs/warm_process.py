@@ -19,6 +19,7 @@ from pathlib import Path
 
 from cluster import places
 from cluster.errors import PlaceError
+from cluster.libraries import client_network
 from cluster.libraries.fork_launcher import ForkedProcess
 from cluster.places.agents.probe_connections import Streams
 from fencepost.runs import child_process
@@ -85,6 +86,8 @@ class WarmProcess:
 
 def _serve(descriptor: int, work: Callable[[socket.socket], object], prepared: object, scenario: Scenario) -> None:
     places.preload(scenario.place, prepared)
+    if scenario.deployment is not None:
+        client_network.unsupported()
     gc.freeze()  # a collection would copy every page into each child
     signal.signal(signal.SIGCHLD, _reap)
     with socket.socket(fileno=descriptor) as control:

@@ -52,6 +52,9 @@ with contextlib.suppress(ImportError):  # POSIX only; checks and simulations do 
 #: notices; a smaller one would slow down healthy links.
 RECEIVE_BUFFER_BYTES = 256 * 1024
 
+#: asyncio reads 256 KiB at a time, for which malloc maps, shrinks and unmaps memory on every read.
+READ_BYTES = 64 * 1024
+
 #: The most connections that may wait behind one cut link; beyond it the oldest is reset. Nodes reconnect about once a
 #: second and cuts last seconds, so only a tight reconnect loop reaches this.
 WAITING_CONNECTIONS_MAX = 64
@@ -136,6 +139,7 @@ class _End(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
+        transport.max_size = READ_BYTES  # type: ignore[attr-defined]
         sock = transport.get_extra_info("socket")
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._gate.readers.add(self)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import replace
@@ -49,6 +50,9 @@ from cluster.systems.server import ask
 _SERVICE_LABEL = "com.docker.compose.service"
 #: How much of the end of a command's output is recorded.
 OUTPUT_CHARACTERS_MAX = 300
+#: To list a container's ports, the kernel walks its table of all connections. Servers open their ports soon after they
+#: start, so a listing is reused for this share of the time since the latest start.
+DIRECTORY_LIFE_SHARE = 0.1
 
 
 class ComposePlace(ContainerPlace[ContainerNode]):
@@ -77,6 +81,9 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         #: The agent's container of each node, and of each service in `tiers`.
         self._agent_containers: dict[str, Container] = {}
         self._hosts: list[Host] | None = None
+        self._started_s = time.monotonic()
+        #: When the latest directory expires, and that directory.
+        self._directory: tuple[float, Directory] | None = None
         self._relays = contextlib.AsyncExitStack()
         self._leader = None if deployment.leader is None else LeaderTracker(deployment.leader, system, self._execute)
         entries = nodes if deployment.image else project.node_services(self._project, deployment.services, system.name)
@@ -195,6 +202,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
             await self._up(derived, "--detach")
         for stage in stages or ():
             await all_of(created[name].start_created() for name in stage if name in created)  # unless scaled to 0
+        self._started_s = time.monotonic()
 
     async def _adopt_successors(self, containers: Containers, copies: Sequence[mounts.Copy]) -> None:
         call = containers.engine.call
@@ -265,6 +273,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
     async def start_node(self, node: str) -> None:
         await self._names.set_dead(node, False)  # first, because a server may look up its own name
         await super().start_node(node)
+        self._started_s, self._directory = time.monotonic(), None
 
     async def kill_node(self, node: str) -> None:
         await super().kill_node(node)
@@ -278,8 +287,12 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         await self._names.set_dead(node, True)
 
     async def directory(self) -> Directory:
-        nodes = {node: network.inner for node, network in self._networks.by_node.items()}
-        return directory_of(nodes, await self._running_hosts(), reachable=self._networks.direct)
+        hosts, now_s = await self._running_hosts(), time.monotonic()
+        if self._directory is None or now_s >= self._directory[0]:
+            nodes = {node: network.inner for node, network in self._networks.by_node.items()}
+            until_s = now_s + DIRECTORY_LIFE_SHARE * (now_s - self._started_s)
+            self._directory = until_s, directory_of(nodes, hosts, reachable=self._networks.direct)
+        return self._directory[1]
 
     async def entries(self) -> sockets.Entries | None:
         hosts = [host for host in await self._running_hosts() if host.service not in self._node_services]
