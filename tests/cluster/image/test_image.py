@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import subprocess
 import sys
 import tarfile
 from dataclasses import replace
@@ -123,3 +124,11 @@ def test_an_image_of_packages_says_which_versions_it_has(tmp_path: Path) -> None
         entry.size = len(status)
         archive.addfile(entry, io.BytesIO(status))
     assert image_build._installed(tmp_path / "base.tar", ["redis-server", "etcd"]) == {"redis-server": "5:7.0.15-1"}
+
+
+def test_the_agent_image_needs_neither_lockd_nor_a_library(tmp_path: Path) -> None:
+    found = content.of_agents()
+    assert not [path for path in found.sources if path.startswith(("cluster/node/", "cluster/systems/"))]
+    found.write(tmp_path, Target((3, 12), "aarch64"))
+    imports = f"import {', '.join(content.AGENT_PROGRAMS)}"
+    subprocess.run([sys.executable, "-E", "-S", "-c", imports], cwd=tmp_path / "sources", check=True)
