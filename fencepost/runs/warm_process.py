@@ -22,8 +22,10 @@ from cluster.errors import PlaceError
 from cluster.libraries import client_network
 from cluster.libraries.fork_launcher import ForkedProcess
 from cluster.places.agents.probe_connections import Streams
+from cluster.registry import UnknownNameError
+from cluster.venvs import InstallError
 from fencepost.runs import child_process
-from fencepost.scenario import Scenario
+from fencepost.scenario import Scenario, adapters
 
 
 class WarmProcess:
@@ -88,6 +90,9 @@ def _serve(descriptor: int, work: Callable[[socket.socket], object], prepared: o
     places.preload(scenario.place, prepared)
     if scenario.deployment is not None:
         client_network.unsupported()
+    if scenario.library is not None:
+        with contextlib.suppress(InstallError, UnknownNameError):  # a child reports it
+            adapters.environment(scenario, lambda _: None)
     gc.freeze()  # a collection would copy every page into each child
     signal.signal(signal.SIGCHLD, _reap)
     with socket.socket(fileno=descriptor) as control:

@@ -53,17 +53,13 @@ Notify = Callable[[str], object]
 class Kind(NamedTuple):
     """One of Fencepost's own images."""
 
-    label: str
+    repository: str
     purpose: str
     read: Callable[[], content.Content]
 
-    @property
-    def repository(self) -> str:
-        return f"fencepost/{self.label}"
 
-
-NODES = Kind("lockd", "lockd and the agents for network faults", content.read)
-AGENTS = Kind("agent", "the agents for network faults", content.of_agents)
+NODES = Kind("fencepost/lockd", "lockd and the agents for network faults", content.read)
+AGENTS = Kind("fencepost/agent", "the agents for network faults", content.of_agents)
 
 
 def name(kind: Kind = NODES) -> str:
@@ -110,7 +106,7 @@ def build(client: docker.DockerClient, say: Notify, kind: Kind = NODES, *, from_
                 path=folder,
                 tag=image,
                 buildargs={"BASE": base},
-                labels={"fencepost.image": kind.label, "fencepost.base": base},
+                labels={"fencepost.image": "lockd", "fencepost.base": base} if kind is NODES else {},
                 rm=True,
                 forcerm=True,
             )
