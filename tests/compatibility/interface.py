@@ -37,7 +37,9 @@ def _public(module: ModuleType, name: str, value: object) -> bool:
     if exported is not None:
         return name in exported
     here = getattr(value, "__module__", module.__name__) == module.__name__
-    return not name.startswith("_") and here and not inspect.ismodule(value)
+    if name.startswith("_") or inspect.ismodule(value):
+        return False
+    return here or f"import {name} as {name}\n" in inspect.getsource(module)  # an explicit re-export
 
 
 def described(value: object) -> dict[str, Any]:
