@@ -64,8 +64,8 @@ class Scope:
         selection = "the thorough test" if self.thorough else "the standard test"
         if self.only:
             selection += f", filtered to {', '.join(self.only)}"
-        idle = f", {self.idle} of them not exercised" if self.idle else ""
-        left_out = f", {self.left_out} left out for lack of time" if self.left_out else ""
+        idle = f", {self.idle} of them skipped" if self.idle else ""
+        left_out = f", {self.left_out} not run" if self.left_out else ""
         return f"{self.name}: {selection}; {counted(self.cases, 'case')} ran{idle}{left_out}"
 
     @property

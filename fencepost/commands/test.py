@@ -21,7 +21,6 @@ from fencepost.commands.app import (
     JsonOption,
     QuietOption,
     StoreOption,
-    VerboseOption,
     expect_writable,
     make_console,
     print_json,
@@ -104,7 +103,10 @@ def run_test(
     ] = None,
     store: StoreOption = Path("store"),
     quiet: QuietOption = False,
-    verbose: VerboseOption = False,
+    verbose: Annotated[
+        bool,
+        typer.Option("--verbose", "-v", help="Also print the requests, the results by fault, and the log on stderr."),
+    ] = False,
     as_json: JsonOption = False,
 ) -> None:
     """Test a lock by injecting each fault at each of its requests.
@@ -131,7 +133,14 @@ def run_test(
         raise UserError(f"--from needs {upgrades.NEEDS}, and -k must not exclude {upgrades.CASE}")
     console = make_console(as_json, quiet=quiet, verbose=verbose)
     result, _ = runner.run(
-        scenario, store, console, jobs, keep_going=keep_going, tolerance=tolerance, exit_first=exit_first
+        scenario,
+        store,
+        console,
+        jobs,
+        keep_going=keep_going,
+        tolerance=tolerance,
+        exit_first=exit_first,
+        verbose=verbose,
     )
     if as_json:
         print_json(msgspec.to_builtins(result))

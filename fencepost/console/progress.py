@@ -6,6 +6,7 @@ that records no event is passed in separately (`Progress.enter`).
 
 from __future__ import annotations
 
+import math
 import threading
 import time
 from collections import deque
@@ -136,6 +137,15 @@ class Progress:
         whole.add_row(head)
         whole.add_row(body)
         return whole
+
+
+def bar(done: int, total: int, width: int = 20) -> str:
+    return f"[{'#' * (width * done // max(total, 1)):-<{width}}]"
+
+
+def about(seconds: float) -> str:
+    """Return an estimated duration, no more precise than it deserves."""
+    return f"about {round(seconds / 60)} min" if seconds >= 90 else f"about {max(10, 10 * math.ceil(seconds / 10))} s"
 
 
 class Status:

@@ -20,6 +20,7 @@ from checker.unknown_outcomes import SETTLED_NUMBERS
 from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Results, Verdict
 from fencepost.exits import Exit
 from fencepost.terminal_escaping import escape_controls, indented
+from fencepost.vocabulary import VERDICTS
 
 #: The number of findings printed per claim. The report shows more.
 FINDINGS_MAX = 3
@@ -46,9 +47,9 @@ def results_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str
     """Yield each claim's verdict, counts and first findings, then the operation and coverage counts."""
     yield from _below_floor(results)
     claims = {name: result for name, result in results.claims.items() if name != COVERAGE}
-    first = max(map(len, ("claim", *claims)))
-    second = max(map(len, ("verdict", *(result.verdict.label for result in claims.values()))))
-    yield dim(f"{'claim':<{first}}{GAP}{'verdict':<{second}}{GAP}judged, or found")
+    first = max(map(len, ("check", *claims)))
+    second = max(map(len, ("verdict", *(VERDICTS[result.verdict].name for result in claims.values()))))
+    yield dim(f"{'check':<{first}}{GAP}{'verdict':<{second}}{GAP}checked, or found")
     room = max(width() - first - second - 2 * len(GAP), 20)
     for name, result in claims.items():
         begin = f"{name:<{first}}{GAP}{_verdict(result.verdict, second)}{GAP}"
@@ -76,7 +77,7 @@ def _below_floor(results: Results) -> Iterator[str]:
 
 def _exemptions(result: ClaimResult, room: int) -> list[str]:
     reasons = ", ".join(f"{count:,} ({escape_controls(reason)})" for reason, count in result.exempted.items())
-    return [typer.style(line, fg="yellow") for line in _wrapped(reasons and f"exempted {reasons}", room)]
+    return [typer.style(line, fg="yellow") for line in _wrapped(reasons and f"known limit: {reasons}", room)]
 
 
 def _covered(results: Results, name: str, needed: int | None) -> str:
@@ -156,5 +157,5 @@ def dim(text: str) -> str:
 
 def _verdict(verdict: Verdict, columns: int) -> str:
     colour = _COLOURS.get(verdict)
-    padded = f"{verdict.label:<{columns}}"
+    padded = f"{VERDICTS[verdict].name:<{columns}}"
     return dim(padded) if colour is None else typer.style(padded, fg=colour, bold=True)

@@ -19,9 +19,9 @@ from rich.text import Text
 from cluster import systems, venvs
 from cluster.errors import PlaceError
 from cluster.libraries.fork_launcher import shared_launcher
-from cluster.plurals import counted
 from cluster.systems.server import missing
 from fencepost.atomic_files import unwritable, write_json, write_text
+from fencepost.console.progress import Status, shown
 from fencepost.exits import Exit, UserError
 from fencepost.locktest import case_directories, client_traces, failure_entries, result_aggregation
 from fencepost.locktest.case_executor import Executor, started
@@ -31,6 +31,7 @@ from fencepost.locktest.clusters.cases import cluster_of
 from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
 from fencepost.locktest.results import html_report, result, terminal
 from fencepost.locktest.results.merged_outcome import merged
+from fencepost.locktest.results.progress import CaseProgress
 from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.run_log import Findings
 from fencepost.locktest.scheduler import Scheduler
@@ -67,6 +68,7 @@ def run(
     keep_going: bool = False,
     tolerance: Tolerance | None = None,
     exit_first: bool = False,
+    verbose: bool = False,
 ) -> tuple[LockTestResult, Outcome]:
     """Run the cases of a scenario with a `test` field, `jobs` at a time, and print the result. Raises UserError.
 
@@ -77,12 +79,17 @@ def run(
     create = partial(
         _Test, subject, jobs=jobs, keep_going=keep_going, exit_first=exit_first, tolerance=tolerance or Tolerance()
     )
-    work = partial(_run, scenario, subject, store, console, create)
+    work = partial(_run, scenario, subject, store, console, create, verbose)
     return userns_fork.run(work) if userns_fork.is_needed(subject.base) else work()
 
 
 def _run(
-    scenario: Scenario, subject: LockUnderTest, store: Path, console: Console, create: Callable[[RunFolder], _Test]
+    scenario: Scenario,
+    subject: LockUnderTest,
+    store: Path,
+    console: Console,
+    create: Callable[[RunFolder], _Test],
+    verbose: bool,
 ) -> tuple[LockTestResult, Outcome]:
     base = subject.base
     if (
@@ -90,9 +97,19 @@ def _run(
         and (lacking := missing(systems.create(base.system, None, base.server_version))) is not None
     ):
         raise UserError(lacking)
+    status, interrupted = Status("preparing the code under test"), None
+
+    def say(line: str) -> None:
+        status.doing = line.partition("\n")[0]
+        console.print(Text(line, style="dim"), soft_wrap=True)
+
     try:
-        adapters.environment(base, lambda line: console.print(Text(line, style="dim"), soft_wrap=True))
-        container_fields.prepare(base, lambda line: console.print(Text(line, style="dim"), soft_wrap=True))
+        try:
+            with terminable(), shown(status, console):
+                adapters.environment(base, say)
+                container_fields.prepare(base, say)
+        except KeyboardInterrupt as interrupt:
+            interrupted = str(interrupt) or "SIGINT"
         folder = layout.create(store, base.name)
     except (venvs.InstallError, layout.StoreError) as problem:
         raise UserError(str(problem)) from problem
@@ -101,18 +118,23 @@ def _run(
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, OPEN_FILES)), hard))
     test = create(folder)
-    with layout.logging_to(folder.log), terminable():
+    test.interrupts.first = interrupted
+    with layout.logging_to(folder.log), test.interrupts.deferred(folder.path):
         end_with_caller()
         try:
-            record.write(folder, scenario)
-            write_text(folder.scenario, dump(scenario))
-            event_loop.run(test.run(console))
-            done, outcome = test.write(scenario)
+            with shown(test.progress, console):
+                record.write(folder, scenario)
+                write_text(folder.scenario, dump(scenario))
+                if test.interrupts.first is None:
+                    event_loop.run(test.run(console))
+                done, outcome = test.write(scenario)
+                if outcome.signal != test.interrupts.first:  # it came during the writing, and must not exit with 0
+                    done, outcome = test.write(scenario)
         except OSError as problem:
             raise UserError(unwritable(folder.path, problem)) from problem
-    terminal.show(done, console)
-    if (files := code_copy.left_out(folder, "secrets", "others")) is not None:
-        console.print(tables.row("not stored", files), soft_wrap=True)
+        if (files := code_copy.left_out(folder, "secrets", "others")) is not None:
+            console.print(tables.row("not stored", files), soft_wrap=True)
+        terminal.show(done, console, verbose=verbose)
     return done, outcome
 
 
@@ -131,47 +153,47 @@ class _Test:
         self._folder = folder
         self._jobs = jobs
         self._exit_first = exit_first
-        self._interrupts = Interrupts()
+        self.interrupts = Interrupts()
         self._findings = Findings(keep_going=keep_going, forks=subject.forks)
         self._ended: list[tuple[Exit, str]] = []
         self._server: Service | None = None
         self._executor: Executor | None = None
         self._began = time.monotonic()
-        #: How many failures have been confirmed.
-        self._failures = 0
+        self.progress = CaseProgress(self._findings)
         if subject.spec.budget_ns is not None:
             self._findings.agenda.deadline_s = self._began + subject.spec.budget_ns / 1e9 - ENDING_S
 
     async def run(self, console: Console) -> None:
-        interrupts, findings = self._interrupts, self._findings
+        interrupts, findings = self.interrupts, self._findings
         work = asyncio.create_task(self._cases())
-        progress = asyncio.create_task(terminal.show_progress(self._progress, console))
         failures = asyncio.create_task(self._show_failures(console, work))
         stop = asyncio.create_task(interrupts.stop.wait())
         stop.add_done_callback(lambda _: work.cancel())
         try:
             await interrupts.over(asyncio.wait_for(work, None))
         except* asyncio.CancelledError:
-            self._ended.append((Exit.UNKNOWN, f"{interrupts.first or '-x'} ended the test early"))
+            self._ended += [] if interrupts.first else [(Exit.UNKNOWN, "-x ended the test early")]
         except* (PhaseError, PlaceError, OSError) as problems:
-            self._ended.append((Exit.HARNESS, f"the harness failed: {problems.exceptions[0]}"))
+            self._ended.append((Exit.HARNESS, f"Fencepost failed: {problems.exceptions[0]}"))
         finally:
-            for task in (progress, failures, stop):
+            for task in (failures, stop):
                 task.cancel()
-        if not (self._ended or findings.agenda.complete or findings.unusable):
+        self.progress.doing = "writing the reports"
+        if not (self._ended or interrupts.first or findings.agenda.complete or findings.unusable):
             self._ended.append((Exit.COVERAGE, "the time was up before the lock's requests had been recorded"))
         for attempt in self._executor.cut_short() if self._executor and not interrupts.hurried else ():
             findings.add(attempt)
 
-    def _progress(self) -> str:
-        return self._findings.agenda.progress() + f", {counted(self._failures, 'failure')}" * bool(self._failures)
-
     async def _show_failures(self, console: Console, work: asyncio.Task[None]) -> None:
-        """Print each failure once it is confirmed. With `exit_first`, cancel `work` at one that is not tolerated."""
-        findings, shown = self._findings, set[str | None]()
+        """Print forecasts and each new bug. With `exit_first`, cancel `work` at one that is not tolerated."""
+        findings, printed = self._findings, set[str | None]()
         known: object = set(), []
         while True:
             await asyncio.sleep(terminal.LIVE_INTERVAL_S)
+            if work.cancelling():
+                self.progress.doing = "stopping the clients and servers"
+            elif forecast := self.progress.forecast():
+                console.print(Text(forecast))
             confirmed = findings.confirmed_causes(), [one.name for one in findings.basics if one.confirmed]
             if confirmed == known:
                 continue
@@ -179,10 +201,10 @@ class _Test:
             snapshot = replace(findings, log=[*findings.log], protocol={**findings.protocol}, agenda=agenda)
             so_far = await asyncio.to_thread(self._summarize, snapshot)  # the cases' timing needs the event loop
             for failure in so_far.failures:
-                if shown.isdisjoint(ids := {part.id for part in failure.parts}):
-                    terminal.show_confirmed(failure, so_far, console)
-                shown |= ids
-            self._failures = len(so_far.failures)
+                if printed.isdisjoint(ids := {part.id for part in failure.parts}):
+                    terminal.show_confirmed(failure, console)
+                printed |= ids
+            self.progress.bugs = len(so_far.failures)
             if self._exit_first and any(part.tolerated is None for part in so_far.parts):
                 work.cancel()
                 return
@@ -234,7 +256,8 @@ class _Test:
         )
 
     def write(self, scenario: Scenario) -> tuple[LockTestResult, Outcome]:
-        findings, folder = self._findings, self._folder
+        findings, folder, signal = self._findings, self._folder, self.interrupts.first
+        self._ended += [(Exit.UNKNOWN, f"{signal} ended the test early")] if signal else []
         done = self._summarize(findings)
         examples = {one.folder for one in (*done.parts, *done.unconfirmed)} | {one.folder for one in done.overlaps}
         for run in findings.runs:
@@ -248,7 +271,7 @@ class _Test:
         results = replace(results, warnings=(*results.warnings, *withheld(folder)))
         errors = [*(case.reason for case in done.cases if case.state is State.ERROR), *done.problems]
         failure = errors[0] if done.exit_code == Exit.HARNESS else None
-        outcome = Outcome(scenario, folder, results, failure, self._interrupts.first)
+        outcome = Outcome(scenario, folder, results, failure, signal)
         write_json(folder.results, outcome.to_dict())
         write_text(folder.repro, dump_repro(scenario))
         return done, outcome

@@ -40,6 +40,7 @@ class Interrupts:
         self.enough: str | None = None
         self.failure: str | None = None
         self.hurried = False
+        self._folder: Path | None = None
         self._body: asyncio.Task[None] | None = None
 
     async def over(self, body: Coroutine[Any, Any, None]) -> None:
@@ -54,6 +55,17 @@ class Interrupts:
         finally:
             for number, handler in before.items():
                 loop.remove_signal_handler(number)
+                signal.signal(number, handler)
+
+    @contextlib.contextmanager
+    def deferred(self, folder: Path) -> Iterator[None]:
+        """Only note the first two signals, so that the block can store its results in `folder` and print them."""
+        self._folder = folder
+        before = {one: signal.signal(one, lambda number, _: self._on_signal(signal.Signals(number))) for one in SIGNALS}
+        try:
+            yield
+        finally:
+            for number, handler in before.items():
                 signal.signal(number, handler)
 
     def give_up(self, failure: str) -> None:
@@ -73,19 +85,25 @@ class Interrupts:
         if self.first is None:
             self.first = name
             logger.warning("%s: stopping the workload, healing faults and checking the partial history", name)
-            print(
-                f"\n{name}: stopping the workload, healing and checking; signal again to skip the check",
-                file=sys.stderr,
-            )
+            _say(f"{name}: stopping the workload, healing and checking; signal again to skip the check")
             self.stop.set()
         elif not self.hurried:
             self.hurried = True
             logger.warning("%s again: healing faults and exiting", name)
-            print(f"\n{name}: healing faults and exiting", file=sys.stderr)
+            _say(f"{name}: healing faults and exiting")
             if self._body is not None:
                 self._body.cancel()
         else:
+            if self._folder is not None:
+                with contextlib.suppress(OSError):
+                    os.write(2, os.fsencode(f"\n{name}: exiting at once; the finished cases are in {self._folder}\n"))
             os._exit(Exit.HARNESS)
+
+
+def _say(message: str) -> None:
+    # The terminal may be gone, or the signal may have interrupted another write to it.
+    with contextlib.suppress(OSError, RuntimeError):
+        print(f"\n{message}", file=sys.stderr)
 
 
 def end_with_caller() -> None:

@@ -92,7 +92,23 @@ def granted_in_fault(step: str, who: str) -> Requirement:
 
 def refused(step: str, who: str) -> Requirement:
     """Require that an acquire was refused, which shows that the lock was full and that the call did not raise."""
-    return _of_last_call(step, who, "was not refused", operations.refused)
+
+    def unmet(evidence: Evidence) -> str | None:
+        reason, calls = _of_last_call(step, who, "was not refused", operations.refused)(evidence), evidence.calls(step)
+        free = reason and calls and calls[-1].outcome == "ok" and _why_free(calls[-1], evidence.history)
+        return f"{who} found it free: {free}" if free else reason
+
+    return unmet
+
+
+def _why_free(grant: Operation, history: History) -> str | None:
+    calls = (
+        one for one in history.by_key[grant.key] if one.end < grant.end and one.outcome == "ok" and one.f != "lost"
+    )
+    if (last := max(calls, key=lambda one: one.end, default=None)) is None or last.f == "release":
+        return "the expected holder had failed to acquire it, or had released it"
+    ended = last.lease_ns and grant.completion and last.invoke.time + last.lease_ns < grant.completion.time
+    return "the holder's lease had ended" if ended else None
 
 
 def answered(step: str, who: str) -> Requirement:

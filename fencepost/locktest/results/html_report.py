@@ -8,18 +8,16 @@ from pathlib import Path
 from typing import Any
 
 import checker
-from fencepost import command_hints, report
+from fencepost import report, vocabulary
 from fencepost.atomic_files import document
 from fencepost.locktest.blame import Blame
-from fencepost.locktest.results.result import Failure, LockTestResult, Mistake, State
-from fencepost.locktest.results.terminal import facts
+from fencepost.locktest.results import terminal
+from fencepost.locktest.results.result import Failure, LockTestResult, Mistake
 from fencepost.report import explanation, request_diagram
 from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
-from fencepost.vocabulary import CLAIMS, VERDICTS
 
-_CHIPS = {State.HELD: "valid", State.BROKEN: "invalid", State.UNKNOWN: "unknown", State.ERROR: "unknown"}
 _MISTAKES = Path(__file__).parents[2] / "docs/guides/mistakes.md"
 
 
@@ -30,12 +28,9 @@ def render(result: LockTestResult, directory: Path) -> str:
         .get_template("test.html")
         .render(
             result=result,
-            verdict=VERDICTS[result.verdict],
-            failures=[(failure, _evidence(failure, Path(result.folder), directory)) for failure in result.failures],
-            cases=[(state, [case for case in result.cases if case.state is state]) for state in reversed(State)],
-            chips=_CHIPS,
-            meanings=CLAIMS,
-            facts=facts,
+            failures=[(*one, _evidence(one[1], Path(result.folder), directory)) for one in terminal.entries(result)],
+            words=vocabulary,
+            summary=terminal,
         )
     )
 
@@ -48,7 +43,6 @@ def _evidence(failure: Failure, folder: Path, directory: Path) -> dict[str, Any]
         "diagram": diagram(run, failure.claim),
         "fix": failure.mistake and _section(failure.mistake),
         "report": os.path.relpath(run.report, directory),
-        "command": command_hints.command(["repro", str(run.repro)]),
         "repro": run.repro.read_text("utf-8"),
     }
 

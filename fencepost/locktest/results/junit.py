@@ -8,7 +8,7 @@ from pathlib import Path
 from junitparser import Error, Failure, Skipped, TestCase
 from msgspec.structs import replace
 
-from fencepost import command_hints
+from fencepost import command_hints, vocabulary
 from fencepost.junit_file import write_suite, xml_safe
 from fencepost.locktest.results import result as lock_test
 from fencepost.locktest.results.result import CaseResult, LockTestResult, State
@@ -58,13 +58,15 @@ def _element(case: CaseResult, failure: lock_test.Failure | None, result: LockTe
     classname = f"{result.library.replace('.', '-')}.{case.fault}"  # Jenkins reads a dot as a package
     element = TestCase(xml_safe(case.name), classname=xml_safe(classname), time=case.seconds)
     if (kind := _ELEMENTS.get(case.state)) is not None:
-        message = f"{case.title}: {case.reason}"
+        label = vocabulary.state(case.state)
         if failure is not None:
-            message = f"{failure.tolerated or ('unsafe' if failure.safety else 'availability problem')}: {message}"
+            label = failure.tolerated or ("unsafe" if failure.safety else "availability problem")
             kind = Skipped if failure.tolerated else kind
-        outcome = kind(message=xml_safe(message), type_=case.state.value)
+        outcome = kind(
+            message=xml_safe(vocabulary.plain(f"{label}: {case.title}: {case.reason}")), type_=case.state.value
+        )
         if failure is not None:
-            outcome.text = xml_safe("\n".join(f"{name:<8}{text}" for name, text in facts(failure)))
+            outcome.text = xml_safe("\n".join(f"{name:<8}{text}" for name, text in facts(failure, result)))
         element.result = [outcome]
     if case.folder is not None:
         again = command_hints.command(["repro", str(Path(result.folder, case.folder, "repro.yaml"))])

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cluster.plurals import counted
+from fencepost import vocabulary
 from fencepost.locktest.results.result import LockTestResult, State
-from fencepost.locktest.results.terminal import facts
+from fencepost.locktest.results.terminal import entries, facts, remarks
 from fencepost.runs.results.bug_report import escaped
 
 
@@ -16,19 +16,15 @@ def page(result: LockTestResult) -> str:
 
 def _lines(result: LockTestResult) -> Iterator[str]:
     yield f"# {result.verdict.upper()}: {escaped(result.summary)}\n"
-    total = counted(len(result.cases), "case")
-    yield escaped(f"{result.library} on {result.server}, {total}: {result.tally or 'none ran'}.")
-    yield from (f"\n> {escaped(notice)}" for notice in (*result.problems, *result.notes))
-    for number, failure in enumerate(result.failures, 1):
-        yield f"\n## {number}. {escaped(failure.headline)} ({failure.severity})\n"
-        for name, text in facts(failure):
-            yield f"- **{name}** {escaped(text)}" if name else f"  - {escaped(text.strip())}"
-    undecided = [case for case in result.cases if case.state in (State.UNKNOWN, State.ERROR)]
-    for heading, cases in (("Too many holders, outside the promises", result.overlaps), ("No verdict", undecided)):
-        if cases:
-            yield f"\n## {heading}\n"
-            yield from (f"- {escaped(f'{case.title}: {case.reason}')}" for case in cases)
-    yield f"\n## Guarantees by fault\n\n| fault | {' | '.join(result.claims)} |\n|---{'|---' * len(result.claims)}|"
+    yield escaped(f"{result.library} on {result.server}: {result.tally}.")
+    for number, (heading, failure) in enumerate(entries(result), 1):
+        yield f"\n## {number}. {escaped(heading)} ({failure.severity})\n"
+        for name, text in facts(failure, result):
+            yield f"- **{name}:** {escaped(text)}" if name else f"  - {escaped(text.strip())}"
+    for heading, items in remarks(result).items():
+        yield from (f"\n## {heading}\n", *(f"- {escaped(item)}" for item in items))
+    checks = [vocabulary.check(claim) for claim in result.claims]
+    yield f"\n## Results by fault\n\n| fault | {' | '.join(checks)} |\n|---{'|---' * len(checks)}|"
     for fault, states in result.guarantees.items():
-        cells = (f"**{state}**" if state is State.BROKEN else state for state in states.values())
+        cells = (("**{}**" if one is State.BROKEN else "{}").format(vocabulary.state(one)) for one in states.values())
         yield f"| {escaped(fault)} | {' | '.join(cells)} |"

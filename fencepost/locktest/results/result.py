@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
 from pathlib import Path
@@ -14,6 +13,7 @@ from checker import severity
 from checker.claims import fencing, node_exits
 from checker.claims.catalog import EXCLUSION
 from cluster.plurals import counted
+from fencepost import vocabulary
 from fencepost.exits import UserError
 from fencepost.findings import lock_tests
 from fencepost.findings.lock_tests import Trigger
@@ -175,12 +175,21 @@ class Failure(msgspec.Struct, frozen=True):
         return self, *self.also
 
     @property
+    def shown_claim(self) -> str:
+        return fencing.CLAIM if self.stale_token else self.violated
+
+    @property
+    def kind(self) -> str:
+        return f"the promise `{self.promise}` is not kept" if self.promise else vocabulary.bug(self.shown_claim)
+
+    @property
     def headline(self) -> str:
-        if self.promise is not None:
-            return f"the promise `{self.promise}` is not kept"
-        return ("a token is stale" if self.stale_token else f"{self.claim} is broken") + (
-            f" at {self.request}" if self.request else ""
-        )
+        return self.kind + (f" at {self.request}" if self.request else "")
+
+    @property
+    def sentence(self) -> str:
+        subject = f"{self.title}: " * (self.claim == BASICS)
+        return vocabulary.capitalized(vocabulary.plain(f"{self.kind}: {subject}{self.message}"))
 
 
 class LockTestResult(msgspec.Struct, frozen=True):
@@ -220,7 +229,7 @@ class LockTestResult(msgspec.Struct, frozen=True):
     @property
     def news(self) -> str:
         """The worst that is known about the lock."""
-        violated = [fencing.CLAIM if one.stale_token else one.violated for one in self.failures if not one.promise]
+        violated = [one.shown_claim for one in self.failures if not one.promise]
         worst, *others = severity.headline(violated).split("; ")
         if not any(map(severity.is_safety, violated)):
             doubted = [
@@ -235,12 +244,16 @@ class LockTestResult(msgspec.Struct, frozen=True):
 
     @property
     def caveats(self) -> Iterator[str]:
-        """Yield a phrase for everything that weakens the result."""
+        return self.weaknesses()
+
+    def weaknesses(self, *, brief: bool = False) -> Iterator[str]:
+        """Yield a phrase for everything that weakens the result. `brief` omits what `tally` and `limits` say."""
         grave = [one for one in self.limits if not one.usual and any(map(severity.is_safety, one.claims))]
         for one in grave:
             harm = severity.harm_of(min(one.claims, key=severity.worst_first))
-            yield f"known limit ({one.reason}): {harm}, as {one.declared}" + f" ({one.remedy})" * bool(one.remedy)
-        if lesser := [one.reason for one in self.limits if one not in grave]:
+            why = f", as {one.declared}" + f" ({one.remedy})" * bool(one.remedy)
+            yield f"known limit ({one.reason}): {harm}{'' if brief else why}"
+        if lesser := [one.reason for one in self.limits if one not in grave and not brief]:
             yield f"known limits: {', '.join(lesser)}"
         if tolerated := [str(one.id) for one in (*self.parts, *self.unconfirmed) if one.tolerated]:
             yield f"tolerated: {', '.join(tolerated)}"
@@ -251,9 +264,9 @@ class LockTestResult(msgspec.Struct, frozen=True):
             "lacked CPU and may hide a bug": [one for one in self.cases if one.starved],
             "skipped": [one for one in self.cases if one.state is State.NOT_EXERCISED and not one.optional],
         }.items():
-            if cases:
+            if cases and not (brief and phrase in self.tally):
                 yield f"{counted(len({one.name for one in cases}), 'case')} {phrase}"
-        if self.left_out:
+        if self.left_out and not brief:
             yield f"{counted(sum(map(len, self.left_out.values())), 'case')} not run"
         tried = {case.fault for case in self.cases}
         if untested := [*self.unexercised, *(fault for fault in self.left_out if fault not in tried)]:
@@ -306,8 +319,7 @@ class LockTestResult(msgspec.Struct, frozen=True):
 
     @property
     def tally(self) -> str:
-        counts = Counter(case.state for case in self.cases)
-        return ", ".join(f"{counts[state]} {state}" for state in reversed(State) if counts[state])
+        return vocabulary.tally((case.state for case in self.cases), sum(map(len, self.left_out.values())))
 
 
 def read(folder: Path) -> LockTestResult | None:

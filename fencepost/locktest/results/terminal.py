@@ -1,176 +1,153 @@
-"""Prints the progress and the result of `fencepost test` to the terminal."""
+"""Words the result of `fencepost test` for every format, and prints it: bugs first, the verdict last."""
 
 from __future__ import annotations
 
-import asyncio
-import time
-from collections.abc import Callable, Iterable, Iterator
+import textwrap
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from msgspec.structs import replace
 from rich import box
 from rich.console import Console
-from rich.live import Live
-from rich.table import Table
+from rich.table import Column, Table
 from rich.text import Text
 
-from checker.severity import is_safety
+from checker.severity import harm_of
 from cluster.plurals import counted
-from fencepost import command_hints
+from fencepost import vocabulary
+from fencepost.command_hints import command
 from fencepost.findings import accepted
-from fencepost.locktest.results.result import UNCONFIRMED, CaseResult, Failure, LockTestResult, State
+from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
 from fencepost.locktest.results.verdict import decide
 from fencepost.terminal_escaping import escape_controls, indented
+from fencepost.vocabulary import plain
 
-#: How often progress is shown in a terminal, and in a log.
-LIVE_INTERVAL_S, LOG_INTERVAL_S = 0.5, 15.0
-#: Cases listed per state; the report has all.
-LISTED_MAX = 4
-
-_STYLES = {State.HELD: "green", State.BROKEN: "bold red", State.UNKNOWN: "yellow", State.NOT_EXERCISED: "dim"}
-_VERDICT_STYLES = {"valid": "bold green", "invalid": "bold red"}
-_HEADINGS = {
-    State.ERROR: "The harness failed",
-    State.UNKNOWN: "No verdict",
-    State.NOT_EXERCISED: "Not exercised",
-}
+#: How often a running test is searched for new bugs.
+LIVE_INTERVAL_S = 0.5
+#: The columns of the summary, and the reasons that it lists under one heading; the report has all.
+WIDTH, LISTED_MAX = 100, 4
+#: The labels of the rows that are code or commands, and so are never wrapped.
+VERBATIM = ("", "Docs", "Replay")
 
 
-async def show_progress(progress: Callable[[], str], console: Console) -> None:
-    """Display the line that `progress` returns, refreshing it until cancelled."""
-    began = time.monotonic()
-
-    def line() -> Text:
-        return Text(f"{time.monotonic() - began:3.0f} s  {progress()}", style="dim")
-
-    while not console.is_terminal:
-        await asyncio.sleep(LOG_INTERVAL_S)
-        console.print(line())
-    with Live(console=console, transient=True, auto_refresh=False) as live:
-        while True:
-            live.update(line(), refresh=True)
-            await asyncio.sleep(LIVE_INTERVAL_S)
-
-
-def show(result: LockTestResult, console: Console) -> None:
-    verdict = Text(escape_controls(verdict_line(result)), style=_VERDICT_STYLES.get(result.verdict, "bold yellow"))
-    console.print(verdict, soft_wrap=True)
-    console.print(Text(escape_controls(f"{result.library} on {result.server}")))
-    for situation, requests in result.protocol.items():
-        console.print(Text(f"  {situation}: {', '.join(requests) or 'no requests'}", style="dim"), soft_wrap=True)
-    table = Table(box=box.SIMPLE_HEAD, pad_edge=False, collapse_padding=True)
-    for heading in ("fault", *result.claims):
-        table.add_column(heading, overflow="fold")
-    tried = {case.fault for case in result.cases}
-    for fault, states in result.guarantees.items():
-        if fault in tried:
-            table.add_row(fault, *(Text(state, style=_STYLES.get(state, "")) for state in states.values()))
-    if result.protocol and not result.contradicted:
+def show(result: LockTestResult, console: Console, *, verbose: bool = False) -> None:
+    if verbose:
+        for situation, requests in result.protocol.items():
+            console.print(Text(indented(f"{situation}: {', '.join(requests) or 'no requests'}")), soft_wrap=True)
+        headings = (Column(one, overflow="fold") for one in ("fault", *map(vocabulary.check, result.claims)))
+        table = Table(*headings, box=box.SIMPLE_HEAD, pad_edge=False, collapse_padding=True)
+        for fault, states in result.guarantees.items():
+            table.add_row(Text(fault), *map(vocabulary.state, states.values()))
         console.print(table)
-        if untried := [fault for fault in result.guarantees if fault not in tried]:
-            console.print(Text(f"No case ran for: {', '.join(untried)}\n", style="dim"), soft_wrap=True)
-    for line in _details(result):
-        text = Text(indented(line), style="" if line.startswith(" ") else "bold")
-        console.print(verdict if text.plain == verdict.plain else text, soft_wrap=True)
+    console.print()
+    for line in details(result):
+        text = Text(line)
+        text.highlight_regex(r"^\d+\. .*|^[A-Z][\w ,]+:", "bold")
+        text.highlight_regex(
+            f"^{result.verdict.upper()}: .*", {"valid": "green", "invalid": "red"}.get(result.verdict, "yellow")
+        )
+        console.print(text, soft_wrap=True)
 
 
-def show_confirmed(failure: Failure, so_far: LockTestResult, console: Console) -> None:
-    """Print a failure while the test goes on. Its ID and its other symptoms are left to the final result."""
-    console.print(Text(escape_controls(f"Confirmed: {failure.headline} ({failure.severity})"), style="bold red"))
-    for line in _rows(replace(failure, id=None, also=()), so_far):
-        console.print(Text(indented(line)), soft_wrap=True)
-
-
-def verdict_line(result: LockTestResult) -> str:
-    return f"{result.verdict.upper()}  {result.summary}"
+def show_confirmed(failure: Failure, console: Console) -> None:
+    place = "".join(f"  {one.file}:{one.line}" for one in (failure.source.frames[:1] if failure.source else ()))
+    what = textwrap.shorten(
+        plain(f"{failure.kind}: {failure.title}"), max(WIDTH - 5 - len(place), WIDTH // 2), placeholder=" ..."
+    )
+    console.print(Text.assemble(("FAIL ", "bold red"), indented(what + place)), soft_wrap=True)
 
 
 def details(result: LockTestResult) -> Iterator[str]:
-    """Yield the result as text, without the table of guarantees."""
-    yield verdict_line(result)
-    yield from _details(result)
-
-
-def _details(result: LockTestResult) -> Iterator[str]:
-    """Yield the failures, the other cases that did not pass, and the verdict again, which is what stays on screen."""
-    for number, failure in enumerate(result.failures, 1):
-        names = {name for part in failure.parts for name in part.cases}
-        yield f"{number}. {failure.headline} ({failure.severity}, {counted(len(names), 'case')})"
-        yield from _rows(failure, result)
+    """Yield the lines of the summary, with control characters escaped."""
+    yield from (indented(f"{result.library} on {result.server}"), "")
+    for number, (heading, failure) in enumerate(entries(result), 1):
+        yield from _wrapped(f"{number}. ", heading)
+        for name, text in facts(failure, result):
+            label = f"   {name + ':' * bool(name):<8}"
+            yield from [indented(label + text)] if name in VERBATIM else _wrapped(label, text)
         yield ""
-    # The reason of a case in any other state is about another claim.
-    overlaps = (
-        one if one.state is State.NOT_PROMISED else replace(one, reason=", ".join(one.exempted) or one.reason)
-        for one in result.overlaps
-    )
-    yield from _listed("Too many holders, outside the lock's promises", overlaps)
-    for state, heading in _HEADINGS.items():
-        cases = [case for case in result.cases if case.state is state]
-        if state is State.UNKNOWN:  # a run with a violation can lack a verdict on another claim
-            beside = (gap for gap in decide(result).gaps if gap.case is not None and gap.reason != gap.case.reason)
-            cases = [case for case in cases if not any(map(is_safety, case.unconfirmed))]  # these are listed below
-            cases += [replace(gap.case, reason=gap.reason) for gap in beside if gap.case is not None]
-        if state is State.NOT_EXERCISED:
-            telling = (case for case in cases if not case.optional or case.fault in result.unexercised)
-            cases = [] if result.contradicted else list(telling)
-        yield from _listed(heading, cases)
-    if doubted := [one for one in result.unconfirmed if one.safety]:
-        yield f"Possibly unsafe, {UNCONFIRMED}:"
-        for failure in doubted:
-            yield from _rows(failure, result)
-    if result.notes:
-        yield "Notes:"
-        yield from (f"   {note}" for note in result.notes)
-    yield from (f"Incomplete: {problem}" for problem in result.problems)
-    yield verdict_line(result)
-    yield f"   {counted(len(result.cases), 'case')} in {result.seconds:.0f} s: {result.tally or 'none ran'}"
-    if tolerated := sum(all(part.tolerated for part in failure.parts) for failure in result.failures):
-        yield f"   exit code {result.exit_code}, with {counted(tolerated, 'failure')} tolerated"
-    yield f"   report  {Path(result.folder, 'report.html')}"
+    for heading, items in remarks(result).items():
+        yield f"{heading}:"
+        yield from (line for item in items for line in _wrapped(" - ", item))
+    if any(not part.tolerated and not part.promise for part in result.parts):
+        yield f"Next:   `fencepost explain ID` draws a bug. `{accepted.line('ID')}` in --accepted FILE waives it."
+    yield indented(f"Report: {Path(result.folder, 'report.html')}")
+    yield from _wrapped(f"{result.verdict.upper()}: ", verdict_text(result))
 
 
-def _rows(failure: Failure, result: LockTestResult) -> Iterator[str]:
-    return (f"   {name:<8}{text}" for name, text in (*facts(failure), *_commands(failure, result)))
+def verdict_text(result: LockTestResult) -> str:
+    """Return what follows the verdict's word: the worst news, the one count of cases, and the caveats."""
+    bugs, unsafe = counted(len(result.failures), "bug"), sum(one.safety for one in result.failures)
+    news = f"{bugs}, {unsafe} unsafe. " if unsafe else f"{result.news}. " * (result.verdict != "valid")
+    return "; ".join([f"{news}{result.tally} in {result.seconds:.0f} s", *result.weaknesses(brief=True)])
 
 
-def facts(failure: Failure) -> Iterator[tuple[str, str]]:
+def entries(result: LockTestResult) -> list[tuple[str, Failure]]:
+    """Return each bug with its heading, followed by those that no rerun repeated."""
+    possible = [(f"Possible bug, seen once. {one.sentence}", one) for one in result.unconfirmed]
+    return [*((one.sentence, one) for one in result.failures), *possible]
+
+
+def facts(failure: Failure, result: LockTestResult) -> Iterator[tuple[str, str]]:
     """Yield what is known about a failure, as rows of a label and a text. An empty label continues the row above."""
-    yield "when", failure.title
-    yield "then", failure.message
     if failure.source is not None:
         line, *callers = failure.source.frames
-        yield "where", f"{line.place} {failure.source.did}"
+        yield "Where", f"{line.place} {plain(failure.source.did)}"
         yield from [("", f"  {line.code}")] if line.code else []
         yield from (("", f"through {callee.place}") for callee in reversed(failure.source.through))
         yield from (("", f"called from {caller.place}") for caller in callers)
+    elif failure.request is not None:
+        yield "Where", plain(failure.request)
+    yield "When", plain(failure.title)
     if failure.mistake is not None:
-        yield "seen", failure.mistake.seen
-        yield "matches", f"{failure.mistake.name}: {command_hints.command(['docs', failure.mistake.page])}"
-    for other in failure.also:
-        yield "also", f"{other.claim} is broken when {other.title} ({counted(len(other.cases), 'case')})"
-    for reason in dict.fromkeys(part.tolerated for part in failure.parts if part.tolerated):
-        yield "status", reason
-    for part in failure.parts:
-        if part.id is not None and part.tolerated is None and part.promise is None:
-            yield "accept", accepted.line(part.id) + f"  # {part.violated}: {part.title}" * bool(failure.also)
-
-
-def _commands(failure: Failure, result: LockTestResult) -> Iterator[tuple[str, str]]:
+        yield "Cause", plain(failure.mistake.seen)
+        yield "Fix", vocabulary.FIXES.get(failure.mistake.name, failure.mistake.name)
+        yield "Docs", command(["docs", failure.mistake.page])
+    elif not failure.promise and (hint := vocabulary.HINTS.get(failure.shown_claim)):
+        yield "Hint", hint
+    yield from (("Also", f"{other.kind} ({other.id}): {plain(other.title)}") for other in failure.also)
+    yield from (("Status", f"{part.id} is tolerated ({part.tolerated})") for part in failure.parts if part.tolerated)
+    store = Path(result.folder).parent.parent
+    elsewhere = ["--store", str(store)] * (store.absolute() != Path("store").absolute())
     if failure.folder is None:
-        yield "again", command_hints.command(["try", result.library])
+        yield "Replay", command(["try", result.library]) + f"  # bug ID {failure.id}" * bool(failure.id)
     else:
-        run = Path(result.folder, failure.folder)
-        yield "explain", command_hints.command(["explain", str(run)])
-        yield "again", command_hints.command(["repro", str(run / "repro.yaml")])
+        yield "Replay", command(["repro", failure.id or str(Path(result.folder, failure.folder)), *elsewhere])
 
 
-def _listed(heading: str, cases: Iterable[CaseResult]) -> Iterator[str]:
-    by_reason: dict[str, list[str]] = {}
-    for case in cases:
-        by_reason.setdefault(case.reason, []).append(case.title)
-    if by_reason:
-        yield f"{heading}:"
-    for reason, titles in list(by_reason.items())[:LISTED_MAX]:
-        yield f"   {titles[0] if len(titles) == 1 else counted(len(titles), 'case')}: {reason}"
-    if len(by_reason) > LISTED_MAX:
-        yield f"   and {len(by_reason) - LISTED_MAX} more in the report"
+def remarks(result: LockTestResult) -> dict[str, list[str]]:
+    """Return what a reader must know besides the bugs, by heading."""
+    entered = {name for one in result.unconfirmed for name in one.cases}
+    gaps = [(gap.case, gap.reason) for gap in decide(result).gaps if gap.case is not None]
+    skipped = (one for one in result.cases if one.state is State.NOT_EXERCISED)
+    found = {
+        "Known limits": [
+            f"{one.reason}: {harm_of(one.claims[0])}. "
+            + vocabulary.capitalized("; ".join(filter(None, (one.declared, one.remedy))))
+            for one in result.limits
+        ],
+        "Undecided": _listed((one, why) for one, why in gaps if one.doubts or one.error or one.name not in entered),
+        # Beside a bug, these are mostly its consequences.
+        "Skipped": []
+        if result.failures and not result.passed
+        else _listed((one, one.reason) for one in skipped if not one.optional or one.fault in result.unexercised),
+        "Notes": result.notes,
+        "Incomplete": result.problems,
+    }
+    return {heading: list(map(plain, items)) for heading, items in found.items() if items}
+
+
+def _listed(cases: Iterable[tuple[CaseResult, str]]) -> list[str]:
+    by_reason: dict[str, dict[str, str]] = {}
+    for case, reason in cases:
+        by_reason.setdefault(reason, {})[case.name] = f"{case.title} (-k {case.name})"
+    lines = [
+        f"{min(one.values())}{f' and {len(one) - 1} more' * (len(one) > 1)}: {why}" for why, one in by_reason.items()
+    ]
+    return lines[:LISTED_MAX] + [f"and {len(lines) - LISTED_MAX} more among the report's cases"] * (
+        len(lines) > LISTED_MAX
+    )
+
+
+def _wrapped(label: str, text: str) -> list[str]:
+    lines = textwrap.wrap(escape_controls(text), WIDTH - len(label), break_long_words=False, break_on_hyphens=False)
+    return (label + indented("\n".join(lines)).replace("\n    ", "\n" + " " * len(label))).splitlines()

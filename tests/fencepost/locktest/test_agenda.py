@@ -64,9 +64,9 @@ def whole_test(tmp_path, monkeypatch):
 
         class Hanging(Executor):
             async def run(self, case):
-                lines.append(test._progress())
+                lines.append(test.progress.line())
                 if case.name.startswith("combined.") and "kill" in case.name:
-                    while not test._failures:
+                    while not test.progress.bugs:
                         await asyncio.sleep(0.01)
                     if timed and not limits[0].expired():
                         limits[0].reschedule(0)
@@ -98,10 +98,10 @@ def whole_test(tmp_path, monkeypatch):
     return run
 
 
-async def test_a_failure_is_shown_with_its_commands_while_the_total_stays_the_same(whole_test):
+async def test_a_failure_is_shown_at_once_while_the_total_stays_the_same(whole_test):
     result, output, lines = await whole_test({"release.DEL.hold-request": TWO_HOLDERS})
-    assert len(re.findall(r"fencepost repro \S+repro.yaml", output)) == len(result.failures) == 1
-    assert len({total for line in lines for total in re.findall(r" of (\d+) cases", line)}) == 1
+    assert len(re.findall("FAIL ", output)) == len(result.failures) == 1
+    assert len({total for line in lines for total in re.findall(r"\d/(\d+)", line)}) == 1
     assert not result.left_out
 
 

@@ -252,7 +252,7 @@ def test_lock(fencepost_test, lock):
 """)
     output = call(tmp_path, module="pytest").stdout
     assert "1 failed, 1 passed" in output
-    assert "1. mutual-exclusion is broken" in output
+    assert "1. Two holders" in output
 
 
 def test_a_refused_test_leaves_no_earlier_report(tmp_path):

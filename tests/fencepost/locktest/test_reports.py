@@ -1,5 +1,7 @@
 """The exit code under --fail-on and --accepted, and what each form of the result leads with."""
 
+import re
+
 import pytest
 from junitparser import JUnitXml, Skipped
 
@@ -41,7 +43,8 @@ def test_a_tolerated_promise_leaves_the_test_incomplete(tmp_path):
 
 
 def test_the_printed_line_accepts_its_failure_and_no_other(tmp_path):
-    lines = [line.split(None, 1)[1] for line in terminal.details(run(tmp_path / "a", MINOR)) if "accept" in line[:10]]
+    text = "\n".join(terminal.details(run(tmp_path / "a", MINOR)))
+    lines = [re.search(r"- \{.*\}", text)[0].replace("ID", re.search(r"repro (\w+)", text)[1])]
     (tmp_path / "accepted.yaml").write_text("\n".join(["accepted:", *lines]))
     tolerance = Tolerance(accepted=accepted.load(tmp_path / "accepted.yaml"))
     known = run(tmp_path / "b", MINOR, tolerance)
@@ -60,8 +63,8 @@ def test_every_form_leads_with_severity(histories, unsafe, tmp_path):
     junit.write(tmp_path / "junit.xml", result)
     (suite,) = JUnitXml.fromfile(str(tmp_path / "junit.xml"))
     assert next(iter(suite)).result[0].message.startswith("unsafe") is unsafe
+    assert ("unsafe" in terminal.verdict_text(result)) is unsafe
     for first in (
-        next(terminal.details(result)),
         markdown.page(result).splitlines()[0],
         next(suite.properties()).value,
     ):
@@ -72,8 +75,9 @@ def test_an_unpromised_overlap_is_prominent_unless_most_locks_have_it(tmp_path):
     result = run(tmp_path, dict.fromkeys(("threads", "fork-exit"), TWO_HOLDERS.replace("=0", '=0 step="s2"', 1)))
     threads, fork = (next(one for one in result.cases if one.name == name) for name in ("threads", "fork-exit"))
     assert (result.exit_code, result.overlaps, fork.state) == (0, [threads], State.NOT_PROMISED)
-    text = "\n".join(terminal.details(result))
-    assert (threads.title in text, fork.title in text) == (True, False)
+    last, limits = terminal.verdict_text(result), terminal.remarks(result)["Known limits"]
+    assert ("thread" in last, "fork" in last) == (True, False)
+    assert ["safe_for" in one for one in limits] == [True, True]
 
 
 def test_a_fault_whose_cases_showed_nothing_is_named_beside_the_verdict():

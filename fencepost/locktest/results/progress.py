@@ -1,0 +1,58 @@
+"""The progress line of `fencepost test`, and its forecast."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable
+
+from cluster.plurals import counted
+from fencepost.console.progress import STATUS_EVERY_S, Status, about, bar
+from fencepost.locktest.run_log import Findings
+
+
+class CaseProgress(Status):
+    def __init__(self, findings: Findings, clock: Callable[[], float] = time.monotonic) -> None:
+        super().__init__(clock=clock)
+        self.bugs, self._findings = 0, findings
+        self._done, self._advanced_s = 0, 0.0
+        self._announced = (0, 0.0, False)
+
+    def line(self) -> str:
+        agenda = self._findings.agenda
+        if agenda.done != self._done:
+            self._done, self._advanced_s = agenda.done, self.elapsed_s
+        count = (
+            f"{bar(agenda.done, agenda.total)} {agenda.done}/{agenda.total}"
+            if agenda.complete
+            else f"{agenda.done} done"
+        )
+        parts = [count * bool(agenda.total), counted(self.bugs, "bug") * bool(self.bugs), super().line()]
+        if not self.doing:
+            if agenda.needed_s is not None and agenda.open:
+                limited = agenda.spare_s < agenda.needed_s
+                parts.append(f"limit in {about(agenda.spare_s)}" if limited else f"{about(agenda.needed_s)} left")
+            slow = (
+                "long cases" * (self.elapsed_s - self._advanced_s >= STATUS_EVERY_S)
+                if agenda.open
+                else "the last reruns"
+            )
+            early = "the cases without faults" if agenda.total else "the servers to start"
+            cause = agenda.waiting_for or (slow if agenda.complete else early)
+            parts.append(cause and f"waiting for {cause}")
+        return "  ".join(filter(None, parts))
+
+    def forecast(self) -> str | None:
+        """Return how long the whole test takes and what its limit leaves out; None unless that is news."""
+        agenda, (total, earlier_s, limited) = self._findings.agenda, self._announced
+        if agenda.needed_s is None:
+            return None
+        whole_s, cut = self.elapsed_s + agenda.needed_s, {case.name: case.row for case in agenda.beyond_limit}
+        alike = math.isclose(total, agenda.total, rel_tol=0.1) and math.isclose(earlier_s, whole_s, rel_tol=0.3)
+        if alike and (limited or not cut):
+            return None
+        self._announced = agenda.total, whole_s, bool(cut)
+        cases = (*agenda.open.values(), *(run.attempt.case for run in self._findings.log))
+        lost = ", ".join(sorted({*cut.values()} - {case.row for case in cases if case.name not in cut}))
+        text = f"The whole test{' now' * bool(total)} has {counted(agenda.total, 'case')}, and takes {about(whole_s)}."
+        return text + f" --for will leave out about {len(cut)}." * bool(cut) + f" No time for: {lost}." * bool(lost)
