@@ -58,18 +58,6 @@ FIXES = {
     "a token drawn outside the lock": "draw the token in the same server step that grants the lock",
     "an unreplicated grant": "confirm an acquire only once a majority of the servers has stored it",
 }
-#: What to look for if the evidence matches no known mistake, by claim.
-HINTS = {
-    **dict.fromkeys(
-        catalog.EXCLUSION, "look for a step that frees, shortens or takes the lock without an atomic owner check"
-    ),
-    "fencing": "a token must come from the step that grants the lock, and its counter must survive",
-    "told": "ask the server who owns the lock, and never answer yes after an error or the lease's end",
-    "answers": "return what the server did for this owner, and raise if that is unknown",
-    "available": "look for a lock that is left behind without an expiry, or a waiter that misses its wake-up",
-    "timely": "compute one deadline, and bound every sleep and blocking request by what is left of it",
-    "crashes": "the node's last log lines are in `fencepost explain`",
-}
 
 
 def state(name: str) -> str:

@@ -11,13 +11,15 @@ from rich.console import Console
 from rich.table import Column, Table
 from rich.text import Text
 
-from checker.severity import harm_of
+from checker.run_warnings import message_kind
+from checker.severity import harm_of, headline
 from cluster.plurals import counted
 from fencepost import vocabulary
 from fencepost.command_hints import command
 from fencepost.findings import accepted
 from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
 from fencepost.locktest.results.verdict import decide
+from fencepost.report import hints
 from fencepost.terminal_escaping import escape_controls, indented
 from fencepost.vocabulary import plain
 
@@ -69,16 +71,20 @@ def details(result: LockTestResult) -> Iterator[str]:
         yield f"{heading}:"
         yield from (line for item in items for line in _wrapped(" - ", item))
     if any(not part.tolerated and not part.promise for part in result.parts):
-        yield f"Next:   `fencepost explain ID` draws a bug. `{accepted.line('ID')}` in --accepted FILE waives it."
+        yield f"Steps:  fencepost explain ID    Accept: `{accepted.line('ID')}` in --accepted FILE"
     yield indented(f"Report: {Path(result.folder, 'report.html')}")
-    yield from _wrapped(f"{result.verdict.upper()}: ", verdict_text(result))
+    label, parts = f"{result.verdict.upper()}: ", verdict_text(result).split("\n")
+    for place, part in enumerate(["; ".join(parts)] if len(label + "; ".join(parts)) <= WIDTH else parts):
+        yield from _wrapped(" " * len(label) if place else label, part)
 
 
 def verdict_text(result: LockTestResult) -> str:
-    """Return what follows the verdict's word: the worst news, the one count of cases, and the caveats."""
+    """Return what follows the verdict's word: the worst news, the one count of cases, and a line of caveats."""
     bugs, unsafe = counted(len(result.failures), "bug"), sum(one.safety for one in result.failures)
-    news = f"{bugs}, {unsafe} unsafe. " if unsafe else f"{result.news}. " * (result.verdict != "valid")
-    return "; ".join([f"{news}{result.tally} in {result.seconds:.0f} s", *result.weaknesses(brief=True)])
+    news = f"{result.news}. " * (result.verdict != "valid")
+    if unsafe or (result.failures and result.news == headline(one.violated for one in result.failures)):
+        news = f"{bugs}, {unsafe} unsafe. "
+    return f"{news}{result.tally} in {result.seconds:.0f} s\n{'; '.join(result.weaknesses(brief=True))}".strip()
 
 
 def entries(result: LockTestResult) -> list[tuple[str, Failure]]:
@@ -97,12 +103,13 @@ def facts(failure: Failure, result: LockTestResult) -> Iterator[tuple[str, str]]
         yield from (("", f"called from {caller.place}") for caller in callers)
     elif failure.request is not None:
         yield "Where", plain(failure.request)
-    yield "When", plain(failure.title)
+    yield from [("When", plain(failure.title))] if failure.folder else []
+    seen = failure.request, failure.title, failure.message, failure.source and failure.source.did
     if failure.mistake is not None:
         yield "Cause", plain(failure.mistake.seen)
         yield "Fix", vocabulary.FIXES.get(failure.mistake.name, failure.mistake.name)
         yield "Docs", command(["docs", failure.mistake.page])
-    elif not failure.promise and (hint := vocabulary.HINTS.get(failure.shown_claim)):
+    elif not failure.promise and (hint := hints.hint(failure.shown_claim, *failure.cases[:1], *seen)):
         yield "Hint", hint
     yield from (("Also", f"{other.kind} ({other.id}): {plain(other.title)}") for other in failure.also)
     yield from (("Status", f"{part.id} is tolerated ({part.tolerated})") for part in failure.parts if part.tolerated)
@@ -137,15 +144,11 @@ def remarks(result: LockTestResult) -> dict[str, list[str]]:
 
 
 def _listed(cases: Iterable[tuple[CaseResult, str]]) -> list[str]:
-    by_reason: dict[str, dict[str, str]] = {}
+    alike: dict[str, dict[str, str]] = {}
     for case, reason in cases:
-        by_reason.setdefault(reason, {})[case.name] = f"{case.title} (-k {case.name})"
-    lines = [
-        f"{min(one.values())}{f' and {len(one) - 1} more' * (len(one) > 1)}: {why}" for why, one in by_reason.items()
-    ]
-    return lines[:LISTED_MAX] + [f"and {len(lines) - LISTED_MAX} more among the report's cases"] * (
-        len(lines) > LISTED_MAX
-    )
+        alike.setdefault(message_kind(reason), {})[case.name] = f"{case.title} (-k {case.name}): {reason}"
+    lines = [f"{len(one)} cases, such as " * (len(one) > 1) + min(one.values()) for one in alike.values()]
+    return lines[:LISTED_MAX] + [f"and {len(lines) - LISTED_MAX} more in the report"] * (len(lines) > LISTED_MAX)
 
 
 def _wrapped(label: str, text: str) -> list[str]:
