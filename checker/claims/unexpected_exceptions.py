@@ -91,10 +91,10 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
                 exempted[UNDECLARED_REFUSAL] += 1
             else:
                 finding = _finding(call, narrator, delayed=trouble.first <= call.completion.time)
-                if time.stalled_ns(call, proper[call.index] - SETTLE_NS, call.completion.time) >= DETECTION_NS:
-                    finding = doubted(finding, STARVATION)
-                elif not works:
+                if not works:
                     finding = replace(finding, verdict=Verdict.UNKNOWN)
+                elif time.stalled_ns(call, proper[call.index] - SETTLE_NS, call.completion.time) >= DETECTION_NS:
+                    finding = doubted(finding, STARVATION)
                 judged += 1
                 violations += finding.verdict is Verdict.INVALID
                 findings.setdefault((finding.verdict, run_warnings.message_kind(f"{call.f} {call.error}")), finding)

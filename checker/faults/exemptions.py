@@ -8,7 +8,7 @@ A fault exempts a grant only if it could have ended it under the lock's promises
 3. *Order.* It was not over before the lock was granted. A fault during the wait does not exempt the grant.
 4. *Bound.* The loss followed within the lease or session timeout. A history shows a loss only when a client next asks
    for the lock, so a later sign of it is accepted if the fault was sure to end the grant. A grant that was seen alive
-   after the bound has survived the fault.
+   after the bound has survived the fault. An outage of all servers for a whole timeout is sure, and gets a second one.
 5. *Loss.* The holder's server did not honour the grant afterwards. A grant that it did honour had not ended.
 
 An explanation that is possible but lacks evidence, such as CPU starvation, is a *doubt*. What only a doubt explains is
@@ -60,10 +60,10 @@ WITHDRAWN_BY = {
 STARVATION, LATE_LOSS, SHORT_SESSION, OTHER_SERVER = "cpu-starvation", "late-loss", "session-timeout", "other-server"
 SLOW_REQUESTS, UNSEEN_FAILOVER = "slow-requests", "unseen-failover"
 HONOURED = "honoured"
+#: A finding gets the first doubt that explains it, so starvation is named only if nothing else does.
 UNCERTAIN_CAUSES = {
     HONOURED: "the first holder's server later confirmed its grant, so either both held the lock or that answer was"
     " wrong; if a release succeeds even without the lock, list `answers` as unpromised",
-    STARVATION: "only CPU starvation could explain this result; repeat the run on a less busy machine",
     LATE_LOSS: "an earlier fault may have ended the grant, but the history does not show that it did",
     SHORT_SESSION: "a fault explains the lost lock only if the session timeout is shorter than the lease; declare the"
     " promise session_timeout_s",
@@ -72,6 +72,7 @@ UNCERTAIN_CAUSES = {
     UNSEEN_FAILOVER: "only a failover would explain the lost lock, and none was seen; add a `leader` probe or, if the"
     " servers are independent, add failover to the promise `survives`",
     SLOW_REQUESTS: "the call's requests were slow, which may explain this; repeat the test on a less busy machine",
+    STARVATION: "only CPU starvation could explain this result; repeat the run on a less busy machine",
 }
 
 
@@ -172,19 +173,21 @@ class Exemptions:
         return Contact(self.impacts, self.timeline, self._operations, pinned=self.promises.connects_to == "assigned")
 
     def judge(self, check: Callable[[LeaseTerms], ClaimResult]) -> ClaimResult:
-        """Return the result of `check`, downgraded to `unknown` if it is valid only by an unproven exemption."""
+        """Return the result of `check`, with an `unknown` finding for all that only an unproven exemption explains."""
         result = check(self.terms)
-        if result.verdict is not Verdict.VALID:
-            return result
         raised = {threat.doubt for threats in self._by_grant.values() for threat in threats}
         left = [doubt for doubt in UNCERTAIN_CAUSES if doubt in raised]
+        violated = {one.key for one in result.findings if one.verdict is Verdict.INVALID}
+        doubts: dict[tuple[int, ...], Finding] = {}
         while left:
             doubt = left.pop()
-            without = check(self._terms(left))
-            if without.verdict is Verdict.INVALID:
-                findings = tuple(doubted(finding, doubt) for finding in without.findings)
-                return replace(result, verdict=Verdict.UNKNOWN, findings=findings)
-        return result
+            for one in check(self._terms(left)).findings:
+                if one.verdict is Verdict.INVALID and one.key not in violated:
+                    doubts.setdefault(tuple(call.index for call in one.operations), doubted(one, doubt))
+        if not doubts:
+            return result
+        verdict = Verdict.worst((result.verdict, Verdict.UNKNOWN))
+        return replace(result, verdict=verdict, findings=(*result.findings, *doubts.values()))
 
     def reason(self, grant: Operation, by: int) -> str | None:
         """Return why a fault may have ended the grant by the time `by` (ns); None if none can have."""
@@ -270,15 +273,24 @@ class Exemptions:
             follower = bool(self.timeline.leaders) and not one.quorum
             if one.restarts and "restart" not in survives and not follower:
                 yield Threat(one.start, one.end, RESTART, sure=True)
+            elif one.kind == "power-cut" and self.promises.fsync == "deferred" and self._hits_all(one):
+                yield Threat(one.start, one.end + SETTLE_NS * cluster, POWER_LOSS, sure=True)
             elif cluster and "failover" not in survives and not follower and self._may_fail_over(one):
-                yield Threat(one.start, one.end + SETTLE_NS, FAILOVER)
+                yield Threat(one.start, one.end + SETTLE_NS, self._loss_between(one.start, one.end + SETTLE_NS))
             elif cluster and "minority" not in survives:
                 # Without a known leader, a failover that the history does not show may end after the fault.
                 yield Threat(one.start, one.end + (0 if self.timeline.leaders else SETTLE_NS), SERVER_LOSS)
             elif cluster and "failover" not in survives and not self.timeline.leaders and self._fails_over is None:
                 yield Threat(one.start, one.end + SETTLE_NS, FAILOVER, doubt=UNSEEN_FAILOVER)
         if "failover" not in survives:
-            yield from (Threat(start, end, FAILOVER, sure=True) for start, end in self.elections)
+            yield from (Threat(start, end, self._loss_between(start, end), sure=True) for start, end in self.elections)
+
+    def _loss_between(self, start: int, end: int) -> str:
+        """Return the reason for a lock that was lost with a leader: a failover only if another one was seen."""
+        return FAILOVER if len(self.impacts.leaders(start, end)) > 1 else SERVER_LOSS
+
+    def _hits_all(self, outage: Impact) -> bool:
+        return len(outage.nodes) >= self.impacts.servers
 
     def _may_fail_over(self, outage: Impact) -> bool:
         if not self.timeline.leaders:
@@ -313,7 +325,12 @@ class Exemptions:
                 one.lag == FOREVER and (one.clients is not None or self.impacts.servers == 1) for one, _, _ in causes
             )
             longest = max(causes, key=lambda one: (one.impact.end - one.impact.start, one.reason != NO_QUORUM))
-            yield Threat(start + margin, end, longest.reason, sure, resumed=self._resumed(one.impact for one in causes))
+            resumed, life = self._resumed(one.impact for one in causes), round(margin / RENEWED_WITH_LEFT)
+            down = self.impacts.servers > 1 and any(one.restarts and self._hits_all(one) for one, _, _ in causes)
+            if down and max(end, resumed) - start >= life:
+                # The servers may restore the grant, but its client has rightly given up, or waits long between retries.
+                sure, resumed = True, resumed + life
+            yield Threat(start + margin, end, longest.reason, sure, resumed=resumed)
         yield from self._possible_contact_losses(grant)
 
     def _resumed(self, faults: Iterable[Impact]) -> int:
@@ -362,7 +379,7 @@ class Exemptions:
         """Yield the threats, none of which can have ended the grant while its server still honoured it."""
         surely, perhaps = self._honoured_until(grant)
         for one in threats:
-            if one.reason in STATE_LOSSES:
+            if one.reason in STATE_LOSSES or one.reason == POWER_LOSS:
                 yield one
                 continue
             if max(one.start, surely) < perhaps:

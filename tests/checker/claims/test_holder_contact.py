@@ -10,7 +10,7 @@ import pytest
 import checker
 from checker import Options, Promises
 from checker.faults.client_contact import CUT_OFF, NO_QUORUM, SERVER_OUT
-from checker.faults.exemptions import CLOSED, FAILOVER, SERVER_CLOCK, SERVER_LOSS, is_usual
+from checker.faults.exemptions import CLOSED, FAILOVER, POWER_LOSS, SERVER_CLOCK, SERVER_LOSS, is_usual
 from cluster.wire import log
 from fencepost.console.verdicts import summary_line
 from fencepost.run_folder import RunFolder
@@ -50,6 +50,8 @@ ISOLATED = fault("partition", "n1", 3, 30, cuts=apart("n1", "n2 n3"))
 SPLIT = [LEADER, *elected(3.5), *fault("partition", "n2", 3, 30, cuts=[*apart("n2", "n1 n3"), ["client-1", "n2"]])]
 WITH_ITS_NODE = fault("partition", "n1", 3, 30, cuts=[*apart("n1", "n2 n3"), *apart("client-1", "n2 n3")])
 ALL_KILLED = fault("kill", "n1 n2 n3", 3, 4)
+LONG_OUTAGE = [LEADER, *fault("kill", "n1 n2 n3", 3, 15), *elected(15.5)]
+BUSY = [(24, 'nemesis busy {"ms": 6000}')]
 JUMP = {"clock": "wall", "jump": 60 * 10**9}
 
 CASES = {
@@ -145,6 +147,13 @@ CASES = {
     "calls fail for long": (RENEWED, ALL_KILLED + calls([4.5, 5.2, 6, 6.8], RAISES), 9, SERVER_OUT),
     "one stale connection": (RENEWED, ALL_KILLED + calls([8], RAISES), 9, "invalid"),
     "no known failover": ({}, fault("pause", "n3", 1, 9), 5, SERVER_LOSS),
+    "the same leader again": (REDLOCK, [LEADER, *ALL_KILLED, *elected(4.5, "n2")], 5, SERVER_LOSS),
+    "a power failure": ({"fsync": "deferred"}, fault("power-cut", "n1 n2 n3", 3, 4), 5, POWER_LOSS),
+    "all down for a session": (SESSION, LONG_OUTAGE, 27, SERVER_OUT),
+    "it expires late": (SESSION, LONG_OUTAGE + calls([26], "fail held", "n3", "a"), 27, SERVER_OUT),
+    "it survives that": (SESSION, LONG_OUTAGE + calls([40], "fail held", "n3", "a"), 41, "invalid"),
+    "lost long after it, on a busy machine": (RENEWED, LEADER_OUT + elected(6) + BUSY, 25, "late-loss"),
+    "only a busy machine": (RENEWED, BUSY, 25, "cpu-starvation"),
     "a failover": (REDLOCK, LEADER_OUT + elected(4), 5, FAILOVER),
 }
 
@@ -154,6 +163,14 @@ def test_an_overlap(promises, lines, second_s, expected):
     assert outcome(check("mutual-exclusion", acquire(2, 1) + lines + acquire(second_s, 2), 3, **promises)) == expected
 
 
+def test_a_violation_hides_no_doubt_on_another_key():
+    other = calls([1], "ok", key="c") + calls([1.5], "ok", key="c")
+    result = check("mutual-exclusion", other + acquire(2, 1) + BUSY + acquire(25, 2), 3, **RENEWED).claims[
+        "mutual-exclusion"
+    ]
+    assert [(one.key, one.verdict) for one in result.findings] == [("c", "invalid"), ("a", "unknown")]
+
+
 def events(lines):
     lines = sorted([(0, 'nemesis phase {"name": "main", "clients": 4}'), *lines], key=lambda line: line[0])
     return script.events("".join(f"@ {at}\n{line}\n" for at, line in lines))
@@ -161,7 +178,8 @@ def events(lines):
 
 @pytest.mark.parametrize("lines", [fault("pause", "n3", 1, 9), ALL_KILLED])
 @pytest.mark.parametrize(
-    ("system", "expected"), [("redis-independent", "invalid"), ("redis-sentinel", FAILOVER), ("tcp", "unseen-failover")]
+    ("system", "expected"),
+    [("redis-independent", "invalid"), ("redis-sentinel", SERVER_LOSS), ("tcp", "unseen-failover")],
 )
 def test_only_a_system_that_has_a_failover_fails_over(system, expected, lines, tmp_path):
     options = msgspec.to_builtins(Options(promises=Promises(**REDLOCK), nodes=3))
@@ -199,7 +217,10 @@ def test_etcd_3_4_revokes_renewed_leases_after_its_leader_stalls(name, violated,
     (path := tmp_path / "history.jsonl").write_bytes(gzip.decompress(recorded.read_bytes()))
     results = checker.check_file(path, ["mutual-exclusion"], Options(0.01, promises=Promises(**RENEWED)))
     result = results.claims["mutual-exclusion"]
-    assert ({one.key for one in result.findings}, result.exempted) == (violated, {SERVER_OUT: 1})
+    assert ({one.key for one in result.findings if one.verdict == "invalid"}, result.exempted) == (
+        violated,
+        {SERVER_OUT: 1},
+    )
     assert not is_usual(SERVER_OUT)
 
 
