@@ -16,6 +16,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from checker import COVERAGE, Finding, Results, Verdict, read
+from checker.severity import headline_of
+from cluster.plurals import counted
 from fencepost import command_hints
 from fencepost.command_hints import CALLED, NAME
 from fencepost.exits import Exit, UserError
@@ -56,6 +58,14 @@ class Result:
     def caveats(self) -> tuple[str, ...]:
         """The limits of the verdict: exempted cases, skipped faults, exceptions, and claims with nothing to judge."""
         return caveats(self.results)
+
+    @property
+    @own_packages()
+    def summary(self) -> str:
+        """The verdict and the worst news in one line. For a `fencepost test`, also its caveats and number of cases."""
+        test = locktest.read(self.folder)
+        news = headline_of(self.results) if test is None else f"{test.summary} ({counted(len(test.cases), 'case')})"
+        return f"{self.verdict.upper()}: {news}"
 
     @property
     def report(self) -> Path:

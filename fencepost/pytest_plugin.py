@@ -27,6 +27,8 @@ MARK = "fencepost"
 
 #: The user property that carries a run's caveats to JUnit XML, and from xdist workers to the summary.
 CAVEAT = "fencepost_caveat"
+#: The same for its verdict and worst news.
+SUMMARY = "fencepost_summary"
 
 SCENARIOS, SEEDS, STORE = "fencepost_scenarios", "fencepost_seeds", "fencepost_store"
 
@@ -127,25 +129,27 @@ def _store(config: pytest.Config) -> Path:
 
 
 def pytest_terminal_summary(terminalreporter: TerminalReporter) -> None:
-    """Print the caveats of the tests that passed, such as skipped faults.
+    """Print the caveats of the tests that passed, such as skipped faults, and then the worst news of each test.
 
     They are not issued as warnings, which `-W error` would turn into failures.
     """
-    lines = [
-        f"{report.nodeid}: {value}"
-        for report in terminalreporter.stats.get("passed", ())
-        for name, value in getattr(report, "user_properties", ())
-        if name == CAVEAT
-    ]
-    if lines:
-        terminalreporter.section("Fencepost caveats", yellow=True)
-        terminalreporter.line(escape_controls("\n".join(lines)))
+    for title, wanted, outcomes in (("caveats", CAVEAT, ["passed"]), ("results", SUMMARY, ["passed", "failed"])):
+        lines = [
+            f"{report.nodeid}: {value}"
+            for outcome in outcomes
+            for report in terminalreporter.stats.get(outcome, ())
+            for name, value in getattr(report, "user_properties", ())
+            if name == wanted
+        ]
+        if lines:
+            terminalreporter.section(f"Fencepost {title}", yellow=wanted == CAVEAT)
+            terminalreporter.line(escape_controls("\n".join(lines)))
 
 
 def _expect_passed(test: pytest.Item, result: Result) -> None:
-    test.user_properties += [(CAVEAT, caveat) for caveat in result.caveats]
+    test.user_properties += [*((CAVEAT, caveat) for caveat in result.caveats), (SUMMARY, result.summary)]
     if not result.passed:
-        pytest.fail(result.explain(), pytrace=False)
+        pytest.fail(f"{result.summary}\n{result.explain()}", pytrace=False)  # pytest repeats the first line at its end
 
 
 @pytest.fixture

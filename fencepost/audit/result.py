@@ -11,7 +11,7 @@ from fencepost.audit.scope import Scope
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.suites import sanity_checks, tolerance
+from fencepost.suites import lock_test_failures, sanity_checks, tolerance
 
 #: in-toto's result values. WARNED means "passed with warnings", so an inconclusive audit is FAILED.
 PASSED, WARNED, FAILED = "PASSED", "WARNED", "FAILED"
@@ -55,7 +55,8 @@ class AuditedRun:
     def result(self) -> str:
         if self.entry.status is not Status.PASSED:
             return FAILED if self.entry.known is None else WARNED
-        return PASSED if self.planted or (self.tied and not self.open_bug) else WARNED
+        weak = self.open_bug or (self.scope is not None and self.scope.starved)
+        return PASSED if self.planted or (self.tied and not weak) else WARNED
 
     def to_dict(self) -> dict[str, Any]:
         status = str(self.entry.status)
@@ -118,10 +119,12 @@ class Result:
             outcome = f"showed {counted(len(self.open_bugs), 'known open bug')}"
         else:
             outcome = "passed"
-        if filtered := [scope for scope in self.scopes if scope.only or scope.left_out]:
-            cases = counted(sum(scope.cases for scope in filtered), "case")
-            how = "filtered" if any(scope.only for scope in filtered) else "shortened"
-            outcome += f" ({counted(len(filtered), 'test')} {how} to {cases})"
+        if (test := lock_test_failures.combined(run.entry for run in self._real)) is not None:
+            filtered = sum(bool(scope.only) for scope in self.scopes)
+            extent = f"{counted(len(test.cases), 'case')} ran" + f", {counted(filtered, 'test')} filtered" * bool(
+                filtered
+            )
+            outcome += f" ({extent}: {'; '.join([test.news, *test.caveats])})"
         tied = sum(run.tied for run in self._real)
         if not tied:
             return f"{subject} is not tied to the runs; the code that ran {outcome}"

@@ -33,8 +33,12 @@ class Scope:
     idle: int
     untried: tuple[str, ...]
     unexercised: tuple[str, ...]
-    #: The number of cases that a time limit or an interrupt kept from running.
+    #: The number of cases that did not run.
     left_out: int
+    #: The number of cases as the test states it, which includes the basic checks.
+    total: int
+    #: Whether a case that passed lacked CPU.
+    starved: bool
 
     @staticmethod
     def of(entry: Entry) -> Scope | None:
@@ -57,6 +61,8 @@ class Scope:
             tuple(fault for fault in faults if fault not in tried),
             tuple(test.unexercised),
             sum(map(len, test.left_out.values())),
+            len(test.cases),
+            any(case.starved for case in cases),
         )
 
     @property
@@ -66,7 +72,7 @@ class Scope:
             selection += f", filtered to {', '.join(self.only)}"
         idle = f", {self.idle} of them skipped" if self.idle else ""
         left_out = f", {self.left_out} not run" if self.left_out else ""
-        return f"{self.name}: {selection}; {counted(self.cases, 'case')} ran{idle}{left_out}"
+        return f"{self.name}: {selection}; {counted(self.total, 'case')} ran{idle}{left_out}"
 
     @property
     def gaps(self) -> Iterator[str]:

@@ -168,6 +168,7 @@ def suite(
     if on_new is not None:
         for warning in findings_update.announce(on_new, found, where):
             console.print(f"warning     {warning}", style="yellow", markup=False)
+    console.print(tables.headline(result, found.news(result)), soft_wrap=True)
     if as_json:
         print_json(result.to_dict() | found.to_dict())
     raise Finished(result.exit)

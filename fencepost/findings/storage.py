@@ -166,12 +166,12 @@ def _faults(violation: Violation) -> int:
 
 
 def _finding_of(violation: Violation, known: Iterable[Finding]) -> Finding | None:
-    """Return the finding that covers a violation, or else a broad one that has not been narrowed yet and would have."""
+    """Return the finding that covers a violation, or else an earlier one that would have and is not narrowed yet."""
     known = list(known)
     covering = (
         one for one in known if any(cause.covers(violation.signature) for cause in (one.signature, *one.narrower))
     )
-    unnarrowed = [one for one in known if one.signature.broad and not one.narrower]
+    unnarrowed = [one for one in known if not one.narrower]
     # A consequence says nothing about the finding of its cause, which has the cause's own violation.
     former = violation.former[:1] if violation.repeat else violation.former
     spanning = (one for old in former for one in unnarrowed if one.signature.covers(old))

@@ -15,6 +15,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from checker.faults.exemptions import STARVATION
+from checker.severity import is_safety
 from checker.verdict import NEUTRAL, Verdict
 from fencepost.exits import UserError
 from fencepost.runs.results.outcome import Outcome, Status
@@ -97,7 +98,9 @@ def _starved(outcome: Outcome) -> bool:
     if outcome.results is None or outcome.results.violated or outcome.signal is not None:
         return False
     findings = (finding for result in outcome.results.claims.values() for finding in result.findings)
-    return any(finding.data.get("kind") == STARVATION for finding in findings)
+    doubts = [one for one in findings if one.verdict is Verdict.UNKNOWN]
+    lasting = any(one.data.get("kind") != STARVATION and one.operations and is_safety(one.claim) for one in doubts)
+    return not lasting and any(one.data.get("kind") == STARVATION for one in doubts)
 
 
 def entry_of(file: Path, outcome: Outcome, seconds: float) -> Entry:

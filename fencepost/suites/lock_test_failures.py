@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import json
 import shutil
+from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 
 import msgspec
+from msgspec import structs
 
 from checker import Finding, Verdict
 from checker.verdict import ClaimResult
 from fencepost.atomic_files import document, write_json
 from fencepost.findings.lock_tests import FailureRecord
 from fencepost.locktest.results import result
-from fencepost.locktest.results.result import Failure, LockTestResult
+from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult
 from fencepost.locktest.results.verdict import decide
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
@@ -43,6 +45,35 @@ def split(entry: Entry, store: Path) -> list[Entry]:
 def test_of(entry: Entry) -> LockTestResult | None:
     """Return the result of the entry's `fencepost test`, or None if it is another kind of run."""
     return None if entry.folder is None else result.read(entry.folder)
+
+
+def combined(entries: Iterable[Entry]) -> LockTestResult | None:
+    """Return the tests behind the entries as one, whose summary speaks for all; None if there is no test."""
+    folders = (
+        entry.folder if (failure := FailureRecord.of(entry)) is None else entry.folder.parent.parent / failure.test
+        for entry in entries
+        if entry.folder is not None and not entry.planted
+    )
+    tests = list(filter(None, map(result.read, dict.fromkeys(folders))))
+    if len(tests) < 2:
+        return next(iter(tests), None)
+
+    def apart(cases: Iterable[list[CaseResult]]) -> list[CaseResult]:
+        return [structs.replace(one, name=f"{test}.{one.name}") for test, own in enumerate(cases) for one in own]
+
+    rows = dict.fromkeys(row for test in tests for row in test.left_out)
+    return structs.replace(
+        tests[0],
+        cases=apart(test.cases for test in tests),
+        reruns=apart(test.reruns for test in tests),
+        guarantees={row: test.guarantees[row] for test in tests for row in test.unexercised},
+        failures=[one for test in tests for one in test.failures],
+        unconfirmed=[one for test in tests for one in test.unconfirmed],
+        problems=[one for test in tests for one in test.problems],
+        left_out={row: [name for test in tests for name in test.left_out.get(row, ())] for row in rows},
+        limits=list({one.reason: one for test in tests for one in test.limits}.values()),
+        summary="",
+    )
 
 
 def broken_claims(test: LockTestResult) -> list[str]:

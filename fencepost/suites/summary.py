@@ -60,18 +60,23 @@ class Summary:
 
     @property
     def headline(self) -> str:
-        """One line on severity. Unless a safety violation was found, it opens with whether the suite is incomplete."""
+        """One line on severity. It ends with the caveats of the suite's tests."""
         unexpected = [entry for entry in self.entries if entry.status is Status.VIOLATION]
         problems = self.problems or [*{claim for entry in unexpected for claim in violated(entry)}]
         unsafe = any(map(severity.is_safety, problems))
-        parts = severity.headline(problems).split("; ")
-        if not unsafe and not any(claims_with(self.entries, Verdict.VALID, Verdict.INVALID)):
+        real, test = [one for one in self.entries if not one.planted], lock_test_failures.combined(self.entries)
+        parts = severity.headline(problems, undecided=claims_with(real, Verdict.UNKNOWN)).split("; ")
+        if not unsafe and test is not None and test.suspicion:
+            parts[0], unsafe = test.suspicion, True
+        elif not unsafe and not any(claims_with(self.entries, Verdict.VALID, Verdict.INVALID)):
             parts[0] = "no verdict on safety"
         if expected := sum(entry.planted and entry.status is Status.PASSED for entry in self.entries):
             parts[0] += f", apart from {counted(expected, 'run')} with an expected violation" * (not unsafe)
         if self.gaps:
             parts.insert(len(parts) if unsafe else 0, "incomplete")
-        return "; ".join(parts)
+        if test is not None:
+            parts += [f"{counted(len(test.cases), 'case')} ran", *test.caveats]
+        return "; ".join(dict.fromkeys(parts))
 
     @property
     def subjects(self) -> list[str]:

@@ -56,9 +56,12 @@ def summary_table(summary: Summary, news: str | None = None) -> RenderableType:
         for reason in summary.gaps
     ]
     last = f"{summary.name}: {counts}; total run time {summary.seconds:.0f} s"
+    return Group(Text(), headline(summary, news), Text(), table, Text(), row("suite", last), *doubts)
+
+
+def headline(summary: Summary, news: str | None = None) -> Text:
     style = {Exit.VALID: "bold", Exit.VIOLATED: "bold red"}.get(summary.exit, "bold yellow")
-    headline = Text(escape_controls("; ".join(filter(None, (summary.headline, news)))), style)
-    return Group(Text(), headline, Text(), table, Text(), row("suite", last), *doubts)
+    return Text(escape_controls("; ".join(filter(None, (summary.headline, news)))), style)
 
 
 def _caveats(entry: Entry) -> list[str]:

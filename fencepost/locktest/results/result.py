@@ -232,15 +232,17 @@ class LockTestResult(msgspec.Struct, frozen=True):
         violated = [one.shown_claim for one in self.failures if not one.promise]
         worst, *others = severity.headline(violated).split("; ")
         if not any(map(severity.is_safety, violated)):
-            doubted = [
-                one for case in self.runs for one in (*case.unconfirmed, *case.doubts) if severity.is_safety(one)
-            ]
-            if doubted:
-                worst = f"possibly unsafe: {severity.harm_of(min(doubted, key=severity.worst_first))}"
-            elif not any(case.guarantees.get(claim) is State.HELD for case in self.cases for claim in EXCLUSION):
-                worst = "no verdict on safety"
+            shown = any(case.guarantees.get(claim) is State.HELD for case in self.cases for claim in EXCLUSION)
+            worst = self.suspicion or (worst if shown else "no verdict on safety")
         crashed = [severity.harm_of(node_exits.CLAIM)] * any(one.claim == node_exits.CLAIM for one in self.parts)
         return "; ".join([worst, *others, *crashed, *(one.headline for one in self.failures if one.promise)])
+
+    @property
+    def suspicion(self) -> str | None:
+        """The worst open doubt about safety, in words."""
+        doubted = (one for case in self.runs for one in (*case.unconfirmed, *case.doubts) if severity.is_safety(one))
+        worst = min(doubted, key=severity.worst_first, default=None)
+        return worst and f"possibly unsafe: {severity.harm_of(worst)}"
 
     @property
     def caveats(self) -> Iterator[str]:

@@ -1,0 +1,59 @@
+"""Suites, audits and pytest repeat the worst news of a `fencepost test`, and its number of cases."""
+
+from dataclasses import replace
+
+import msgspec
+import pytest
+
+from checker import Verdict
+from fencepost import api
+from fencepost.audit.result import AuditedRun, Result
+from fencepost.locktest.results.merged_outcome import merged
+from fencepost.locktest.results.result import BASICS, CaseResult, Failure, KnownLimit, LockTestResult, State
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
+from fencepost.suites import lock_test_failures
+from fencepost.suites.summary import Summary
+
+CLAIM = "mutual-exclusion"
+PASSED = CaseResult("acquire", "no fault", "", State.HELD, guarantees={CLAIM: State.HELD})
+DOUBTED = CaseResult("overrun", "no fault", "", State.UNKNOWN, guarantees={CLAIM: State.UNKNOWN}, doubts={CLAIM: "?"})
+STARVED = msgspec.structs.replace(PASSED, name="overrun", starved=True)
+LIMIT = KnownLimit("failover", "the lock declares survives: []", "declare it", False, (CLAIM,), ("acquire",))
+
+
+def stored(folder, status, *cases, failures=(), **more):
+    folder.mkdir(parents=True)
+    cases, table = [PASSED, *cases, CaseResult("try.1", BASICS, "", State.HELD)], {"no fault": PASSED.guarantees}
+    test = LockTestResult("mine", "redis", "", 0, 1, str(folder), table, [*failures], [], [], {}, cases, **more)
+    results = merged(test, []).to_dict() | {"run": {"folder": str(folder)}}
+    (folder / "scenario.yaml").write_text("library: planted:Correct\ntest: {}\n")
+    for name, content in (("test.json", test), ("results.json", results)):
+        (folder / name).write_bytes(msgspec.json.encode(content))
+    return test, Entry(folder, "mine", status, results=results)
+
+
+@pytest.mark.parametrize(
+    ("status", "cases", "more", "value"),
+    [
+        (Status.PASSED, [], {}, "PASSED"),
+        (Status.UNKNOWN, [DOUBTED], {}, "FAILED"),
+        (Status.PASSED, [STARVED], {}, "WARNED"),
+        (Status.PASSED, [], {"limits": [LIMIT], "left_out": {"failover": ["cluster.kill"]}}, "PASSED"),
+    ],
+)
+def test_every_last_line_has_the_news_the_caveats_and_the_count(tmp_path, status, cases, more, value):
+    test, entry = stored(tmp_path / "mine/1", status, *cases, **more)
+    audit = Result([replace(AuditedRun.of(entry, "", planted=False), tied=True)])
+    run = api.Result(Verdict.VALID, merged(test, []), True, None, 0, 0, entry.folder)
+    assert (audit.value, bool([*test.caveats])) == (value, bool(cases or more))
+    for line in (Summary("suite", (entry,)).headline, audit.headline("mine"), run.summary):
+        assert [part for part in (test.news, *test.caveats, f"{len(test.cases)} cases") if part not in line] == []
+
+
+def test_a_doubt_leads_a_suite_beside_a_clean_test_and_a_lesser_failure(tmp_path):
+    late = Failure("timely", None, "", "", ("acquire",))
+    _, clean = stored(tmp_path / "clean/1", Status.PASSED)
+    test, entry = stored(tmp_path / "mine/1", Status.VIOLATION, DOUBTED, failures=[late])
+    headline = Summary("suite", (clean, *lock_test_failures.split(entry, tmp_path))).headline
+    assert (headline.startswith(test.suspicion), "5 cases" in headline) == (True, True)
