@@ -35,7 +35,7 @@ class Attempt:
 
     @cached_property
     def evidence(self) -> Evidence:
-        history, results = self.history or History.of([]), self.outcome.results or Results({}, {}, {}, 0)
+        history, results = self.history or History((), (), {}), self.outcome.results or Results({}, {}, {}, 0)
         return Evidence(history, results, self.outcome.folder.wire)
 
     @property
@@ -122,14 +122,15 @@ class Attempt:
 
     @property
     def state(self) -> State:
-        return State.worst([*self.guarantees.values(), *[State.ERROR] * bool(self.error)])
+        worst = State.worst([*self.guarantees.values(), *[State.ERROR] * bool(self.error)])
+        return State.NOT_EXERCISED if worst is State.NOT_PROMISED and self.gap and not self.waived else worst
 
     @property
     def reason(self) -> str:
         """The reason for `state`; empty if the case passed."""
         if self.state is not State.ERROR and (findings := self.violations or self.doubts or self.waived):
             return headline(findings[0])
-        exempt = self.overlaps and not self.error
+        exempt = self.overlaps and not self.gap
         return f"two clients held the lock; known limit: {', '.join(self.overlaps)}" if exempt else self.gap or ""
 
 

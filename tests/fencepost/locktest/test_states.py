@@ -93,3 +93,9 @@ def test_a_fault_is_not_blamed_for_what_came_before_it(before, cause, tmp_path):
     history = f"{TWO_HOLDERS}\n{fault}" if before else f"{fault}\n{TWO_HOLDERS}"
     run = attempt(case(fault=DROP_REQUEST, request=Suspect("SET", "acquire", False)), history, tmp_path / "run")
     assert list(root_causes.causes_of(run)) == [Cause("mutual-exclusion", *cause)]
+
+
+def test_a_run_without_a_history_is_an_error(tmp_path):
+    run = attempt(case(), FINE, tmp_path / "run")
+    run = replace(run, history=None, outcome=replace(run.outcome, results=None))
+    assert (run.state, run.starved, root_causes.causes_of(run)) == (State.ERROR, False, {})
