@@ -165,10 +165,10 @@ def _unexercised_rows(findings: Findings) -> Iterator[tuple[str, str]]:
         missed = [one for one in attempts if one.gap and not one.error]
         needed = [one for one in missed if not one.case.optional and one.case.waiver.claims.isdisjoint(EXCLUSION)]
         for one in [one for one in needed if _is_essential(one) or len(missed) == len(attempts)][:1]:
-            yield row, f"'{row}' was not exercised: when {one.case.title}, {one.gap}"
+            yield row, f"'{row}' was not tested: when {one.case.title}, {one.gap}"
         if not any(one.case.essential for one in attempts):
             for case in [one for one in left_out.get(row, ()) if one.essential][:1]:
-                yield row, f"'{row}' was not exercised: {case.name} was left out"
+                yield row, f"'{row}' was not tested: {case.name} was left out"
 
 
 def _is_essential(attempt: Attempt) -> bool:

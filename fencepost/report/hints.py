@@ -25,11 +25,15 @@ _HINTS = (
     (EXCLUSION, r"power|disk|restart", "sync each acquire and renewal before confirming it, and restore it at a start"),
     (EXCLUSION, r"^cluster\.", "confirm an acquire or renewal only once a majority of the servers has stored it"),
     (EXCLUSION, r"second release", "a release must free only the acquire that it belongs to, and only once"),
+    (EXCLUSION, r"holding the lock: ", "a background renewal must survive an error, or tell the holder of the loss"),
+    (EXCLUSION, r"acquires again", "use a new owner for each acquire, so that a late release cannot match it"),
+    (EXCLUSION, r"lock that stays held", "a wait that runs out must fail, and never take the lock"),
     (EXCLUSION, r"at once", "seeing that the lock is free and taking it must be one atomic step"),
     (EXCLUSION, r"", "look for a step that frees, shortens or takes the lock without an atomic owner check"),
     (("fencing",), r"", "a token must come from the step that grants the lock, and its counter must survive"),
     (("told",), r"", "ask the server who owns the lock, and never answer yes after an error"),
     (("answers",), r"", "return what the server did for this owner, and raise if that is unknown"),
+    (("available",), r"^cluster\.", "see in `fencepost explain` whether the nodes or the clients failed to recover"),
     (("available",), r": raised ", "replace a connection that has failed, and reset the client's state with it"),
     (("available",), r"cancelled", "release the lock if the acquire is cancelled after it has taken it"),
     (
@@ -37,7 +41,11 @@ _HINTS = (
         r"acquire waiting|SUBSCRIBE|LISTEN",
         "a waiter must try again after subscribing, and when the holder's lease ends",
     ),
-    (("available",), r"killed|grant did not end", "set the expiry in the same step that takes the lock"),
+    (
+        ("available",),
+        r"killed|EXPIRE in acquire|grant did not end",
+        "set the expiry in the same step that takes the lock",
+    ),
     (
         ("available",),
         r"acquire.* is (lost|delayed|answered)",

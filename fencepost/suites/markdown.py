@@ -92,4 +92,4 @@ def _rank(caveat: str) -> int:
     """Rank what bears on exclusion first, then what was not tested, and last what is normal under faults."""
     if "does not promise" in caveat or caveat.startswith(tuple(f"{claim}:" for claim in EXCLUSION)):
         return 0
-    return 2 if " raised " in caveat or " exempted (" in caveat else 1
+    return 2 if " raised " in caveat or " known limit in " in caveat else 1

@@ -52,7 +52,7 @@ class CaseProgress(Status):
         if alike and (limited or not cut):
             return None
         self._announced = agenda.total, whole_s, bool(cut)
-        cases = (*agenda.open.values(), *(run.attempt.case for run in self._findings.log))
+        cases = (*agenda.open.values(), *(run.attempt.case for run in self._findings.runs))
         lost = ", ".join(sorted({*cut.values()} - {case.row for case in cases if case.name not in cut}))
         text = f"The whole test{' now' * bool(total)} has {counted(agenda.total, 'case')}, and takes {about(whole_s)}."
         return text + f" --for will leave out about {len(cut)}." * bool(cut) + f" No time for: {lost}." * bool(lost)

@@ -104,7 +104,7 @@ def facts(failure: Failure, result: LockTestResult) -> Iterator[tuple[str, str]]
     elif failure.request is not None:
         yield "Where", plain(failure.request)
     yield from [("When", plain(failure.title))] if failure.folder else []
-    seen = failure.request, failure.title, failure.message, failure.source and failure.source.did
+    seen = failure.request, failure.title, failure.message, failure.source.did if failure.source else None
     if failure.mistake is not None:
         yield "Cause", plain(failure.mistake.seen)
         yield "Fix", vocabulary.FIXES.get(failure.mistake.name, failure.mistake.name)

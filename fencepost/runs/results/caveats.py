@@ -16,12 +16,12 @@ def caveats(results: AnyResults) -> tuple[str, ...]:
     checked = results_of(results)
     claims, lines = checked.claims, list(checked.warnings)
     lines += [
-        f"{name}: {counted(count, 'case')} exempted ({reason})"
+        f"{name}: known limit in {counted(count, 'case')} ({reason})"
         for name, claim in claims.items()
         for reason, count in claim.exempted.items()
     ]
     if idle := [name for name, claim in claims.items() if claim.verdict is Verdict.NOT_JUDGED]:
-        lines.append(f"not exercised: {', '.join(idle)}")
+        lines.append(f"checks skipped: {', '.join(idle)}")
     return tuple(lines)
 
 

@@ -88,7 +88,7 @@ def test_a_suite_without_grants_or_releases_is_not_trustworthy(project):
     suite = shell(project, "fencepost suite no-grant.yaml no-release.yaml --junit j.xml --markdown m.md")
     assert (suite.returncode, "not trustworthy" in suite.stdout) == (2, True), suite.stdout
     for text in (suite.stdout, (project / "j.xml").read_text(), (project / "m.md").read_text()):
-        assert (NO_GRANT in text, NO_RELEASE in text, "claim held" in text) == (True, True, False)
+        assert (NO_GRANT in text, NO_RELEASE in text, "check passed" in text) == (True, True, False)
 
 
 def test_an_audit_without_a_grant_does_not_pass(project):
@@ -158,8 +158,8 @@ def test_caveats_name_warnings_exemptions_and_unexercised_claims():
     claims = {"permits": {"verdict": "valid", "exempted": {"server restart": 2}}, "told": {"verdict": "not judged"}}
     assert caveats({"claims": claims, "warnings": [SKIPPED]}) == (
         SKIPPED,
-        "permits: 2 cases exempted (server restart)",
-        "not exercised: told",
+        "permits: known limit in 2 cases (server restart)",
+        "checks skipped: told",
     )
 
 

@@ -4,6 +4,7 @@ import errno
 import json
 import logging
 import os
+import subprocess
 import threading
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -174,3 +175,12 @@ def test_versions_name_what_took_part() -> None:
     told = json.loads(json.dumps(versions({"name": "lockd", "version": "lockd 1"}, "local")))
     assert told["system"] == {"name": "lockd", "version": "lockd 1"}
     assert told["libraries"]["msgspec"]
+
+
+def test_git_ignores_a_new_store_but_not_a_directory_of_the_user(tmp_path):
+    subprocess.run(["git", "init", "-q"], cwd=tmp_path, check=True)
+    (tmp_path / "mine").mkdir()
+    (tmp_path / "mine/models.py").touch()
+    layout.create(tmp_path / "mine", "x", link=False)
+    layout.create(tmp_path / "store", "x").log.touch()
+    assert subprocess.check_output(["git", "status", "--porcelain", "-uall"], cwd=tmp_path) == b"?? mine/models.py\n"
