@@ -5,7 +5,7 @@ history has such an event. These exits are only noted:
 
 - a clean exit after a fault, if the service's restart policy starts the node again;
 - an exit after the node's files were damaged or it was removed from the cluster, since it should then refuse to serve;
-- an exit soon after its writes have failed.
+- an exit soon after its writes have failed or stalled, since a node may give up on such a disk.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ def _is_recent(fault: Fault, event: Event) -> bool:
 def _exemption(event: Event, timeline: Timeline) -> str | None:
     value, faults = event.value or {}, _earlier(event, timeline)
     for fault in (fault for fault in faults if value["node"] in fault.targets):
-        failed_writes = fault.kind in ("disk-full", "disk-error") and _is_recent(fault, event)
+        failed_writes = fault.kind in ("disk-full", "disk-error", "disk-stall") and _is_recent(fault, event)
         if failed_writes or traits(fault.kind).group in ("files", "members"):
             return f"which it may after {fault.kind}"
     if value.get("clean") and value.get("restarted") and (faults or value.get("earlier_faults")):

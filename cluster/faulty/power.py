@@ -49,11 +49,13 @@ class Activity(NamedTuple):
     """What a disk has seen: the `calls` of each label since the node or the run started, in order.
 
     `trapped` is the label of the call that fell into the trap. `used` is whether the node has ever written a file.
+    `receives_syncfs` is whether the kernel passes sync(2) and syncfs(2) on to the disk.
     """
 
     calls: dict[str, int]
     trapped: str | None
     used: bool
+    receives_syncfs: bool = True
 
 
 class Loss(NamedTuple):

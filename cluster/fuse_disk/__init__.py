@@ -1,6 +1,9 @@
 """A FUSE file system that fails on demand, for the disks of servers and containers.
 
+mounting           how the connection to the kernel is made
+protocol           the requests and replies on that connection
 fuse_file_system   the operations, which pass calls to a backing directory
+nodes              the files that the kernel knows
 disk_faults        stalls, errors and power cuts, and the calls that trigger a cut
 journal            what a power failure loses, and what it must keep
 unsynced_writes    the undo log of one file

@@ -14,7 +14,6 @@ from __future__ import annotations
 import errno
 import os
 import signal
-import threading
 import time
 from collections import Counter
 from collections.abc import Callable
@@ -22,6 +21,7 @@ from collections.abc import Callable
 from cluster.faulty.control import FORGETFUL, ControlFile, DiskMode, Order, Report
 from cluster.faulty.power import WRITE, Activity, Keeps, Loss, Trap
 from cluster.fuse_disk.journal import Journal
+from cluster.fuse_disk.protocol import Session
 
 #: How often a blocked call checks whether it may continue.
 WAIT_POLL_S = 0.01
@@ -34,17 +34,16 @@ _KILLED = 1 << (signal.SIGKILL - 1)
 
 
 class DiskFaults:
-    """Decides what happens to each call of one disk. `caller` returns the id of the requesting thread.
+    """Decides what happens to each call of one disk. Every method must be called under the session's lock."""
 
-    `lock` guards the journal and this object. No call blocks while it is held.
-    """
-
-    def __init__(self, node: str, control: ControlFile, journal: Journal, caller: Callable[[], int]) -> None:
-        self.lock = threading.RLock()
+    def __init__(
+        self, node: str, control: ControlFile, journal: Journal, session: Session, *, receives_syncfs: bool
+    ) -> None:
         self._node = node
         self._control = control
         self._journal = journal
-        self._caller = caller
+        self._session = session
+        self._receives_syncfs = receives_syncfs
         self._report = Report()
         self._waiting = 0
         self._calls: Counter[str] = Counter()
@@ -61,71 +60,61 @@ class DiskFaults:
 
     def settle(self) -> None:
         """Make everything durable, as the files are with which a node is installed."""
-        with self.lock:
-            mark = self._journal.mark()
-            self._journal.keep(names_before=mark, writes_before=mark)
-            self._used = False
+        self._journal.sync_all()
+        self._used = False
 
     def begin_run(self) -> None:
         """Restart the count of calls. The first run on a cluster also ends its set-up."""
-        with self.lock:
-            self._setup, self._calls = self._setup or self._journal.mark(), Counter()
+        self._setup, self._calls = self._setup or self._journal.mark(), Counter()
 
     def watch(self, trap: Trap | None) -> None:
         """Replace the trap, and restore the power if the previous one has cut it."""
-        with self.lock:
-            self._trap, self._trapped, self._cut = trap, None, None
+        self._trap, self._trapped, self._cut = trap, None, None
 
     def activity(self) -> Activity:
-        with self.lock:
-            return Activity(dict(list((+self._calls).items())[:LABELS_MAX]), self._trapped, self._used)
+        return Activity(
+            dict(list((+self._calls).items())[:LABELS_MAX]), self._trapped, self._used, self._receives_syncfs
+        )
 
     def cut(self, keeps: Keeps) -> None:
         """Cut the power, unless the trap has done so."""
-        with self.lock:
-            self._cut, self._keeps, self._trap = self._cut or self._journal.mark(), keeps, None
+        self._cut, self._keeps, self._trap = self._cut or self._journal.mark(), keeps, None
 
     def lose(self) -> Loss:
         """Handle the node's death: discard what is unsynced if the power is cut or the disk is volatile."""
         order = self._control.order()
-        with self.lock:
-            self._calls = Counter()
-            if self._cut is None and order.mode not in FORGETFUL:
-                return Loss()
-            if self._cut is not None and self._keeps is not Keeps.NOTHING:
-                self._journal.keep(
-                    names_before=self._setup if self._keeps is Keeps.SETUP else self._cut,
-                    writes_before=self._cut if self._keeps is Keeps.WRITES else self._setup,
-                )
-            draws = order.draws(f"{self._node}/{self._losses}")
-            self._cut, self._keeps, self._losses = None, Keeps.NOTHING, self._losses + 1
-            lost = self._journal.lose(draws)
-            self._report = self._report._replace(serial=order.serial, unsynced_bytes=sum(lost))
-            self._control.tell(self._report)
+        self._calls = Counter()
+        if self._cut is None and order.mode not in FORGETFUL:
+            return Loss()
+        if self._cut is not None and self._keeps is not Keeps.NOTHING:
+            self._journal.keep(
+                names_before=self._setup if self._keeps is Keeps.SETUP else self._cut,
+                writes_before=self._cut if self._keeps is Keeps.WRITES else self._setup,
+            )
+        draws = order.draws(f"{self._node}/{self._losses}")
+        self._cut, self._keeps, self._losses = None, Keeps.NOTHING, self._losses + 1
+        lost = self._journal.lose(draws)
+        self._report = self._report._replace(serial=order.serial, unsynced_bytes=sum(lost))
+        self._control.tell(self._report)
         return lost
 
     # ---- the node's calls
 
-    def before(self, label: str, position: int | None = None) -> None:
-        """Count a call, and spring the trap. `position` is where the call began in the journal, if it already has."""
-        with self.lock:
-            if self._cut is not None:
-                return
-            self._calls[label] += 1
-            self._used |= label.startswith(WRITE)
-            if (trap := self._trap) is None or not trap.matches(label):
-                return
-            if trap.nth > 1:
-                self._trap = trap._replace(nth=trap.nth - 1)
-                return
-            self._trap, self._trapped = None, label
-            if trap.fails:
-                raise error(errno.EIO)
-            self._cut = position or self._journal.mark()
-
-    def uncount(self, label: str) -> None:
-        """Take back a call that turned out to be part of another."""
-        self._calls[label] -= 1
+    def before(self, label: str) -> None:
+        """Count a call, and spring the trap."""
+        if self._cut is not None:
+            return
+        self._calls[label] += 1
+        self._used |= label.startswith(WRITE)
+        if (trap := self._trap) is None or not trap.matches(label):
+            return
+        if trap.nth > 1:
+            self._trap = trap._replace(nth=trap.nth - 1)
+            return
+        self._trap, self._trapped = None, label
+        if trap.fails:
+            raise error(errno.EIO)
+        self._cut = self._journal.mark()
 
     def check_space(self) -> None:
         """Raise ENOSPC if the disk is full."""
@@ -139,15 +128,16 @@ class DiskFaults:
         if order.mode in (DiskMode.FULL, DiskMode.ERROR):
             self._update_report(order, hits=1)
             raise error(errno.ENOSPC if order.mode is DiskMode.FULL else errno.EIO)
-        with self.lock:
-            self.before(label)
-            written = work()
+        self.before(label)
+        if self._cut is None:
+            self._journal.make_room()
+        written = work()
         if order.mode in FORGETFUL:
             self._update_report(order, hits=1)
         return written
 
-    def sync(self, label: str, inode: int) -> None:
-        """Make a file or a directory durable, as late as the fault demands."""
+    def sync(self, label: str, work: Callable[[], None]) -> None:
+        """Do `work`, which makes something durable, as late as the fault demands."""
         losses, order = self._losses, self.await_order()
         if order.mode is DiskMode.ERROR:
             self._update_report(order, hits=1)
@@ -155,18 +145,15 @@ class DiskFaults:
         if order.mode in FORGETFUL:
             self._update_report(order, hits=1)
             order = self._delay_sync(order)
-        with self.lock:
-            self.before(label)
+        self.before(label)
         deadline = time.monotonic() + POWERLESS_S_MAX
         while True:
-            with self.lock:
-                if self._losses != losses or time.monotonic() > deadline:
-                    raise error(errno.EIO)
-                if self._cut is None:
-                    self._journal.sync(inode)
-                    break
-            _raise_if_killed(self._caller())
-            time.sleep(WAIT_POLL_S)
+            if self._losses != losses or time.monotonic() > deadline:
+                raise error(errno.EIO)
+            if self._cut is None:
+                work()
+                break
+            self._wait(WAIT_POLL_S)
         if order.mode in FORGETFUL:
             self._update_report(order, hits=1)
 
@@ -175,39 +162,38 @@ class DiskFaults:
         order = self._control.order()
         if order.mode is not DiskMode.STALL:
             return order
-        caller = self._caller()
         self._update_report(order, hits=1, waits=1)
         try:
             while (now := self._control.order()).mode is DiskMode.STALL and self._cut is None:
-                _raise_if_killed(caller)
-                time.sleep(WAIT_POLL_S)
+                self._wait(WAIT_POLL_S)
         finally:
             self._update_report(self._control.order(), hits=0, waits=-1)
         return now
 
     def _delay_sync(self, order: Order) -> Order:
         """Delay a sync for as long as the requested disk fault demands. Return the request in effect afterwards."""
-        caller, began = self._caller(), time.monotonic()
+        began = time.monotonic()
         while (left_s := order.sync_left_s(began, self._unsynced())) > 0:
-            _raise_if_killed(caller)
-            time.sleep(min(WAIT_POLL_S, left_s))
+            self._wait(min(WAIT_POLL_S, left_s))
             now = self.await_order()
             if now != order and now.mode in FORGETFUL:
                 self._update_report(now, hits=1)
             order = now
         return order
 
+    def _wait(self, seconds: float) -> None:
+        _raise_if_killed(self._session.caller.thread)
+        self._session.wait(seconds)
+
     def _unsynced(self) -> int:
         """Return the unsynced bytes. A change of a directory counts as one."""
-        with self.lock:
-            return sum(self._journal.unsynced)
+        return sum(self._journal.unsynced)
 
     def _update_report(self, order: Order, *, hits: int, waits: int = 0) -> None:
-        with self.lock:
-            self._waiting += waits
-            before = self._report.hits if self._report.serial == order.serial else 0
-            self._report = Report(order.serial, before + hits, self._unsynced(), self._waiting > 0)
-            self._control.tell(self._report)
+        self._waiting += waits
+        before = self._report.hits if self._report.serial == order.serial else 0
+        self._report = Report(order.serial, before + hits, self._unsynced(), self._waiting > 0)
+        self._control.tell(self._report)
 
 
 def _raise_if_killed(thread: int) -> None:

@@ -55,9 +55,9 @@ class Journal:
         self._removed = removed
         self._numbers = itertools.count()
         self._mark = 0
-        self._committed = 0
         self._changes: list[_Change] = []
         self._files: dict[int, UndoLog] = {}
+        self._files_max = os.sysconf("SC_OPEN_MAX") // 2
 
     @property
     def unsynced(self) -> Loss:
@@ -76,6 +76,10 @@ class Journal:
         """Write to a file, whose descriptor must also be readable."""
         return self._log(descriptor).write(data, offset, self.position, self._mark)
 
+    def punch(self, descriptor: int, offset: int, size: int) -> None:
+        """Make a hole in a file. It becomes durable as a write does."""
+        self._log(descriptor).punch(offset, size, self.position, self._mark)
+
     def truncate(self, descriptor: int, size: int) -> None:
         log, position = self._log(descriptor), self.position + 1
         log.truncate(size, position)
@@ -88,6 +92,19 @@ class Journal:
             last = max(last, log.position)
             log.close()
         self._commit(last + 1)
+
+    def sync_all(self) -> None:
+        self._commit(self.position + 1)
+        while self._files:
+            self._files.popitem()[1].close()
+
+    def make_room(self) -> None:
+        """Write the oldest files back if their undo logs take half of the descriptors, as in a copy of a large tree."""
+        if len(self._files) > self._files_max:
+            logs = [self._files.pop(inode) for inode in list(self._files)[: self._files_max // 8]]
+            self._commit(max(log.position for log in logs) + 1)
+            for log in logs:
+                log.close()
 
     def forget_if_gone(self, inode: int) -> None:
         """Drop the undo log of a file that no power failure can bring back."""
@@ -111,13 +128,9 @@ class Journal:
         inodes = _inodes(path, os.path.dirname(path))
         self._add(inodes, *self._set_aside(path, os.rename))
 
-    def rename(self, old: str, new: str, position: int | None = None) -> None:
-        """Rename a file or a directory. With a `position`, do so atomically with the change at that position."""
+    def rename(self, old: str, new: str) -> None:
+        """Rename a file or a directory."""
         inodes = _inodes(old, os.path.dirname(old), os.path.dirname(new))
-        if position is not None and any(
-            change.position > position and not set(inodes).isdisjoint(change.inodes) for change in self._changes
-        ):
-            position = None  # the two were separate calls
         put_back, discard = _nothing, _nothing
         if os.path.lexists(new):
             if _inodes(new) == inodes[:1]:
@@ -129,13 +142,19 @@ class Journal:
             os.rename(new, old)
             put_back()
 
-        self._add(inodes, undo, discard, position)
+        self._add(inodes, undo, discard)
 
-    def undo(self, position: int) -> None:
-        """Undo the change at `position`, on which no other may depend, unless it is durable."""
-        for change in [change for change in self._changes if change.position == position]:
-            self._changes.remove(change)
-            change.undo()
+    def exchange(self, first: str, second: str) -> None:
+        """Swap two names."""
+
+        def swap() -> None:
+            os.rename(first, spare := self._removed / "exchanged")
+            os.rename(second, first)
+            os.rename(spare, second)
+
+        inodes = _inodes(first, second, os.path.dirname(first), os.path.dirname(second))
+        swap()
+        self._add(inodes, swap)
 
     def _set_aside(self, path: str, move: Callable[[str, str], None]) -> tuple[Callable[[], None], Callable[[], None]]:
         """Keep a file that loses its name. Return the functions that put it back and that discard it."""
@@ -166,19 +185,13 @@ class Journal:
         inodes: tuple[int, ...],
         undo: Callable[[], object] = lambda: None,
         commit: Callable[[], object] = lambda: None,
-        position: int | None = None,
     ) -> None:
-        half_durable = position is not None and position < self._committed
-        if position is None or half_durable:
-            self.position = position = self.position + 1
-        self._changes.append(_Change(position, inodes, undo, commit))
-        if half_durable:
-            self._commit(position + 1)
-        elif len(self._changes) > CHANGES_MAX:
+        self.position += 1
+        self._changes.append(_Change(self.position, inodes, undo, commit))
+        if len(self._changes) > CHANGES_MAX:
             self._commit(self._changes[CHANGES_MAX // 2].position)
 
     def _commit(self, before: int) -> None:
-        self._committed = max(self._committed, before)
         durable = [change for change in self._changes if change.position < before]
         self._changes = [change for change in self._changes if change.position >= before]
         for change in durable:

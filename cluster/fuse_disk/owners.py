@@ -23,14 +23,14 @@ class Owners:
         """Return the permissions with which to create the backing file of a file with this mode."""
         return stat.S_IMODE(mode)
 
-    def created(self, path: str, mode: int, uid: int, gid: int) -> None:
+    def created(self, status: os.stat_result, directory: os.stat_result, mode: int, uid: int, gid: int) -> None:
         """Record who has created a file, and with which mode."""
 
     def chmod(self, path: str, mode: int) -> None:
         os.chmod(path, mode)
 
     def chown(self, path: str, uid: int, gid: int) -> None:
-        os.chown(path, uid, gid, follow_symlinks=False)
+        os.chown(path, uid, gid)
 
 
 class VirtualOwners(Owners):
@@ -49,20 +49,20 @@ class VirtualOwners(Owners):
     def backing_mode(self, mode: int) -> int:
         return stat.S_IRWXU
 
-    def created(self, path: str, mode: int, uid: int, gid: int) -> None:
-        status, parent = os.lstat(path), self.of(os.lstat(os.path.dirname(path)))
+    def created(self, status: os.stat_result, directory: os.stat_result, mode: int, uid: int, gid: int) -> None:
+        parent = self.of(directory)
         if parent.st_mode & stat.S_ISGID:
             gid, mode = parent.st_gid, mode | stat.S_ISGID * stat.S_ISDIR(status.st_mode)
         self._by_inode[status.st_ino] = Access(uid, gid, stat.S_IFMT(status.st_mode) | stat.S_IMODE(mode))
 
     def chmod(self, path: str, mode: int) -> None:
-        status = os.lstat(path)
+        status = os.stat(path)
         self._by_inode[status.st_ino] = self.of(status)._replace(
             st_mode=stat.S_IFMT(status.st_mode) | stat.S_IMODE(mode)
         )
 
     def chown(self, path: str, uid: int, gid: int) -> None:
-        status = os.lstat(path)
+        status = os.stat(path)
         old = self.of(status)
         self._by_inode[status.st_ino] = Access(
             old.st_uid if uid == -1 else uid, old.st_gid if gid == -1 else gid, old.st_mode

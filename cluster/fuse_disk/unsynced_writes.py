@@ -6,12 +6,16 @@ layer, so the log of a file that is never synced stays about as small as the fil
 
 from __future__ import annotations
 
+import ctypes
+import errno
 import os
 import random
 from dataclasses import dataclass, field
 
 #: The kernel writes whole pages back, so a write is torn only at a multiple of this size.
 PAGE_BYTES = 4096
+#: The modes of fallocate(2).
+KEEP_SIZE, PUNCH_HOLE, ZERO_RANGE = 0x1, 0x2, 0x10
 
 
 @dataclass(slots=True)
@@ -44,7 +48,7 @@ class UndoLog:
 
     def write(self, data: bytes, offset: int, position: int, mark: int) -> int:
         """Write data. It stays separable from the changes before the position `mark`."""
-        if not self._layers or self._layers[-1].resizes or self._layers[-1].position < mark:
+        if self._needs_layer(mark):
             self._begin(position, resizes=False).first = offset, data
         self._save(offset, offset + len(data))
         self.position = position
@@ -52,8 +56,18 @@ class UndoLog:
         self._layers[-1].written += count
         return count
 
+    def punch(self, offset: int, size: int, position: int, mark: int) -> None:
+        if self._needs_layer(mark):
+            self._begin(position, resizes=False)
+        self._save_data(offset, offset + size)
+        self.position = position
+        span = ctypes.c_int64(offset), ctypes.c_int64(size)
+        if ctypes.CDLL(None, use_errno=True).fallocate(self.descriptor, PUNCH_HOLE | KEEP_SIZE, *span):
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+        self._layers[-1].written += size
+
     def truncate(self, size: int, position: int) -> None:
-        self._save(size, self._begin(position, resizes=True).size)
+        self._save_data(size, self._begin(position, resizes=True).size)
         self.position = position
         os.ftruncate(self.descriptor, size)
 
@@ -85,9 +99,22 @@ class UndoLog:
     def close(self) -> None:
         os.close(self.descriptor)
 
+    def _needs_layer(self, mark: int) -> bool:
+        return not self._layers or self._layers[-1].resizes or self._layers[-1].position < mark
+
     def _begin(self, position: int, *, resizes: bool) -> _Layer:
         self._layers.append(layer := _Layer(position, os.fstat(self.descriptor).st_size, resizes))
         return layer
+
+    def _save_data(self, start: int, end: int) -> None:
+        """Save a range that is about to be discarded, without its holes."""
+        try:
+            while start < end and (data := os.lseek(self.descriptor, start, os.SEEK_DATA)) < end:
+                start = os.lseek(self.descriptor, data, os.SEEK_HOLE)
+                self._save(data, min(start, end))
+        except OSError as problem:
+            if problem.errno != errno.ENXIO:  # no more data
+                raise
 
     def _save(self, start: int, end: int) -> None:
         layer = self._layers[-1]

@@ -22,8 +22,8 @@ from cluster.errors import PlaceError
 from cluster.image import content
 from cluster.image.content import Content, Target
 
-#: The agent's additional libraries. mfusepy is included only if it is installed.
-AGENT_LIBRARIES = ("psutil", "mfusepy")
+#: The agent's additional libraries.
+AGENT_LIBRARIES = ("psutil",)
 
 #: `typer` needs this only for terminal formatting, and it would be half of the wheel.
 NOT_ON_HOSTS = ("rich",)

@@ -7,8 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import ctypes.util
-import importlib.util
 import json
 import os
 import shutil
@@ -23,7 +21,6 @@ from typing import Any
 
 from cluster.errors import PlaceError
 from cluster.faulty.power import Activity, Keeps, Loss, Trap
-from cluster.optional_dependencies import install_command
 from cluster.places import host_maintenance_script
 from cluster.places.networks import privileges as namespaces
 from cluster.places.networks.async_process import PipedProcess, start_piped_process
@@ -46,18 +43,9 @@ STEP_BUDGET_S = 5.0
 SYS_ADMIN = 1 << 21
 
 
-def installed() -> bool:
-    """Return whether the Python FUSE bindings are installed."""
-    return importlib.util.find_spec("mfusepy") is not None
-
-
 def unsupported(*, hosts: bool = False) -> str | None:
     """Return why FUSE mounts are unavailable, with a remedy, or None if they work. With `hosts`, mounts inside
     namespaced hosts are sufficient."""
-    if not installed():
-        return f"the Python bindings for FUSE are missing: {install_command('mfusepy')}"
-    if not (ctypes.util.find_library("fuse3") or ctypes.util.find_library("fuse")):
-        return "libfuse is missing: apt-get install fuse3"
     if not os.access("/dev/fuse", os.R_OK | os.W_OK):
         return "/dev/fuse can't be opened: run modprobe fuse, and give this user access to it"
     rights = _privileges()
@@ -257,5 +245,5 @@ def mounts() -> list[Mounted]:
     return [
         Mounted(Path(point), Harness.parse(urllib.parse.unquote(source)))
         for point, kind, source in listed
-        if kind == FUSE_TYPE
+        if kind.replace("fuseblk.", "fuse.") == FUSE_TYPE
     ]

@@ -28,7 +28,6 @@ from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.faulty.control import DiskMode
 from cluster.image import ssh_wheel
-from cluster.places import fuse_mount
 from cluster.places.agents.packet_filter import FILTERS, PROBE_PORTS, probe_ports
 from cluster.places.base import (
     SHAPING,
@@ -108,7 +107,6 @@ class SshPlace(LinkDelegation):
         Capability.CUT_POWER,
         Capability.RUN_COMMANDS,
         Capability.REPLACE_IMAGES,
-        *([] if fuse_mount.installed() else [Capability.MOUNT_DISKS]),
     }
 
     def __init__(

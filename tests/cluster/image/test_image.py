@@ -34,7 +34,7 @@ def test_the_content_is_the_package_and_what_nodes_import() -> None:
 
 def test_what_only_extras_install_is_not_needed(monkeypatch: pytest.MonkeyPatch) -> None:
     there = content.metadata.packages_distributions()
-    optional = {"distributed", "libfaketime", "mfusepy", "paramiko"}
+    optional = {"distributed", "libfaketime", "paramiko"}
     assert optional <= set(there), "else this shows nothing"
     monkeypatch.setattr(
         content.metadata,
