@@ -32,6 +32,10 @@ class Message:
     channel: int | None = 0
     #: Whether it is a Redis command after MULTI, up to and including EXEC.
     in_transaction: bool = False
+    #: Whether it is an SQL statement that does not fail on an open connection, or whose failure ends the transaction.
+    infallible: bool = False
+    #: Whether it is a gRPC message on a stream whose response has begun.
+    mid_stream: bool = False
 
 
 class Decoder(Protocol):

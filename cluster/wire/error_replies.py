@@ -1,7 +1,8 @@
 """Makes one request fail with its protocol's error reply, as a server that is busy or has no leader does.
 
 The request is never executed, and its connection stays usable. Where the server keeps state that an error changes, such
-as a transaction, the request is replaced by one that the server itself rejects. Elsewhere the reply is made up here.
+as a transaction, the request is replaced by one that the server itself rejects, or that has the same effect. Elsewhere
+the reply is made up here.
 
 Each reply is one that the real server gives to that request, because clients choose what to do by its code or its
 text. A request to which the server has no such reply cannot be made to fail.
@@ -13,6 +14,7 @@ import json
 import re
 import struct
 from collections.abc import Callable
+from functools import partial
 from http import HTTPStatus
 from typing import NamedTuple
 
@@ -28,20 +30,28 @@ from cluster.wire.zookeeper import ZooKeeper
 _BUSY = "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE."
 #: Redis commands that are answered even while a script runs, or that a subscriber needs.
 _ALLOWED_WHEN_BUSY = ("MULTI", "DISCARD", "WATCH", "UNWATCH", "AUTH", "HELLO", "RESET", "QUIT", "UNSUBSCRIBE")
-#: SQL statements that do not fail on an open connection, or whose failure would also end the transaction.
-_INFALLIBLE = ("BEGIN", "START", "COMMIT", "ROLLBACK", "SET", "RESET", "DISCARD", "DEALLOCATE", "SAVEPOINT", "RELEASE")
 _GET_LOCK = re.compile(rb"\bget_lock\s*\(", re.IGNORECASE)
 _ONLY_GET_LOCK = re.compile(rb"select\s+(get_lock\s*\([^()]*\))[;\s]*\Z", re.IGNORECASE)
 #: The operations for which every ZooKeeper release checks an ACL. Most of its other error codes are made by clients.
 _NEED_PERMISSION = ("create", "delete", "getChildren", "getData", "setData", "setACL")
 _MYSQL_INTERRUPTED, _ZOOKEEPER_NO_AUTH, _GRPC_UNAVAILABLE, _MONGODB_INTERRUPTED = 1317, -102, 14, 11601
-_OP_MSG = 2013
+_OP_MSG, _MORE_TO_COME = 2013, 0x2
+#: The BSON fields that name a MongoDB transaction, and those that all of its commands must share.
+_SESSION, _NO_AUTOCOMMIT = b"\3lsid\0", b"\x08autocommit\0\0"
+_OF_TRANSACTION = (
+    rb"\x12txnNumber\0.{8}",
+    rb"\x02apiVersion\0.{4}\d+\0",
+    rb"\x08apiStrict\0.",
+    rb"\x08apiDeprecationErrors\0.",
+)
 _NO_LEADER = "etcdserver: no leader"
 _JSON = "application/json"
 _STREAM_ERROR = {"grpc_code": 14, "http_code": 503, "message": _NO_LEADER, "http_status": "Service Unavailable"}
 _FAILURE = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure"}
+#: Any Consul server answers such a read without a leader.
+_STALE_READ = re.compile(rb"(GET /v1/(kv|session)/\S*|PUT /v1/txn\S*)[?&]stale[=& ]")
 #: The status, content type and body, by a pattern for the head of a server's requests: etcd's gateway (streams and
-#: single calls), Consul, Kubernetes, S3, and any other.
+#: single calls), Consul, Kubernetes, DynamoDB, other JSON services of AWS, S3, and any other.
 _HTTP_ERRORS = {
     rb"\APOST /v3\w*/(watch|lease/keepalive|election/observe) ": (503, _JSON, json.dumps({"error": _STREAM_ERROR})),
     rb"\APOST /v3\w*/": (503, _JSON, json.dumps({"error": _NO_LEADER, "message": _NO_LEADER, "code": 14})),
@@ -51,6 +61,14 @@ _HTTP_ERRORS = {
         _JSON,
         json.dumps({**_FAILURE, "message": "etcdserver: request timed out", "code": 500}),
     ),
+    rb"(?i)\nx-amz-target: *DynamoDB": (
+        500,
+        "application/x-amz-json-1.0",
+        json.dumps(
+            {"__type": "com.amazonaws.dynamodb.v20120810#InternalServerError", "message": "Internal server error"}
+        ),
+    ),
+    rb"(?i)\nx-amz-target:": (500, "application/x-amz-json-1.1", json.dumps({"__type": "InternalFailure"})),
     rb"(?i)x-amz-": (
         500,
         "application/xml",
@@ -76,6 +94,10 @@ def substitute(decoder: Decoder | None, request: Message, data: bytes, *, queued
     make, in_order = _PROTOCOLS.get(type(decoder), (None, False))
     if request.in_transaction:
         make = _redis_in_transaction
+    elif request.mid_stream:
+        make = partial(_grpc, mid_stream=True)
+    elif request.infallible:
+        return None
     try:
         return None if make is None or (queued and in_order) else make(request.label, data)
     except (ValueError, struct.error):  # the request began in an earlier chunk
@@ -101,7 +123,7 @@ def _replaced(label: str, data: bytes, *words: str) -> Substitute | None:
 
 def _is_statement(label: str) -> bool:
     verb = label.partition(" ")[0]
-    return verb == "execute" or (verb.isupper() and verb not in _INFALLIBLE)
+    return verb == "execute" or verb.isupper()
 
 
 def _postgresql(label: str, data: bytes) -> Substitute | None:
@@ -130,7 +152,7 @@ def _mysql(label: str, data: bytes) -> Substitute | None:
 
 def _http1(label: str, data: bytes) -> Substitute | None:
     method = label.partition(" ")[0]
-    if not data.startswith(method.encode()):
+    if not data.startswith(method.encode()) or _STALE_READ.match(data):
         return None
     head = data.partition(b"\r\n\r\n")[0]
     status, kind, body = next(reply for server, reply in _HTTP_ERRORS.items() if re.search(server, head))
@@ -139,7 +161,7 @@ def _http1(label: str, data: bytes) -> Substitute | None:
     return Substitute(b"", reply.encode(), last=True)
 
 
-def _grpc(_label: str, data: bytes) -> Substitute | None:
+def _grpc(_label: str, data: bytes, *, mid_stream: bool = False) -> Substitute | None:
     size, kind, _, stream = struct.unpack_from(">IBBI", b"\0" + data)
     if kind != 0 or len(data) < 9 + size:  # plain HTTP/2 requests are their headers, which cannot be left out
         return None
@@ -147,7 +169,8 @@ def _grpc(_label: str, data: bytes) -> Substitute | None:
     def frame(kind: int, flags: int, payload: bytes) -> bytes:
         return struct.pack(">IBBI", len(payload), kind, flags, stream)[1:] + payload
 
-    fields = {":status": "200", "content-type": "application/grpc", "grpc-status": str(_GRPC_UNAVAILABLE)}
+    head = {} if mid_stream else {":status": "200", "content-type": "application/grpc"}
+    fields = {**head, "grpc-status": str(_GRPC_UNAVAILABLE)}
     # Never indexed, so that the client's header table stays in step with the server's.
     block = hpack.Encoder().encode([(*field, True) for field in {**fields, "grpc-message": _NO_LEADER}.items()])
     cancel, last_headers = frame(3, 0, struct.pack(">I", 8)), frame(1, 0x5, block)
@@ -166,10 +189,28 @@ def _mongodb(label: str, data: bytes) -> Substitute | None:
     if opcode != _OP_MSG or len(data) < size or label in ("hello", "commitTransaction", "abortTransaction"):
         return None
     fields = b"\1ok\0" + struct.pack("<d", 0) + b"\x10code\0" + struct.pack("<i", _MONGODB_INTERRUPTED)
-    for name, text in ((b"errmsg", b"operation was interrupted"), (b"codeName", b"Interrupted")):
-        fields += b"\2%b\0%b%b\0" % (name, struct.pack("<i", len(text) + 1), text)
-    body = bytes(5) + struct.pack("<i", len(fields) + 5) + fields + b"\0"  # no flags, and one section: a BSON document
-    return Substitute(data[size:], struct.pack("<iiii", 16 + len(body), 0, number, _OP_MSG) + body)
+    fields += _bson_text(b"errmsg", b"operation was interrupted") + _bson_text(b"codeName", b"Interrupted")
+    return Substitute(_mongodb_abort(data[:size]) + data[size:], _op_msg(fields, answers=number))
+
+
+def _mongodb_abort(request: bytes) -> bytes:
+    """Return an unanswered command that aborts the request's transaction, as its failure would; b"" if it has none."""
+    _, named, rest = request.rpartition(_SESSION)
+    if not named or _NO_AUTOCOMMIT not in request:
+        return b""
+    session = _SESSION + rest[: int.from_bytes(rest[:4], "little")]
+    shared = b"".join(field for one in _OF_TRANSACTION for field in re.findall(one, request, re.DOTALL)[-1:])
+    command = b"\x10abortTransaction\0\1\0\0\0" + _bson_text(b"$db", b"admin")
+    return _op_msg(command + session + _NO_AUTOCOMMIT + shared, flags=_MORE_TO_COME)
+
+
+def _bson_text(name: bytes, text: bytes) -> bytes:
+    return b"\2%b\0%b%b\0" % (name, struct.pack("<i", len(text) + 1), text)
+
+
+def _op_msg(fields: bytes, *, answers: int = 0, flags: int = 0) -> bytes:
+    """Return a message with one section: a BSON document."""
+    return struct.pack("<iiiiIxi", len(fields) + 26, 0, answers, _OP_MSG, flags, len(fields) + 5) + fields + b"\0"
 
 
 #: For each decoder: its substitute, and whether a made-up reply must not overtake earlier ones.

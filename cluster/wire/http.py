@@ -74,12 +74,13 @@ class Http2:
     def __init__(self) -> None:
         self._requests, self._replies = _Frames(), _Frames()
         self._methods: dict[int, str] = {}
+        self._responding: set[int] = set()
 
     def requests(self, chunk: bytes) -> Iterator[Message]:
         for offset, stream, headers in self._requests.feed(chunk):
             if headers is None:
                 if stream in self._methods:
-                    yield Message(self._methods[stream], offset, stream)
+                    yield Message(self._methods[stream], offset, stream, mid_stream=stream in self._responding)
             elif headers.get("content-type", "").startswith("application/grpc"):
                 method = re.search(r"\w{1,32}/\w{1,32}$", headers[":path"], re.ASCII)
                 self._methods[stream] = method[0] if method else "gRPC"
@@ -93,9 +94,12 @@ class Http2:
                     yield Message("message", offset, stream)
             elif "grpc-status" in headers:
                 self._methods.pop(stream, None)
+                self._responding.discard(stream)
                 if status := int(headers["grpc-status"]):
                     yield Message(f"error {status}", offset, stream)
-            elif stream not in self._methods and ":status" in headers:
+            elif stream in self._methods:
+                self._responding.add(stream)
+            elif ":status" in headers:
                 yield Message(str(int(headers[":status"])), offset, stream)
 
 

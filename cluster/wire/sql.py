@@ -17,15 +17,43 @@ _FUNCTION = re.compile(
     rb"|(get|release|is_used|is_free)_lock|release_all_locks)\b",
     re.IGNORECASE,
 )
+#: Blanks and line comments. MySQL executes what follows `/*!VERSION`.
+_FILLER = re.compile(rb"(?:[\s;]|(?:--|#).*|/\*M?!\d*)*+")
+_COMMENT_EDGE = re.compile(rb"/\*|\*/")
+_INFALLIBLE = re.compile(
+    rb"\Z|(abort|begin|commit|deallocate|discard|end|prepare\s+transaction|release|reset|rollback|savepoint|set|start"
+    rb"|use|xa)\b",
+    re.IGNORECASE,
+)
 #: PostgreSQL's requests for TLS and for GSSAPI, each answered by a single byte.
 NEGOTIATIONS = (b"\x04\xd2\x16\x2f", b"\x04\xd2\x16\x30")
-_MYSQL_COMMANDS = {1: "quit", 2: "use", 14: "ping", 22: "prepare", 23: "execute", 24: "long data", 25: "close"}
+_MYSQL_COMMANDS = {1: "quit", 2: "use", 14: "ping", 24: "long data", 25: "close"}
+_MYSQL_PREPARE, _MYSQL_EXECUTE = 22, 23
 _MYSQL_QUERY, _MYSQL_UNANSWERED, _MYSQL_TLS_REQUEST_BYTES = 3, (1, 24, 25), 36
 
 
 def _statement(text: bytes) -> str:
     verb, function = _VERB.match(text), _FUNCTION.search(text)
     return (verb[1].decode().upper() if verb else "SQL") + (f" {function[1].decode().lower()}" if function else "")
+
+
+def _is_infallible(text: bytes, *, nested_comments: bool) -> bool:
+    """Return whether a statement is empty, or controls the transaction or the session."""
+    start = 0
+    while (filler := _FILLER.match(text, start)) and text.startswith(b"/*", start := filler.end()):
+        depth = 0
+        for edge in _COMMENT_EDGE.finditer(text, start):
+            depth = depth * nested_comments + (1 if edge[0] == b"/*" else -1)
+            if depth <= 0:
+                start = edge.end()
+                break
+        else:
+            return True  # only a syntax error can answer it
+    return _INFALLIBLE.match(text, start) is not None
+
+
+def _postgresql_statement(text: bytes) -> tuple[str, bool]:
+    return _statement(text), _is_infallible(text, nested_comments=True)
 
 
 class PostgreSQL:
@@ -36,9 +64,9 @@ class PostgreSQL:
 
     def __init__(self) -> None:
         self._requests, self._replies = FrameBuffer(_postgresql_length), FrameBuffer(_postgresql_length)
-        self._prepared: dict[bytes, str] = {}
+        self._prepared: dict[bytes, tuple[str, bool]] = {}
         self._negotiating = False
-        self._label, self._result = "sync", "ok"
+        self._label, self._infallible, self._result = "sync", False, "ok"
 
     def requests(self, chunk: bytes) -> Iterator[Message]:
         start = 0
@@ -48,13 +76,15 @@ class PostgreSQL:
                 self._negotiating = frame[4:8] in NEGOTIATIONS
                 yield Message("negotiate" if self._negotiating else "login", offset)
             elif kind == b"P":
-                self._prepared[fields[0]], self._label = _statement(fields[1]), "prepare"
+                self._prepared[fields[0]], self._label = _postgresql_statement(fields[1]), "prepare"
             elif kind == b"B":
-                self._label = self._prepared.get(fields[1], "execute")
+                self._label, self._infallible = self._prepared.get(fields[1], ("execute", False))
             elif kind == b"X":
                 yield Message("quit", offset, None)
             elif kind in (b"Q", b"S"):
-                yield Message(_statement(fields[0]) if kind == b"Q" else self._label, start)
+                if kind == b"Q":
+                    self._label, self._infallible = _postgresql_statement(fields[0])
+                yield Message(self._label, start, infallible=self._infallible)
                 start, self._label = min(offset + len(frame), len(chunk) - 1), "sync"
 
     def replies(self, chunk: bytes) -> Iterator[Message]:
@@ -91,6 +121,9 @@ class MySQL:
     def __init__(self) -> None:
         self._requests, self._replies = FrameBuffer(_mysql_length), FrameBuffer(_mysql_length)
         self._waiting = False
+        #: The IDs of the prepared statements that cannot fail, and whether the next reply names another.
+        self._infallible: set[bytes] = set()
+        self._prepares_infallible = False
 
     def requests(self, chunk: bytes) -> Iterator[Message]:
         for offset, frame in self._requests.feed(chunk):
@@ -100,7 +133,13 @@ class MySQL:
             if frame[3]:
                 yield Message("login", offset)
             elif frame[4] == _MYSQL_QUERY:
-                yield Message(_statement(frame[5:].lstrip(b"\0\1")), offset)
+                text = frame[5:].lstrip(b"\0\1")
+                yield Message(_statement(text), offset, infallible=_is_infallible(text, nested_comments=False))
+            elif frame[4] == _MYSQL_PREPARE:
+                self._prepares_infallible = _is_infallible(frame[5:], nested_comments=False)
+                yield Message("prepare", offset)
+            elif frame[4] == _MYSQL_EXECUTE:
+                yield Message("execute", offset, infallible=frame[5:9] in self._infallible)
             else:
                 label = _MYSQL_COMMANDS.get(frame[4], "command")
                 yield Message(label, offset, None if frame[4] in _MYSQL_UNANSWERED else 0)
@@ -108,7 +147,9 @@ class MySQL:
     def replies(self, chunk: bytes) -> Iterator[Message]:
         for offset, frame in self._replies.feed(chunk):
             if self._waiting:
-                self._waiting = False
+                if self._prepares_infallible and frame[4] == 0:
+                    self._infallible.add(frame[5:9])
+                self._waiting = self._prepares_infallible = False
                 error = f"error {int.from_bytes(frame[5:7], 'little')}"
                 yield Message({0: "ok", 255: error}.get(frame[4], "rows"), offset)
 

@@ -11,10 +11,14 @@ import pytest
 from cluster import systems
 from cluster.places.local import LocalPlace
 from cluster.readiness import await_ready
+from cluster.systems import mongodb
 from cluster.systems.server import ask, missing
-from cluster.wire.http import PREFACE, _Frames
+from cluster.wire.error_replies import substitute
+from cluster.wire.http import PREFACE, Http1, Http2, _Frames
 from cluster.wire.log import WireLog
+from cluster.wire.mongodb import MongoDB
 from cluster.wire.proxy import Trap, WireProxy
+from cluster.wire.sql import MySQL, PostgreSQL
 from tests.cluster.wire.messages import resp
 from tests.needed import needs
 from tests.patience import PATIENCE_S
@@ -65,6 +69,80 @@ async def output(*command):
     pipe = asyncio.subprocess.PIPE
     process = await asyncio.create_subprocess_exec(*map(str, command), stdout=pipe, stderr=asyncio.subprocess.STDOUT)
     return (await process.communicate())[0].decode()
+
+
+def frame(kind, flags, stream, payload):
+    return struct.pack(">IBBI", len(payload), kind, flags, stream)[1:] + payload
+
+
+def error_for(decoder, data):
+    (request,) = decoder.requests(data)
+    return substitute(decoder, request, data[request.offset :], queued=False)
+
+
+@pytest.mark.parametrize(
+    ("text", "in_postgresql", "in_mysql"),
+    [
+        *((text, False, False) for text in (b"END", b"abort", b"/* app */ ROLLBACK", b"-- a\n/**/;COMMIT", b"-- ping")),
+        *((text, True, True) for text in (b"/* COMMIT */ SELECT 1", b"-- end\nTRUNCATE t", b"DELETE FROM t; END")),
+        (b"/* a /* b */ c */ COMMIT", False, True),
+        (b"/* a /* b */ SELECT 1", False, True),
+        (b"/*!40101 SET a=1 */", False, False),
+    ],
+)
+def test_transaction_control_cannot_fail_however_it_is_written(text, in_postgresql, in_mysql):
+    def message(kind, body):
+        return kind + struct.pack(">I", 4 + len(body)) + body
+
+    def packet(body):
+        return struct.pack("<I", len(body)) + body
+
+    extended = message(b"P", b"\0" + text + bytes(3)) + message(b"B", bytes(8)) + message(b"S", b"")
+    for data in (message(b"Q", text + b"\0"), extended):
+        assert bool(error_for(PostgreSQL(), data)) is in_postgresql
+    error_for(mysql := MySQL(), packet(b"\x16" + text))
+    list(mysql.replies(packet(b"\0\7" + bytes(10))))
+    for data in (b"\3" + text, b"\x17\7" + bytes(8)):
+        assert bool(error_for(mysql, packet(data))) is in_mysql
+
+
+def test_an_http_error_is_that_of_the_service():
+    def reply(line, header="Accept: */*"):
+        error = error_for(Http1(), f"{line} HTTP/1.1\r\nHost: n1\r\n{header}\r\n\r\n".encode())
+        return error and error.to_client.partition(b"\r\n\r\n")[2]
+
+    assert json.loads(reply("POST /", "X-Amz-Target: DynamoDB_20120810.PutItem"))["__type"].endswith(
+        "#InternalServerError"
+    )
+    assert reply("PUT /b/k", "X-Amz-Date: 1").startswith(b"<Error>")
+    assert reply("GET /v1/kv/k?stale") is reply("GET /v1/session/info/s?index=1&stale=") is None
+    assert reply("GET /v1/kv/stale") == reply("PUT /v1/kv/k?stale") == b"No cluster leader"
+
+
+def test_a_grpc_stream_that_has_answered_ends_with_trailers():
+    def fields(data):
+        return dict(hpack.Decoder().decode(error_for(decoder, data).to_client[9:]))
+
+    decoder, message = Http2(), frame(0, 0, 1, bytes(5))
+    route = hpack.Encoder().encode({":path": "/Lease/LeaseKeepAlive", "content-type": "application/grpc"})
+    assert ":status" in fields(PREFACE + frame(1, 4, 1, route) + message)
+    list(decoder.replies(frame(1, 4, 1, hpack.Encoder().encode({":status": "200"})) + message))
+    assert fields(message) == {"grpc-status": "14", "grpc-message": "etcdserver: no leader"}
+
+
+@pytest.mark.parametrize("in_transaction", [True, False])
+def test_a_mongodb_error_aborts_its_transaction(in_transaction):
+    number = b"\x12txnNumber\0" + struct.pack("<q", 7)  # a retryable write has one too
+    fields = (
+        mongodb.request(insert="c", lsid={"id": "session"})[25:-1] + number + b"\x08autocommit\0\0" * in_transaction
+    )
+    sent = error_for(
+        MongoDB(), struct.pack("<i8xi5xi", len(fields) + 26, 2013, len(fields) + 5) + fields + b"\0"
+    ).to_server
+    assert [(one.label, one.channel) for one in MongoDB().requests(sent)] == [
+        ("abortTransaction", None)
+    ] * in_transaction
+    assert (number in sent and b"session" in sent) is in_transaction
 
 
 @on("redis")
@@ -161,9 +239,6 @@ async def test_etcd_has_no_leader(tmp_path):
         return reply.split()[1], json.loads(reply.partition(b"\r\n\r\n")[2])
 
     async def grpc(address):
-        def frame(kind, flags, stream, payload):
-            return struct.pack(">IBBI", len(payload), kind, flags, stream)[1:] + payload
-
         route = {":method": "POST", ":scheme": "http", ":path": "/v3lockpb.Lock/Lock", ":authority": "n1"}
         headers = hpack.Encoder().encode({**route, "content-type": "application/grpc", "hasleader": "true"})
         async with connected(address) as (reader, writer):
