@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -13,6 +14,8 @@ import yaml
 from fencepost.exits import UserError
 from fencepost.scenario.syntax import yaml_parsing
 
+#: GitLab's own limits.
+EXTENDS_DEPTH_MAX, INCLUDES_MAX = 11, 150
 _DEFAULT_STAGE = "test"
 #: A pipeline whose jobs are all in these stages does not run.
 _EDGE_STAGES = (".pre", ".post")
@@ -73,15 +76,32 @@ def read(file: Path) -> Pipeline:
     merged = _merged(file, file.parent, set(), unread)
     stages = [str(stage) for stage in _flat(merged.get("stages")) if stage not in _EDGE_STAGES]
     jobs = (name for name, job in merged.items() if isinstance(job, dict) and name not in _KEYWORDS)
+
+    @functools.cache
+    def inherited(name: str, depth: int) -> dict[str, Any]:
+        """Return a job's keywords, including those from `extends`."""
+        if depth > EXTENDS_DEPTH_MAX:
+            raise UserError(
+                f"new ci: {file}: `extends` is circular or too deep at {name}; GitLab allows {EXTENDS_DEPTH_MAX} levels"
+            )
+        job, keywords = merged.get(name), dict[str, Any]()
+        if not isinstance(job, dict):
+            return keywords
+        for parent in _flat(job.get("extends")):
+            keywords |= inherited(str(parent), depth + 1)
+        return keywords | job
+
     return Pipeline(
         stages[0] if stages and _DEFAULT_STAGE not in stages else _DEFAULT_STAGE,
         bool(stages) or not unread,
-        tuple(name for name in jobs if not name.startswith(".") and _starts_unasked(_inherited(name, merged, set()))),
+        tuple(name for name in jobs if not name.startswith(".") and _starts_unasked(inherited(name, 0))),
         "rules" in (merged.get("workflow") or ()),
     )
 
 
 def _merged(file: Path, root: Path, seen: set[Path], unread: list[str]) -> dict[str, Any]:
+    if len(seen) > INCLUDES_MAX:
+        raise UserError(f"new ci: {file}: too many included files; GitLab allows {INCLUDES_MAX}")
     seen.add(file)
     try:
         yaml_parsing.require_limits(file.read_bytes())
@@ -100,16 +120,6 @@ def _merged(file: Path, root: Path, seen: set[Path], unread: list[str]) -> dict[
         for included in files:
             merged |= {} if included in seen else _merged(included, root, seen, unread)
     return merged | own
-
-
-def _inherited(name: str, jobs: Mapping[str, Any], seen: set[str]) -> dict[str, Any]:
-    """Return a job's keywords, including those from `extends`."""
-    job, keywords = jobs.get(name), dict[str, Any]()
-    if name in seen or not isinstance(job, dict):
-        return keywords
-    for parent in _flat(job.get("extends")):
-        keywords |= _inherited(str(parent), jobs, seen | {name})
-    return keywords | job
 
 
 def _starts_unasked(job: Mapping[str, Any]) -> bool:

@@ -2,7 +2,8 @@
 
 Nothing states whether such an image is made from the user's repository or is someone else's server. It is taken to be
 the project's own if the repository has a Dockerfile and the image did not come from a registry, or if the nodes run a
-server that Fencepost does not know, with no file of the repository.
+server that Fencepost does not know, with no file of the repository. If the engine does not say where the nodes' image
+came from, it counts as the project's own unless it is simply named after the system, as in `redis:7`.
 """
 
 from __future__ import annotations
@@ -61,14 +62,29 @@ def of(scenario: Scenario, repository: Path) -> list[Prebuilt]:
     no_other_source = not any("build" in one or _mounts(one, repository) for one in services.values())
     dockerfiles = [file for file in source_files(repository) if _DOCKERFILE.fullmatch(file.name)]
     unbuilt = {name: str(one["image"]) for name, one in services.items() if "build" not in one}
-    found = []
+    found, doubtful = [], set()
     for image in dict.fromkeys(one for one in unbuilt.values() if one != images.PYTHON):
         details = inspect(image)
-        made_here = bool(dockerfiles) and bool(details) and not details.get("RepoDigests")
+        made_here = bool(dockerfiles) and bool(details) and _was_built_here(details)
         runs_nodes = any(unbuilt.get(node) == image for node in nodes)
-        found.append((image, made_here or (runs_nodes and unknown_server and no_other_source), _tagged_s(details)))
+        own = made_here or (runs_nodes and unknown_server and no_other_source)
+        if not own and made_here is None and runs_nodes and not scenario.system.startswith(re.split("[:@]", image)[0]):
+            doubtful.add(image)
+        found.append((image, own, _tagged_s(details)))
     alone = sum(own for _, own, _ in found) == 1 and [file.name for file in dockerfiles] == ["Dockerfile"]
-    return [Prebuilt(image, own, time_s, dockerfiles[0] if own and alone else None) for image, own, time_s in found]
+    return [
+        Prebuilt(image, own or image in doubtful, time_s, dockerfiles[0] if own and alone else None)
+        for image, own, time_s in found
+    ]
+
+
+def _was_built_here(details: Mapping[str, Any]) -> bool | None:
+    """Return whether an image came from no registry; None if the engine does not say."""
+    digests, identity = details.get("RepoDigests"), details.get("Identity") or {}
+    if not digests or identity.get("Build"):
+        return True
+    # The containerd image store gives every tag a digest, which is the image's ID.
+    return None if not identity.get("Pull") and digests[0].endswith(f"@{details.get('Id')}") else False
 
 
 def inspect(image: str) -> Mapping[str, Any]:

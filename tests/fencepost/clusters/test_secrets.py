@@ -166,6 +166,12 @@ def test_doctor_knows_the_secrets_of_the_project(monkeypatch):
     assert [check.ok for check in doctor.examine().checks] == [False]
 
 
+@pytest.mark.parametrize(("services", "replicas"), [(60, 100), (6000, 1)])
+def test_containers_are_limited_in_total(services, replicas):
+    with pytest.raises(PlaceError, match="6,000 containers"):
+        project._split_replicas({f"s{number}": {"scale": replicas} for number in range(services)})
+
+
 def test_a_million_replicas_are_refused(monkeypatch):
     monkeypatch.setattr(compose_cli, "resolve", lambda *_: {"services": {"a": {"image": "a", "scale": 10**6}}})
     with pytest.raises(PlaceError, match="1,000,000 replicas"):

@@ -166,6 +166,24 @@ def test_an_image_that_may_be_someone_elses_gets_a_warning(world, kind, dockerfi
     assert (done.returncode, "tinylock:dev" in done.stderr) == (254 if stops else 0, True)
 
 
+@pytest.mark.parametrize(
+    ("image", "identity", "code"),
+    [("tinylock:dev", {}, 254), ("redis:7", {}, 0), ("redis:7", {"Build": [{}]}, 254), ("x/y", {"Pull": [{}]}, 0)],
+)
+def test_a_digest_of_the_containerd_store_does_not_make_an_image_foreign(world, image, identity, code):
+    Path("tests/calm.yaml").write_text(CALM + "system: redis\n")
+    world.service["image"] = image
+    world.image |= {"Id": "sha256:1", "RepoDigests": ["name@sha256:1"], "Identity": identity}
+    assert step().returncode == code
+
+
+def test_a_checkout_is_seen_in_a_reftable(world):
+    os.utime(".git/HEAD", (0, 0))
+    Path(".git/reftable").mkdir(exist_ok=True)
+    Path(".git/reftable/tables.list").touch()
+    assert (step().returncode, world.runs) == (254, 0)
+
+
 def test_an_unknown_server_is_the_projects_own_even_without_a_dockerfile(world):
     Path("Dockerfile").unlink()
     assert (step().returncode, world.runs) == (254, 0)

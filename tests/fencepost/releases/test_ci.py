@@ -15,6 +15,7 @@ from cluster.places.docker import image_build
 from cluster.venvs.installer import index_settings
 from fencepost.ci import gitlab_pipeline, workflow
 from fencepost.ci.workflow import SUITE, WORKFLOWS
+from fencepost.exits import UserError
 from tests.docker_engine import engine
 from tests.fencepost.releases.repository import git, make
 from tests.fencepost.suites.calm import CALM
@@ -180,3 +181,22 @@ def test_the_gitlab_job_uses_a_stage_that_the_pipeline_has(tmp_path, pipeline, s
     written = yaml.safe_load((tmp_path / "ci/fencepost.gitlab-ci.yml").read_text())["fencepost"]
     assert (written["stage"], written["needs"]) == (stage, [])
     assert list(gitlab_pipeline.read(tmp_path / ".gitlab-ci.yml").jobs_without_rules) == unscheduled
+
+
+@pytest.mark.parametrize(("levels", "width"), [(11, 9), (12, 1), (40, 2), (1100, 1)])
+def test_extends_may_be_as_deep_as_gitlab_allows(tmp_path, levels, width):
+    names = [["job"], *([f".t{level}-{one}" for one in range(width)] for level in range(levels)), []]
+    jobs = (f"{name}: {{extends: {names[level + 1]}}}" for level in range(levels + 1) for name in names[level])
+    (file := tmp_path / ".gitlab-ci.yml").write_text("\n".join(jobs))
+    if levels <= 11:
+        assert gitlab_pipeline.read(file).jobs_without_rules == ("job",)
+    else:
+        with pytest.raises(UserError, match="extends"):
+            gitlab_pipeline.read(file)
+
+
+def test_a_chain_of_includes_has_a_limit(tmp_path):
+    for number in range(160):
+        (tmp_path / f"{number}.yml").write_text(f"include: {number + 1}.yml")
+    with pytest.raises(UserError, match="150"):
+        gitlab_pipeline.read(tmp_path / "0.yml")

@@ -14,7 +14,7 @@ from cluster.places.docker.compose import compose_cli, images, isolation, maskin
 from cluster.places.docker.compose.compose_cli import Document
 
 #: Each replica is a container on this machine.
-REPLICAS_MAX = 100
+REPLICAS_MAX, CONTAINERS_MAX = 100, 200
 
 _REPLICA_OF = "x-replica-of"
 
@@ -183,11 +183,14 @@ def _which_nodes(services: Mapping[str, Document], system: str) -> str:
 
 def _split_replicas(services: dict[str, Document]) -> None:
     """Replace each service that has replicas by NAME-1, NAME-2, ..., which all answer to NAME, as its replicas did."""
-    for name in [name for name, service in services.items() if tiers.scale(service) > 1]:
+    for name in services:
         if tiers.scale(services[name]) > REPLICAS_MAX:
             raise PlaceError(
                 f"the service {name} has {tiers.scale(services[name]):,} replicas; the limit is {REPLICAS_MAX}"
             )
+    if (total := sum(max(1, tiers.scale(service)) for service in services.values())) > CONTAINERS_MAX:
+        raise PlaceError(f"the Compose project has {total:,} containers; the limit is {CONTAINERS_MAX}")
+    for name in [name for name, service in services.items() if tiers.scale(service) > 1]:
         names = [f"{name}-{number}" for number in range(1, tiers.scale(services[name]) + 1)]
         if taken := services.keys() & names:
             raise PlaceError(f"a replica of {name} would have the name of the service {min(taken)}")
