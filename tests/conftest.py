@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import gc
 import signal
 from collections.abc import Generator
+from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests.slow_groups import GROUPS, group_of
+from tests.slow_groups import GROUPS, group_of, may_contain
+
+pytest_plugins = ["tests.cpu_times"]
 
 # What tests share asserts as well, and says as much when that fails.
 pytest.register_assert_rewrite("tests.checker", "tests.cluster", "tests.fencepost", "tests.nemesis")
@@ -33,6 +37,24 @@ def long_budgets(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--slow-group", choices=list(GROUPS), help="run only the slow tests of this area")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Hide the collected modules and tests from the garbage collector, which would scan them again and again."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Spare each worker of a slow group the import of all other tests."""
+    if (group := config.getoption("--slow-group")) and collection_path.match("test_*.py"):
+        return None if may_contain(group, collection_path.relative_to(config.rootpath).as_posix()) else True
+    return None
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

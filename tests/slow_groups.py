@@ -1,5 +1,6 @@
 """The slow tests by area, in groups that take about ten minutes each: `make test-slow GROUP=NAME`."""
 
+import re
 from fnmatch import fnmatchcase
 
 #: Patterns for the start of a test's ID, without `tests/`. A test belongs to the first group that matches.
@@ -8,7 +9,13 @@ GROUPS = {
         "fencepost/locktest/test_command.py::test_a_whole_test_",
         "compatibility/test_cluster_tests_and_records.py::test_a_cluster_failure_",
     ),
-    "ssh": ("cluster/places/ssh/", "fencepost/places/test_ssh_runs.py", "*[[-]ssh]", "*_over_ssh"),
+    "ssh": (
+        "cluster/places/ssh/",
+        "fencepost/places/test_ssh_runs.py",
+        "cluster/systems/*-ssh]",
+        "fencepost/places/*[[-]ssh]",
+        "fencepost/places/*_over_ssh",
+    ),
     "server-images": ("cluster/systems/test_conda.py*-docker]", "cluster/systems/*::test_containers_"),
     "servers-in-docker": ("cluster/systems/*-docker]",),
     "servers": ("cluster/systems/",),
@@ -29,6 +36,11 @@ GROUPS = {
     "docs": ("docs/",),
     "releases": ("compatibility/", "fencepost/"),
 }
+
+
+def may_contain(group: str, file: str) -> bool:
+    """Return whether a test of the file can belong to the group."""
+    return file.removeprefix("tests/").startswith(tuple(re.split(r"\*|::", one)[0] for one in GROUPS[group]))
 
 
 def group_of(test_id: str) -> str | None:

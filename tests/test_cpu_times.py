@@ -1,0 +1,36 @@
+"""A test is charged once for each child process, whether or not that has ended."""
+
+import csv
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+from tests.cpu_times import outcomes
+
+TESTS = """
+import subprocess, sys
+
+BUSY = [sys.executable, "-uc", "import sys, time\\nwhile time.process_time() < 0.3: pass\\nprint(); sys.stdin.read()"]
+
+def test_a_child_that_ended():
+    assert subprocess.run(BUSY, input=b"").returncode == 1
+
+def test_a_child_that_still_runs():
+    global child
+    child = subprocess.Popen(BUSY, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    child.stdout.readline()
+
+def test_reaping_it():
+    child.communicate()
+"""
+
+
+def test_children_are_counted_once(tmp_path):
+    (tmp_path / "test_it.py").write_text(TESTS)
+    env = os.environ | {"PYTHONPATH": str(Path(__file__).parents[1]), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    command = [sys.executable, "-m", "pytest", "-p", "tests.cpu_times", "--cpu-times=times.tsv"]
+    subprocess.run(command, cwd=tmp_path, env=env, check=False)
+    rows = csv.DictReader((tmp_path / "times.tsv").read_text().splitlines(), delimiter="\t")
+    assert [float(row["cpu_s"]) > 0.25 for row in rows] == [True, True, False]
+    assert outcomes(tmp_path / "times.tsv") == {"failed": 1, "passed": 2}
