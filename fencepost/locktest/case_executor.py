@@ -20,9 +20,9 @@ from cluster.systems.base import redirects_clients
 from fencepost.atomic_files import write_json
 from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, AdapterChecks, CheckResult, first_lease_s
 from fencepost.locktest import case_directories
-from fencepost.locktest.admission import Admission
 from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.cases.case_scenario import Case
+from fencepost.locktest.load import Load
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
 from fencepost.locktest.servers_used import ServersUsed
 from fencepost.run_folder import RunFolder
@@ -34,7 +34,7 @@ from fencepost.runs.results.record import Rules
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError
-from fencepost.scenario import Scenario, adapters
+from fencepost.scenario import Scenario
 from fencepost.store.layout import folder_name
 
 #: No faults are injected into the shared server, so its leader need not be watched.
@@ -47,7 +47,7 @@ logger = logging.getLogger(__name__)
 
 
 class Executor:
-    def __init__(self, subject: LockUnderTest, folder: RunFolder, server: Service) -> None:
+    def __init__(self, subject: LockUnderTest, folder: RunFolder, server: Service, jobs: int | None = None) -> None:
         self._subject = subject
         self.folder = folder
         self._servers = tuple(str(server.place.address(node)) for node in server.place.nodes)
@@ -64,7 +64,9 @@ class Executor:
         self._running: dict[Path, tuple[Case, Scenario]] = {}
         # Dozens of threads that write YAML would keep the interpreter from the event loop, which runs the proxies.
         self._preparing = asyncio.Lock()
-        self.admission = Admission(forks=subject.forks)
+        self.load = Load(jobs, forks=subject.forks)
+        #: What the cases are judged by.
+        self.promises = subject.promises
 
     async def run(self, case: Case, record: Record | None = None) -> Attempt:
         """Run a case and judge it. `record` runs it elsewhere than in this process."""
@@ -72,7 +74,7 @@ class Executor:
         scenario = case.prefixed(f"c{next(self._numbers)}-").scenario
         if not scenario.workload.wire:  # otherwise its own requests show which servers were used
             scenario = replace(scenario, connects_to=self._servers_used.shown)
-        rules = judging.rules_of(scenario, self._tokens_span_keys, adapters.promises(scenario))
+        rules = judging.rules_of(scenario, self._tokens_span_keys, self.promises)
         async with self._preparing:
             await asyncio.to_thread(case_directories.prepare_case, scenario, rules, case.title, folder, self.folder)
         began, interrupts = time.monotonic(), Interrupts()
@@ -107,9 +109,7 @@ class Executor:
                     yield Attempt(case, outcome, history, history.events[-1].time / 1e9)
 
     def _turn(self, *, shared: bool, alone: bool) -> contextlib.AbstractAsyncContextManager[None]:
-        if shared:
-            return self.admission.server(exclusive=alone)
-        return self.admission.servers if alone else contextlib.nullcontext()
+        return self.load.server(exclusive=alone) if shared else contextlib.nullcontext()
 
     async def _record(
         self, scenario: Scenario, folder: RunFolder, interrupts: Interrupts, *, shared: bool
@@ -120,13 +120,12 @@ class Executor:
         """
 
         def observe(event: Event) -> None:
-            has_started()
             watch(event)
             steps_over = event.f == "phase" and (event.value or {}).get("name") == "recovery"
             if steps_over and StoredRun(folder).judge().violated:
                 interrupts.stop_early("the steps showed a violation")
 
-        async with self.admission.admitted() if shared else contextlib.nullcontext(lambda: None) as has_started:
+        with self.load.watching(scenario.name) as watch:
             try:
                 run = phases.Run(
                     scenario, folder, interrupts, observe, lambda _: None, owner=self._owner if shared else None
@@ -134,10 +133,9 @@ class Executor:
                 if shared:
                     run.service.clients.monitor_interval_s = SHARED_MONITOR_INTERVAL_S
                     run.service.starvation = self._starvation
-                with self.admission.watching() as watch:
-                    await run.run()
-            except (PhaseError, PlaceError) as problem:
-                return str(problem)
+                await run.run()
+            except Exception as problem:
+                return logged(problem, scenario.name)
         return None
 
     async def basics(self) -> list[CheckResult]:
@@ -181,6 +179,14 @@ class Executor:
         if self._owner is not None:
             return scenario
         return replace(scenario, place="existing", servers=self._servers, network=None, server_version=None)
+
+
+def logged(problem: Exception, case: str) -> str:
+    """Log the traceback of an exception that ended a case, and return a description of its cause."""
+    logger.error("case %s ended with an exception", case, exc_info=problem)
+    while isinstance(problem, ExceptionGroup):
+        problem = problem.exceptions[0]
+    return str(problem) if isinstance(problem, PhaseError | PlaceError) else f"{problem!r}; see harness.log"
 
 
 @contextlib.asynccontextmanager

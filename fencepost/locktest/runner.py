@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
-import os
 import time
 from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
@@ -25,9 +24,7 @@ from fencepost.console.progress import Status, shown
 from fencepost.exits import Exit, UserError
 from fencepost.locktest import case_directories, client_traces, failure_entries, result_aggregation
 from fencepost.locktest.case_executor import Executor, started
-from fencepost.locktest.clusters import schedule as cluster_schedule
 from fencepost.locktest.clusters import worker
-from fencepost.locktest.clusters.cases import cluster_of
 from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
 from fencepost.locktest.results import html_report, result, terminal
 from fencepost.locktest.results.merged_outcome import merged
@@ -49,14 +46,10 @@ from fencepost.scenario import Scenario, adapters, container_fields, dump
 from fencepost.scenario.writer import dump_repro
 from fencepost.store import layout
 
-#: Cases mostly wait. Forked clients share their memory; others, such as JVMs, do not.
-JOBS_PER_CORE, UNFORKED_JOBS_PER_CORE, JOBS_MAX = 20, 5, 64
 #: A case has about 50 open files and sockets.
 OPEN_FILES = 16_384
 #: Of a time limit, this much is kept for stopping the servers and writing the reports.
 ENDING_S = 8
-#: And at most this much for cluster cases that run after the others: enough for one of each fault on a fast service.
-CLUSTER_SHARE_S = 90
 
 
 def run(
@@ -211,41 +204,25 @@ class _Test:
 
     async def _cases(self) -> None:
         """Run the cases until they are done, or the time is up."""
-        async with worker.forks() as source, _within(self._findings.agenda.spare_s), asyncio.TaskGroup() as group:
-            worker.source.set(source)
-            await self._server_cases(group, stopped := asyncio.Event())
-            stopped.set()
-
-    async def _server_cases(self, group: asyncio.TaskGroup, stopped: asyncio.Event) -> None:
-        """Run the cases of the shared server, and start the cluster cases in `group`."""
-        subject, findings, agenda = self._subject, self._findings, self._findings.agenda
-        per_core = JOBS_PER_CORE if subject.forks else UNFORKED_JOBS_PER_CORE
-        jobs = self._jobs or min(JOBS_MAX, per_core * len(os.sched_getaffinity(0)))
+        subject, findings = self._subject, self._findings
         # The server starts with one client, so an adapter that cannot start fails once instead of in every case.
         workload = replace(subject.base.workload, lease_ms=subject.spec.lease_ms)
         if first_grant_budget_s(subject.base):  # only a client can tell whether its node is ready
             workload = replace(workload, clients=subject.base.nodes)
-        # A local server's namespaces end with it, and would take the processes of other clusters along.
-        agenda.concurrent = subject.base.deployment is not None and self._jobs != 1
         async with (
+            worker.forks() as source,
+            _within(findings.agenda.spare_s),
             shared_launcher(fork=subject.forks),
-            started(replace(subject.base, workload=workload), self._folder) as server,
+            contextlib.AsyncExitStack() as stack,
         ):
-            self._server = server
+            worker.source.set(source)
+            starting = started(replace(subject.base, workload=workload), self._folder)
+            self._server = server = await stack.enter_async_context(starting)
             case_directories.record_subject(subject.base, self._folder, server)
-            self._executor = executor = Executor(subject, self._folder, server)
+            self._executor = executor = Executor(subject, self._folder, server, self._jobs)
             if subject.may_block and await executor.blocks():
                 subject = self._subject = replace(subject, cannot_try=True)
-            scheduler = Scheduler(subject, executor, findings, jobs)
-            turn = scheduler.tried if agenda.concurrent else stopped
-            boot_s = time.monotonic() - self._began if agenda.concurrent else 0
-            others = cluster_schedule.OtherCases(turn.wait, stopped.wait, executor.admission.booting, boot_s)
-            group.create_task(
-                cluster_schedule.run(subject, executor, findings, scheduler.wants, jobs=self._jobs, others=others)
-            )
-            later = not agenda.concurrent and cluster_of(subject) is not None
-            async with _within(agenda.spare_s - min(agenda.spare_s / 2, CLUSTER_SHARE_S) if later else math.inf):
-                await scheduler.run()
+            await Scheduler(subject, executor, findings, self._jobs).run(stack.aclose)
 
     def _summarize(self, findings: Findings) -> LockTestResult:
         base = self._subject.base

@@ -1,292 +1,188 @@
-"""Decides which cases run, when, and how often. It adds every run to `Findings`, and judges none.
+"""Runs a test's cases. `next_cases` chooses them from the two plans, and `Load` says when there is room for one.
 
-The fault-free cases start first. The cases that target a call's requests start as soon as a fault-free run has recorded
-those requests. A case without a clear result is repeated. The first violation of each cause is confirmed by a rerun on
-a server that no other case uses, with client processes that are not forked, and that record the lock's lines of code.
-
-A failure without a fault must not hide another bug, and must not be blamed on every fault either. So the cases that
-start like a failed trace leave out the claims that it broke. They are skipped only if it had too many holders. A
-contradicted promise ends the test: every case is judged by the promises.
+It adds every run to `Findings`, and judges none. If the basic checks contradict a promise, the cases start over under
+the observed behaviour, because their scripts and their verdicts both depend on the promises.
 """
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
-import math
-import statistics
-from collections import Counter, defaultdict
-from collections.abc import Coroutine, Iterable, Sequence
+import time
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
 from checker.claims.catalog import EXCLUSION
-from checker.severity import is_safety
+from checker.promises import missing
 from cluster.libraries.fork_launcher import shared_launcher
-from cluster.wire import log
-from fencepost.libraries.adapter_checks import CheckStatus
-from fencepost.locktest.admission import Slots
+from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest.attempt import Attempt
-from fencepost.locktest.case_executor import Executor
-from fencepost.locktest.cases import (
-    baseline_cases,
-    baseline_requests,
-    combined_cases,
-    neighbour_cases,
-    server_cases,
-    standard_cases,
-    traced_cases,
-)
-from fencepost.locktest.cases.baseline_cases import Situation
-from fencepost.locktest.cases.baseline_requests import Request
-from fencepost.locktest.cases.case_scenario import Case, Cause
-from fencepost.locktest.lock_under_test import LockUnderTest
-from fencepost.locktest.results.result import State
-from fencepost.locktest.run_log import BasicRound, Findings, Run
-
-#: Runs to confirm a violation: per case, and per cause. Those of one cause run one after another.
-CONFIRMATIONS_MAX, CAUSE_CONFIRMATIONS_MAX = 2, 4
-#: If more cases than this are starved, the machine stays busy and repeating them only adds to that.
-STARVED_REPEATS_MAX = 12
-#: The same for cases without a verdict.
-UNCLEAR_REPEATS_MAX = 24
-#: How often the neighbour runs while a long lease is held.
-NEIGHBOUR_RUNS_MAX = 3
+from fencepost.locktest.case_executor import Executor, logged
+from fencepost.locktest.clusters.cases import Plan, cluster_of
+from fencepost.locktest.clusters.cluster_plan import ClusterPlan
+from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
+from fencepost.locktest.next_cases import STARVED, Done, Job, next_cases
+from fencepost.locktest.request_plan import RequestPlan
+from fencepost.locktest.run_log import BasicRound, Findings
+from fencepost.runs.results.outcome import Outcome
 
 
 class Scheduler:
-    def __init__(self, subject: LockUnderTest, executor: Executor, findings: Findings, jobs: int) -> None:
-        self._subject = subject
-        self._executor = executor
-        self._findings = findings
-        self._selected = subject.spec.selects
-        self._agenda = findings.agenda
-        self._agenda.estimates.append(self._left_s)
-        # With a time limit, any case may be the last.
-        self._slots = Slots(jobs, 1 if subject.spec.budget_ns is None else math.inf)
-        #: Set once the first traces have shown whether the lock works at all.
-        self.tried = asyncio.Event()
-        self._unfinished = 0
-        #: How long each finished case had its slot.
-        self._seconds: list[float] = []
-        self._confirming: defaultdict[Cause, asyncio.Lock] = defaultdict(asyncio.Lock)
-        self._confirmations: Counter[Cause] = Counter()
-        self._starved = self._unclear = 0
-        self._group = asyncio.TaskGroup()
-        self._traces: dict[str, asyncio.Task[Run]] = {}
-        #: The confirmation of each case's violations, by the case's name.
-        self._reruns: dict[str, asyncio.Task[None]] = {}
-        self._open: list[asyncio.Task[Run]] = []
-        #: The claims that each trace violates, by its name.
-        self._broken: dict[str | None, set[str]] = {}
-        self._experiment: asyncio.Task[None] | None = None
+    def __init__(self, subject: LockUnderTest, executor: Executor, findings: Findings, jobs: int | None = None) -> None:
+        self._subject, self._executor, self._findings, self._jobs = subject, executor, findings, jobs
+        self._load, self._agenda = executor.load, findings.agenda
+        self._requests = RequestPlan(subject, executor, findings)
+        base = cluster_of(subject)
+        self._clusters = base and ClusterPlan(Plan(subject, base), executor, findings)
+        # A local server's namespaces end with it, and would take the processes of other clusters along.
+        self._overlap = jobs != 1 and (subject.base.deployment is not None or not needs_namespaces(subject.base))
+        later = self._clusters and self._clusters.jobs() and not self._overlap and subject.spec.budget_ns
+        #: The time that is kept for the cluster cases if they have to run after the others.
+        self._reserved_s = self._agenda.spare_s / 2 if later else 0
+        self._began_s: dict[str, float] = {}
+        self._done: list[Done] = []
+        self._running: dict[asyncio.Task[None], Job] = {}
+        self._basics: asyncio.Task[None] | None = None
+        self._server_runs = True
 
-    async def run(self) -> None:
-        subject = self._subject
-        untraced = [*standard_cases.cases(subject), *server_cases.cases(subject)]
-        async with self._group:
-            self._traces = {one.name: self._start(one.traced(subject)) for one in baseline_cases.situations_of(subject)}
-            if (reason := await self._unusable()) is not None:
-                self._findings.unusable = f"the lock does not work without faults: {reason}"
-            self.tried.set()
-            if reason is not None:
+    async def run(self, stop_server: Callable[[], Awaitable[object]] | None = None) -> None:
+        """Run all cases. `stop_server` is called once no case needs the shared server any more."""
+        try:
+            async with asyncio.TaskGroup() as group:
+                await self._dispatch(group, stop_server)
+                for task in self._running:
+                    task.cancel()
+        finally:
+            if self._clusters:
+                await self._clusters.close()
+        if (observed := self._observed()) is not self._subject:
+            findings, self._executor.promises = self._findings, observed.promises
+            # A lock that outlasts its promise explains no second holder.
+            explains = any(one.answer.promise and one.answer.claim in EXCLUSION for one in findings.basics)
+            findings.misjudged |= {
+                run for run in findings.runs if explains or set(EXCLUSION).isdisjoint(run.attempt.violated)
+            }
+            findings.not_run, findings.skipped = [], 0
+            self._agenda.clear()
+            await Scheduler(observed, self._executor, findings, self._jobs).run(stop_server)
+
+    def _observed(self) -> LockUnderTest:
+        seen = {one.answer.promise: one.answer.observed for one in self._findings.basics if one.confirmed}
+        changes: dict[str, Any] = {
+            name: value for name, value in seen.items() if name is not None and value is not None
+        }
+        subject, promises = self._subject, replace(self._subject.promises, **changes)
+        if promises == subject.promises:
+            return subject
+        checks = (one for one in dict.fromkeys((*subject.base.checks, *EXCLUSION)) if not missing(one, promises))
+        return replace(subject, promises=promises, base=replace(subject.base, checks=tuple(checks)))
+
+    async def _dispatch(self, group: asyncio.TaskGroup, stop_server: Callable[[], Awaitable[object]] | None) -> None:
+        unchecked = self._subject.spec.selects("try") and not self._findings.basics
+        while self._basics or self._observed() is self._subject:
+            waiting = self._choose()
+            if unchecked and self._requests.works:
+                unchecked, self._basics = False, group.create_task(self._check_basics())
+            if (
+                self._server_runs
+                and not self._basics
+                and all(job.on_cluster for job in (*waiting, *self._running.values()))
+            ):
+                self._server_runs = False
+                if stop_server is not None:
+                    await stop_server()
+            tasks: list[asyncio.Task[None]] = []
+            while not any(task.done() for task in tasks):
+                self._start(group, waiting)
+                if not (tasks := [*self._running, *filter(None, [self._basics])]):
+                    return
+                booting = self._clusters and self._clusters.pool.booting >= max(1, len(self._running))
+                last = "the basic checks" * (not self._running)
+                self._agenda.waiting_for = "a cluster to start" if booting else last
+                await self._load.wait(tasks)
+            self._running = {task: job for task, job in self._running.items() if not task.done()}
+            self._basics = None if self._basics and self._basics.done() else self._basics
+
+    def _choose(self) -> list[Job]:
+        """Return the jobs that wait, and that can finish in time."""
+        requests, running, spare_s = self._requests, list(self._running.values()), self._agenda.spare_s
+        known = None
+        while known != (known := (len(requests.jobs), requests.works)):
+            planned = [*requests.jobs.values(), *(self._clusters.jobs() if self._clusters and requests.works else ())]
+            waiting = next_cases(planned, self._done, running, self._findings, spare_s)
+            requests.advance({job.name for job in (*waiting, *running) if job.question != STARVED})
+        self._forecast(planned, waiting)
+        requests_s = spare_s - self._reserved_s if self._server_runs else 0
+        return [job for job in waiting if (job.seconds < spare_s if job.on_cluster else requests_s > 0)]
+
+    def _forecast(self, planned: Sequence[Job], waiting: Sequence[Job]) -> None:
+        """Tell the agenda how long the waiting jobs need, at the rate at which their like have run so far."""
+        agenda, now_s, began_s, ends_s = self._agenda, time.monotonic(), self._began_s, [0.0]
+        agenda.needed_s, agenda.beyond_limit = None, []
+        for on_cluster in sorted({job.on_cluster for job in (*waiting, *self._running.values())}):
+            begun = [job for job in planned if job.on_cluster is on_cluster and job.name in began_s]
+            if not agenda.complete or all(job.name in agenda.open for job in begun):
                 return
-            if self._selected("try"):
-                self._findings.selected += 1
-                self._spawn(self._basics())
-            self._start_all(untraced)
-            situations = list(baseline_cases.situations_of(subject))
-            planning = (*map(self._enumerate, situations), self._combine(situations))
-            await asyncio.wait([self._group.create_task(work) for work in planning])
-            self._agenda.complete = True
+            left_s = [max(0, job.seconds - (now_s - began_s[job.name])) * (job.name in agenda.open) for job in begun]
+            rate = (sum(job.seconds for job in begun) - sum(left_s)) / (now_s - min(began_s[job.name] for job in begun))
+            start_s, rate = 0.0, max(1, rate)
+            for job in (one for one in waiting if one.on_cluster is on_cluster):
+                ends_s.append(start_s + job.seconds)
+                agenda.beyond_limit += [job.case] * (ends_s[-1] > agenda.spare_s and job.name in agenda.open)
+                start_s += job.seconds / rate
+            ends_s += left_s
+        agenda.needed_s = max(ends_s)
 
-    def _left_s(self) -> float | None:
-        if not self._seconds:
-            return None if self._unfinished else 0
-        # The cases that are running are half done.
-        running = min(self._unfinished, self._slots.jobs)
-        return statistics.fmean(self._seconds[-running:]) * (self._unfinished - running / 2) / max(1, running)
+    def _start(self, group: asyncio.TaskGroup, waiting: list[Job]) -> None:
+        """Start the best of the waiting jobs for which there is room, and remove them from the list."""
+        running = self._running.values()
 
-    async def _unusable(self) -> str | None:
-        """Return the reason if no case could show anything: a free lock is not granted, or a held one is. Else None."""
-        attempt = (await self._traces[baseline_cases.ACQUIRE.name]).attempt
-        state, reason = attempt.state, attempt.reason
-        if state in (State.NOT_EXERCISED, State.ERROR) or await self._has_overlap(baseline_cases.ACQUIRE):
-            return reason
-        if self._broken[baseline_cases.ACQUIRE.name] and attempt.missed is not None:
-            return reason
-        contended = await self._traces.get(baseline_cases.REFUSED.name, self._traces[baseline_cases.WAIT.name])
-        return None if set(contended.attempt.violated).isdisjoint(EXCLUSION) else contended.attempt.reason
+        def is_free(job: Job) -> bool:
+            return job.confirms is None or all(one.question != job.question for one in running)
 
-    async def _has_overlap(self, situation: Situation) -> bool:
-        """Note the claims that a situation violates without any fault. Return whether it has too many holders.
+        def start(job: Job) -> None:
+            waiting[:] = [one for one in waiting if one is not job]
+            self._began_s.setdefault(job.name, time.monotonic())
+            self._running[group.create_task(self._run(job))] = job
 
-        A lesser violation that no rerun repeats is a race. Other cases may expose that better, so it does not count.
-        """
-        run = await self._traces[situation.name]
-        if (rerun := self._reruns.get(run.name)) is not None:
-            await asyncio.wait({rerun})
-        sure = any(map(self._findings.is_repeated, run.causes))
-        doubted = set() if run in self._findings.disturbed_runs() else set(run.attempt.violated) & set(EXCLUSION)
-        self._broken[situation.name] = set(run.attempt.violated) if sure else doubted
-        return not self._broken[situation.name].isdisjoint(EXCLUSION)
-
-    def wants(self, _: Case) -> bool:
-        """Return whether a case is still worth running after what has been found."""
-        return self._findings.contradiction is None and self._findings.unusable is None
-
-    def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
-        self._group.create_task(work)
-
-    def _start(self, case: Case) -> asyncio.Task[Run]:
-        self._agenda.add(case)
-        self._unfinished += 1
-        self._findings.selected += self._selected(case.name)
-        task = self._group.create_task(self._run(case), name=case.name)
-        task.add_done_callback(self._count_finished)
-        return task
-
-    def _count_finished(self, _: asyncio.Task[Run]) -> None:
-        self._unfinished -= 1
-
-    def _start_all(self, cases: Iterable[Case]) -> None:
-        for case in cases:
-            if not any(self._selected(one.name) for one in (case, *case.then)) or not self.wants(case):
-                continue
-            broken = self._broken[baseline_cases.ACQUIRE.name] | self._broken.get(case.situation, set())
-            if broken.isdisjoint(EXCLUSION):
-                self._open.append(self._start(case.without(broken)))
-            elif self._findings.keep_going:
-                self._open.append(self._start(case))
-            else:
-                self._findings.selected += 1
-                self._findings.skipped += 1
-                self._findings.skip(case, "they would only repeat a failure without a fault; --keep-going runs them")
-
-    async def _requests(self, situation: Situation) -> list[Request]:
-        attempt = (await self._traces[situation.name]).attempt
-        if attempt.history is None:
-            return []
-        wire = log.read(attempt.outcome.folder.wire)
-        return baseline_requests.requests(situation, attempt.history, wire, attempt.case.scenario.workload.clients)
-
-    async def _enumerate(self, situation: Situation) -> None:
-        self._findings.protocol[situation] = await self._requests(situation)
-        await self._has_overlap(situation)
-        needed = (situation, baseline_cases.ACQUIRE, baseline_cases.WAIT)
-        self._start_all(traced_cases.cases(self._subject, situation, await self._all_requests(needed)))
-
-    async def _combine(self, situations: Sequence[Situation]) -> None:
-        traces = await self._all_requests(situations)
-        sound = [one for one in situations if not await self._has_overlap(one)]
-        protocol = {one: traced_cases.marked(one, traces) for one in situations}
-        if len(sound) < len(situations):  # the covering set must not rely on cases that show nothing new
-            self._start_all(combined_cases.cases(self._subject, {one: protocol.pop(one) for one in sound}))
-        self._start_all(combined_cases.cases(self._subject, protocol))
-
-    async def _all_requests(self, situations: Iterable[Situation]) -> traced_cases.Traces:
-        return {one: await self._requests(one) for one in situations}
-
-    async def _once(self, case: Case, confirms: Cause | None = None) -> Run:
-        return self._findings.add(await self._executor.run(case), confirms=confirms)
-
-    async def _run(self, case: Case) -> Run:
-        name, later = case.name, case.then
-        turn = self._slots.turn(case.row, urgent=case.name in self._subject.spec.first)
-        async with turn, contextlib.nullcontext() if case.forks else shared_launcher(fork=False):
-            run = await self._once(case)
-            self._agenda.close(name)
-            self._seconds += [run.attempt.seconds] * (name not in self._traces)
-            while case.fallback is not None and run.attempt.unmet is not None and not run.causes:
-                run = await self._once(case := case.fallback)
-            if self._needs_repeat(attempt := run.attempt):
-                if attempt.unmet is not None and self._subject.promises.lease == "ends" and not case.own_server:
-                    case = case.slowed()
-                if not _was_crowded_out(attempt):
-                    run = await self._once(case)
-                if _was_crowded_out(run.attempt):
-                    async with self._executor.admission.quiet():
-                        run = await self._once(case)
-        for one in later:  # `_start` lists those again that do run
-            self._agenda.drop(one)
-        if run.causes:
-            self._reruns[case.name] = self._group.create_task(self._settle(run, case))
-        elif run.attempt.state is State.HELD:
-            self._start_all(case.then)
-        return run
-
-    def _needs_repeat(self, attempt: Attempt) -> bool:
-        state = attempt.state
-        if state is State.HELD and attempt.starved:
-            self._starved += 1
-            return self._starved <= STARVED_REPEATS_MAX
-        # A poll can come too early for a fault, and a lease can end before a slow step.
-        missed = state is State.NOT_EXERCISED and (attempt.case.request is not None or attempt.unmet is not None)
-        unclear = (missed and not attempt.case.optional) or state in (State.UNKNOWN, State.ERROR)
-        self._unclear += unclear
-        return unclear and self._unclear <= UNCLEAR_REPEATS_MAX
-
-    async def _settle(self, run: Run, case: Case) -> None:
-        """Confirm a run's violations. If that fails, find out whether other cases caused them."""
-        findings = self._findings
-        for cause in run.causes:
-            await self._confirm(cause, case)
-        doubted = [cause for cause in run.causes if not findings.is_repeated(cause)]
-        if not doubted or case.own_server or findings.contradiction is not None:
-            return
-        if any(cause.safety for cause in doubted) or self._experiment is not None:
-            await self._try_neighbours()
-        if findings.disturbed and not findings.passed_alone(case.name):
-            await self._alone(case, doubted[0])
-
-    async def _confirm(self, cause: Cause, case: Case) -> None:
-        async with self._confirming[cause]:
-            crowded = False
-            for _ in range(CONFIRMATIONS_MAX):
-                self._confirmations[cause] += 1
-                known = self._findings.is_repeated(cause) or self._findings.contradiction
-                if known or self._confirmations[cause] > CAUSE_CONFIRMATIONS_MAX:
+        clusters = sum(job.on_cluster for job in running)
+        if self._clusters and (self._overlap or not self._server_runs):
+            ready = [job for job in waiting if job.on_cluster and is_free(job)]
+            if (chosen := self._clusters.admit(ready, clusters, beside_server=self._server_runs)) is not None:
+                start(chosen)
+                clusters += 1
+        for job in [one for one in waiting if not one.on_cluster]:
+            if not self._load.has_room(len(running) - clusters, clusters, quiet=job.quiet):
+                if not job.quiet:
                     return
-                async with self._executor.admission.quiet() if crowded else contextlib.nullcontext():
-                    attempt = (await self._alone(case, cause)).attempt
-                crowded = attempt.starved or attempt.state is State.UNKNOWN
+            elif is_free(job):
+                self._load.starting.add(job.case.name)
+                start(job)
 
-    async def _alone(self, case: Case, cause: Cause) -> Run:
-        async with shared_launcher(fork=False, trace=True):
-            return await self._once(replace(case, alone=True), cause)
+    async def _run(self, job: Job) -> None:
+        try:
+            done = await (self._clusters if job.on_cluster and self._clusters else self._requests).run(job)
+        except Exception as problem:
+            outcome = Outcome(job.case.scenario, self._executor.folder, None, logged(problem, job.name))
+            done = Done(job, self._findings.add(Attempt(job.case, outcome, None, 0), confirms=job.confirms), job.case)
+        finally:
+            self._load.starting.discard(job.case.name)
+        if done is not None:
+            self._done.append(done)
+            self._agenda.close(job.name)
+            if not job.on_cluster and job.confirms is None:
+                self._requests.new[job.name] = done.run
 
-    async def _try_neighbours(self) -> None:
-        """Run the experiment of `neighbour_cases`, once for the whole test."""
-
-        async def disturb(holder: asyncio.Task[Run]) -> None:
-            for _ in range(NEIGHBOUR_RUNS_MAX):
-                await self._once(neighbour_cases.neighbour(self._subject))
-                if holder.done():
-                    return
-
-        async def experiment() -> None:
-            holder = self._group.create_task(self._once(case := neighbour_cases.holder(self._subject)))
-            self._spawn(disturb(holder))
-            for cause in (await holder).causes:
-                await self._confirm(cause, case)
-
-        self._experiment = self._experiment or self._group.create_task(experiment())
-        await asyncio.wait({self._experiment})
-
-    async def _basics(self) -> None:
-        findings = self._findings
-        findings.log.append(first := BasicRound(await self._executor.basics()))
-        if any(one.mark in (CheckStatus.WRONG, CheckStatus.UNKNOWN) for one in first.answers):
+    async def _check_basics(self) -> None:
+        self._findings.selected += 1
+        if any(one.mark in (CheckStatus.WRONG, CheckStatus.UNKNOWN) for one in await self._basic_round()):
             async with shared_launcher(fork=False):
-                findings.log.append(BasicRound(await self._executor.basics()))
-        if findings.contradiction is not None:
-            for task in self._open:  # traces always finish
-                task.cancel()
-            await asyncio.wait(self._traces.values())
-            findings.misjudged.update(findings.runs)
-        elif any(one.wrong and not one.confirmed and is_safety(one.answer.claim) for one in findings.basics):
-            await self._try_neighbours()
+                await self._basic_round()
 
-
-def _was_crowded_out(attempt: Attempt) -> bool:
-    return attempt.state is State.UNKNOWN and attempt.starved
+    async def _basic_round(self) -> Sequence[CheckResult]:
+        try:
+            answers = await self._executor.basics()
+        except Exception as problem:
+            answers = [CheckResult("a free lock", logged(problem, "try"), CheckStatus.UNKNOWN)]
+        self._findings.log.append(BasicRound(answers))
+        return answers

@@ -87,14 +87,10 @@ class Planned:
 
     fault: ClusterFault
     target: str | None
-    #: If not 0, the number of the fault's pass through the nodes.
-    repeat: int = 0
 
     @property
     def name(self) -> str:
-        return ".".join(
-            filter(None, (PREFIX, self.fault.name, self.target, f"pass{self.repeat}" if self.repeat else None))
-        )
+        return ".".join(filter(None, (PREFIX, self.fault.name, self.target)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,19 +172,14 @@ class Plan:
         """Whether a stuck majority is a violation. On a shipped server, the library may be what is stuck."""
         return self.resilient and self.base.deployment is not None and availability.CLAIM in self.base.checks
 
-    def _telling(self) -> list[ClusterFault]:
-        """Return the faults whose target should answer in the end, but that are telling without that."""
-        found = [restarts.STOP, *keep_alives.faults(self.subject)]
-        return [*found, upgrades.UPGRADE, *operator_commands.faults(self.base)]
-
-    def needs_ending(self, fault: ClusterFault) -> bool:
-        """Return whether a fault shows little without the partitions that make its target answer."""
-        telling = {one.name for one in self._telling()}
-        return fault.outage is not None or (fault.target_answers and fault.name not in telling)
-
     def _answered(self) -> list[ClusterFault]:
         """Return the faults whose target must answer in the end or, where it cannot, those that are telling without."""
-        found = self._telling()
+        found = [
+            restarts.STOP,
+            *keep_alives.faults(self.subject),
+            upgrades.UPGRADE,
+            *operator_commands.faults(self.base),
+        ]
         if not self.resilient:
             return [replace(one, target_answers=False) for one in found]
         deposed = deposed_leaders.faults(self.subject, short=self._short)
@@ -237,8 +228,7 @@ class Plan:
         if fault is faults.KILLED and self._is_balanced:
             # The other nodes answer until the balancer has taken the target back, which nothing here can observe.
             return replace(fault, aftermath_s=(pace or Pace()).timing(fault).restart_s)
-        plain = pace is not None and pace.splits and fault.target_answers and not self.needs_ending(fault)
-        return replace(fault, target_answers=False) if plain else fault
+        return fault
 
     def _lock(self, fault: ClusterFault, pace: Pace | None) -> LockUnderTest:
         if fault is not disk_faults.STALL:

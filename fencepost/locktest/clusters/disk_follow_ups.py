@@ -82,19 +82,15 @@ class DiskFollowUps:
             elif run.causes:
                 self._note("no power cut before single disk calls was tried where a plain one had already failed")
 
-    def most(self, pending: list[Planned], *, slow: bool) -> int:
+    def most(self, pending: list[Planned]) -> int:
         """Return how many more cases there can be, unless the test is thorough."""
         recordings = {*self._recordings, *(one for one in pending if one.fault in self._plan.recording)}
-        return len(recordings) * self._each(slow=slow)
+        return len(recordings) * disk_faults.CALLS_MAX
 
-    def _each(self, *, slow: bool) -> int:
-        return 0 if slow and not self._plan.subject.spec.only else disk_faults.CALLS_MAX
-
-    def cases(self, pending: list[Planned], *, slow: bool) -> list[Planned]:
+    def cases(self, pending: list[Planned]) -> list[Planned]:
         """Return the cases that the recordings call for. `pending` are the cases that have yet to finish.
 
         A node that catches up makes the most kinds of call, and is harmed by them most easily. So that phase is first.
-        A service that is `slow` to fail over would need a minute or more for each call.
         """
         if any(one.fault is disk_faults.CATCH_UP for one in pending):
             return []
@@ -110,7 +106,7 @@ class DiskFollowUps:
                 )
                 if spec.selects((case := Planned(fault, planned.target)).name)
             ]
-            most = self._each(slow=slow)
+            most = disk_faults.CALLS_MAX
             if not spec.thorough and (extra := len(cases) - most) > 0:
                 untried = f"{counted(extra, 'kind')} of disk call in {planned.name}"
                 self._note(f"the power was not cut before {untried}; --thorough tries them all")

@@ -78,17 +78,10 @@ class Pace:
     direct: bool = False
     #: Whether a partition has caused a failover. That can take far longer than after a kill.
     partitioned: bool = False
-    #: Whether a partition alone has given a slow service too many holders. The partitions with which other cases end
-    #: would then take minutes to repeat that, and blame it on their faults.
-    splits: bool = False
     #: How often each fault has waited for `GIVE_UP_S` without a failover.
     given_up: Counter[ClusterFault] = field(default_factory=Counter)
     #: The seconds that each case took, apart from its failover.
     _cases_s: list[float] = field(default_factory=list)
-
-    def booted(self, seconds: float) -> None:
-        """Note the time that a cluster took to start. Only the first counts, because later ones compete for the CPU."""
-        self.boot_s = self.boot_s or seconds
 
     def saw(self, fault: ClusterFault, seconds: float, failover: Failover | None = None) -> None:
         """Note a case that took `seconds`."""
@@ -107,18 +100,11 @@ class Pace:
         """Return whether waiting for a failover is futile. One wait may fail because a replica was catching up."""
         return (self.given_up.total() if self.failover_s is None else self.given_up[fault]) > 1
 
-    @property
-    def is_slow(self) -> bool:
-        return (self.failover_s or 0) > FAILOVER_S
-
-    @property
-    def case_s(self) -> float:
-        """The usual duration of a case without a failover."""
-        return statistics.fmean(self._cases_s or [CASE_S])
-
     def expected_s(self, fault: ClusterFault, leader_odds: float) -> float:
         """Return the expected duration of a case whose target leads with this probability."""
-        return self.case_s + max(fault.min_s, fault.deposes * leader_odds * (self.failover_s or 0))
+        return statistics.fmean(self._cases_s or [CASE_S]) + max(
+            fault.min_s, fault.deposes * leader_odds * (self.failover_s or 0)
+        )
 
     @property
     def recovery_s(self) -> int:
@@ -153,14 +139,9 @@ class Pace:
 
     def notes(self, subject: LockUnderTest) -> Iterator[str]:
         """Yield what the user should know about a service that fails over or restarts slowly."""
-        if self.is_slow:
+        if (self.failover_s or 0) > FAILOVER_S:
             took = f"the slowest failover took {self.failover_s:.0f} s and a start {self.boot_s:.0f} s"
             yield f"{took}, so the cluster cases were lengthened to match"
-        if self.splits:
-            yield (
-                "a partition alone gave too many holders, so later cases did not end with partitions, and those that"
-                " need them did not run; see --thorough"
-            )
         expiry_s = subject.expiry_s(subject.lease_s)
         longer = {"failover": self.failover_s} if self.failover_s and self.failover_s > expiry_s else {}
         longer |= {"restart": self.restart_s} if self.restart_s > expiry_s * (not self.restart_excused) else {}

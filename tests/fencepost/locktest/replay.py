@@ -38,9 +38,9 @@ import checker
 from cluster.libraries.runtime import line_trace
 from fencepost.atomic_files import document, write_json
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
-from fencepost.locktest import client_traces, result_aggregation, scheduler
+from fencepost.locktest import client_traces, result_aggregation
 from fencepost.locktest.attempt import Attempt
-from fencepost.locktest.clusters import schedule
+from fencepost.locktest.clusters import worker
 from fencepost.locktest.clusters.cases import Plan, cluster_of
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.results import result
@@ -54,6 +54,7 @@ from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import adapters
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test, override
+from tests.fencepost.locktest.scripted_lock import schedule
 
 ROOT = Path(__file__).parents[3]
 RECORDINGS = Path(__file__).with_name("recordings")
@@ -189,12 +190,10 @@ def record(name, adapter, directory, variables, *, merge=False):
 class Replay:
     """An executor that returns recorded runs, judged by today's rules."""
 
-    admission = SimpleNamespace(quiet=contextlib.nullcontext)
-
     def __init__(self, recording, folder):
         self.folder, self.asked, self.recorded = RunFolder(folder), Counter(), {}
         #: What does not match today's cases, by the name of the case.
-        self.stale = {}
+        self.stale, self.promises = {}, None
         self.rounds = msgspec.convert(recording["basics"], list[list[CheckResult]])
         for run in recording["runs"]:
             self.recorded.setdefault(run["case"], []).append(run)
@@ -225,7 +224,7 @@ class Replay:
         if changes := _changes(case, run):
             self.stale[case.name] = f"differs in {', '.join(changes)}"
         shown = replace(case.scenario, connects_to=then.promises and then.promises.connects_to)  # by earlier cases
-        rules = judging.rules_of(shown, then.tokens_span_keys, adapters.promises(case.scenario))
+        rules = judging.rules_of(shown, then.tokens_span_keys, self.promises or adapters.promises(case.scenario))
         rules = type(rules)(rules.claims, replace(rules.options, plan=then.plan))
         outcome = Outcome(case.scenario, folder, stored.judge(history, rules), run["failure"])
         write_json(folder.results, outcome.to_dict())
@@ -266,18 +265,14 @@ def replayed(name, folder, tolerance=None, only=None):
 
     async def run():
         traced = any(one.get("lines") for one in recording["runs"])
-        first = scheduler.Scheduler(lock, executor, findings, jobs=len(recording["runs"]) if traced else 1)
-        await first.run()
-        if findings.unusable is None:
-            await schedule.run(lock, executor, findings, first.wants, jobs=1)
+        await schedule(lock, executor, findings, len(recording["runs"]) if traced and not cluster_of(lock) else 1)
 
     with contextlib.chdir(ROOT), mock.patch.dict(os.environ, recording["variables"]):
         lock = subject_of(override(for_test(recording["adapter"], LockTestSpec(thorough, lease_ms)), seed=seed))
         lock = replace(lock, cannot_try=lock.may_block and "refused" not in executor.recorded)
         with (
             mock.patch.object(LockTestSpec, "selects", selects),
-            mock.patch.object(scheduler, "shared_launcher", return_value=contextlib.nullcontext()),
-            mock.patch.object(schedule.worker, "started", _cluster_for(lock)),
+            mock.patch.object(worker, "started", _cluster_for(lock)),
             mock.patch.object(Plan, "no_disks", None),
             mock.patch("cluster.places.networks.privileges.unsupported", return_value=None),
         ):

@@ -5,14 +5,16 @@ import contextlib
 import itertools
 from dataclasses import replace
 from fnmatch import fnmatchcase
+from types import SimpleNamespace
 from unittest import mock
 
 import checker
 from checker import Options, Promises
 from checker.history import History
 from cluster.wire.log import WireLog
-from fencepost.locktest import result_aggregation, scheduler
+from fencepost.locktest import request_plan, result_aggregation, scheduler
 from fencepost.locktest.attempt import Attempt
+from fencepost.locktest.load import Load
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.run_log import Findings
 from fencepost.locktest.scheduler import Scheduler
@@ -79,8 +81,34 @@ def subject(only=()):
     return subject_of(for_test("planted:Correct", LockTestSpec(only=only)))
 
 
+class FixedLoad(Load):
+    """Has room for `jobs` cases, whatever the machine does."""
+
+    def __init__(self, jobs):
+        super().__init__()
+        self.jobs = jobs
+
+    def has_room(self, running, *_, **__):
+        return running < self.jobs
+
+    has_room_for_cluster = has_room
+
+
+async def schedule(lock, executor, findings, jobs=1, *, requests=True, stop_server=None):
+    """Run the scheduler with a stand-in for its executor. Without `requests`, only the cluster cases run."""
+    executor.load = FixedLoad(jobs)
+    with contextlib.ExitStack() as stack:
+        for module in (scheduler, request_plan):
+            stack.enter_context(mock.patch.object(module, "shared_launcher", return_value=contextlib.nullcontext()))
+        if not requests:
+            nothing = SimpleNamespace(jobs={}, works=True, advance=lambda _: None)
+            stack.enter_context(mock.patch.object(scheduler, "RequestPlan", return_value=nothing))
+            stack.enter_context(mock.patch.object(Scheduler, "_check_basics", mock.AsyncMock()))
+            findings.agenda.complete = True
+        await Scheduler(lock, executor, findings, jobs).run(stop_server)
+
+
 def result_of(folder, histories, basics=(), tolerance=None, only=(), executor=Executor, **options):
     lock, findings = subject(only), Findings(**options)
-    with mock.patch.object(scheduler, "shared_launcher", return_value=contextlib.nullcontext()):
-        asyncio.run(Scheduler(lock, executor(folder, histories, basics), findings, jobs=1).run())
+    asyncio.run(schedule(lock, executor(folder, histories, basics), findings))
     return result_aggregation.summarize(lock, findings, folder, "redis", 1, [], tolerance or Tolerance())

@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import io
-import math
 import re
 from types import SimpleNamespace
 
@@ -11,45 +10,10 @@ import pytest
 from rich.console import Console
 
 from fencepost.exits import Exit
-from fencepost.locktest import runner, scheduler
-from fencepost.locktest.admission import Admission, Slots
-from fencepost.locktest.attempt import Attempt
-from fencepost.locktest.results.result import State
+from fencepost.locktest import request_plan, runner
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.run_folder import RunFolder
-from tests.fencepost.locktest.scripted_lock import SLOW, TWO_HOLDERS, Executor, result_of, subject
-
-
-@pytest.mark.parametrize(("breadth", "order"), [(1, "abcaab"), (math.inf, "abcaba")])
-async def test_the_first_case_of_each_row_goes_ahead(breadth, order):
-    slots, started = Slots(1, breadth), []
-
-    async def case(row):
-        async with slots.turn(row):
-            started.append(row)
-            await asyncio.sleep(0)
-
-    await asyncio.gather(*map(case, "aaabbc"))
-    assert "".join(started) == order
-
-
-def test_a_repeat_that_starves_is_run_once_more_when_few_others_run(tmp_path, monkeypatch):
-    runs, states = [], {1: State.HELD, 2: State.UNKNOWN, 3: State.HELD}
-
-    class Counting(Executor):
-        admission = SimpleNamespace(quiet=lambda: runs.append("quiet") or contextlib.nullcontext())
-
-        async def run(self, case):
-            runs.extend(["run"] * (case.name == "contend-free"))
-            return await super().run(case)
-
-    def state_of(attempt):
-        return states[runs.count("run")] if attempt.case.name == "contend-free" else State.HELD
-
-    monkeypatch.setattr(Attempt, "starved", property(lambda attempt: attempt.case.name == "contend-free"))
-    monkeypatch.setattr(Attempt, "state", property(state_of))
-    result_of(tmp_path, {}, only=("contend-free",), executor=Counting)
-    assert runs == ["run", "run", "quiet", "run"]
+from tests.fencepost.locktest.scripted_lock import SLOW, TWO_HOLDERS, Executor, FixedLoad, subject
 
 
 @pytest.fixture
@@ -74,7 +38,7 @@ def whole_test(tmp_path, monkeypatch):
                         await asyncio.Event().wait()
                 return await super().run(case)
 
-            admission = Admission()
+            load = FixedLoad(500)
 
             def cut_short(self):
                 return ()
@@ -83,7 +47,7 @@ def whole_test(tmp_path, monkeypatch):
         async def nothing(*_, **__):
             yield SimpleNamespace(serving="redis")
 
-        for module, name in ((runner, "started"), (runner, "shared_launcher"), (scheduler, "shared_launcher")):
+        for module, name in ((runner, "started"), (runner, "shared_launcher"), (request_plan, "shared_launcher")):
             monkeypatch.setattr(module, name, nothing)
         monkeypatch.setattr(runner.case_directories, "record_subject", lambda *_: None)
         monkeypatch.setattr(runner, "Executor", lambda *_: Hanging(tmp_path, histories, ()))

@@ -18,9 +18,7 @@ from cluster.errors import PlaceError
 from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.cases.baseline_cases import ACQUIRE
 from fencepost.locktest.cases.requirements import Evidence
-from fencepost.locktest.clusters import disk_faults, faults, restarts, schedule
-from fencepost.locktest.clusters.capacity import Capacity
-from fencepost.locktest.clusters.case_queue import CaseQueue
+from fencepost.locktest.clusters import cluster_plan, disk_faults, faults, restarts, worker
 from fencepost.locktest.clusters.cases import Plan, Planned
 from fencepost.locktest.lock_under_test import subject_of, with_nodes
 from fencepost.locktest.results.result import State
@@ -29,7 +27,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.checker import script
-from tests.fencepost.locktest.scripted_lock import FINE, SLOW, TWO_HOLDERS, attempt, subject
+from tests.fencepost.locktest.scripted_lock import FINE, TWO_HOLDERS, attempt, schedule, subject
 
 
 def kill(action, kind="kill", id="f1"):
@@ -47,12 +45,6 @@ def failover(seconds, lasted_s=None):
 SPARED, INTERRUPTED = failover(0.01), failover(3)
 
 
-def machine(cores, idle=0, free_gb=16, overloaded=False):
-    return SimpleNamespace(
-        cores=cores, is_overloaded=lambda: overloaded, idle_cores=lambda: idle, free_bytes=lambda: free_gb * 2**30
-    )
-
-
 @pytest.fixture
 def run(tmp_path, monkeypatch):
     """Return a function that runs the cases `only` of a lock without a known leader, and lists what happened."""
@@ -68,9 +60,9 @@ def run(tmp_path, monkeypatch):
     async def started(*_):
         yield SimpleNamespace(start=start, roles=roles, record=None)
 
-    async def run(only, histories, findings=None, jobs=1, others=None, thorough=True, **promises):
+    async def run(only, histories, findings=None, jobs=1, thorough=True, **promises):
         async def execute(case, _):
-            await asyncio.sleep(0.005 * (jobs > 1))
+            await asyncio.sleep(0.1 * (jobs > 1))
             happened.append(case.name.removeprefix("cluster."))
             text = next((text for name, text in histories.items() if fnmatchcase(happened[-1], name)), SPARED)
             return attempt(case, text, tmp_path / str(next(numbers)))
@@ -81,12 +73,10 @@ def run(tmp_path, monkeypatch):
         )
         subject = replace(subject, promises=replace(subject.promises, **promises))
         executor = SimpleNamespace(folder=RunFolder(tmp_path / str(next(numbers))), run=execute)
-        await schedule.run(subject, executor, findings, lambda _: True, jobs=jobs, others=others)
+        await schedule(subject, executor, findings, jobs=jobs, requests=False)
         return happened, findings
 
-    monkeypatch.setattr(schedule.worker, "started", started)
-    monkeypatch.setattr(schedule, "POLL_S", 0.001)
-    monkeypatch.setattr(schedule, "Machine", lambda: machine(cores=4))
+    monkeypatch.setattr(worker, "started", started)
     monkeypatch.setattr(Plan, "_requirements", lambda *_: ())
     return run
 
@@ -107,7 +97,7 @@ async def test_cases_share_a_cluster_until_one_fails_and_is_confirmed_alone(run)
 
 async def test_two_holders_are_a_failure_even_if_no_fresh_cluster_repeats_them(run):
     happened, findings = await run(("cluster.kill.n1",), {"kill.n1": TWO_HOLDERS})
-    assert happened[2:] == [*["kill.held.alone"] * 3, "kill.all.alone"]
+    assert happened[2:] == [*["kill.held.alone"] * 2, "kill.all.alone"]
     assert examples(findings) == [None]
 
 
@@ -123,52 +113,13 @@ async def test_a_later_case_still_provides_the_short_run(run):
     assert examples(findings) == ["cluster.pause.held.alone"] * 2
 
 
-async def test_unrepeated_holders_stay_in_doubt_if_forked_clients_have_misbehaved_before(run, tmp_path):
-    earlier = Findings()
-    earlier.add(attempt(ACQUIRE.traced(subject()), TWO_HOLDERS, tmp_path / "earlier"))
-    _, findings = await run(("cluster.kill.n1",), {"kill.n1": TWO_HOLDERS}, earlier)
-    assert (len(findings.by_cause()), examples(findings)) == (2, [])
-
-
 @pytest.mark.parametrize(("clock", "failures"), [("monotonic", 2), ("wall", 1)])
 async def test_two_holders_after_a_clock_jump_are_another_failure_unless_declared(run, clock, failures):
-    _, findings = await run(("cluster.kill.n1", "cluster.clock-forward.n1"), {"*": TWO_HOLDERS}, clock=clock)
+    jumped = "\n".join([kill("inject", "clock"), kill("injected", "clock"), TWO_HOLDERS])
+    _, findings = await run(
+        ("cluster.kill.n1", "cluster.clock-forward.n1"), {"clock*": jumped, "*": TWO_HOLDERS}, clock=clock
+    )
     assert len(examples(findings)) == failures
-
-
-@pytest.mark.parametrize(
-    ("interrupting", "repeated"),
-    [
-        ((), []),  # there is no leader
-        (("kill.n3", "isolate.n1"), []),
-        (("kill.n3", "isolate.n2.pass2"), ["isolate.n1.pass2", "isolate.n2.pass2"]),
-    ],
-)
-async def test_a_fault_that_the_leader_evaded_is_repeated(run, interrupting, repeated):
-    happened, _ = await run(("cluster.kill.n", "cluster.isolate.n"), dict.fromkeys(interrupting, INTERRUPTED))
-    assert happened[7:] == repeated
-
-
-@pytest.mark.parametrize("interrupting", ["lagging.*", "kill.n1"])
-async def test_a_service_without_a_leader_gets_one_pass(run, interrupting):
-    only = tuple(f"cluster.{fault}.n" for fault in ("kill", "isolate", "pause", "lagging"))
-    happened, _ = await run(only, {interrupting: INTERRUPTED})
-    assert len(happened[1:]) == 3 * len(only)
-
-
-async def test_a_cluster_that_does_not_start_is_tried_once(run, monkeypatch):
-    async def refuse(*_):
-        raise PlaceError("no image")
-
-    monkeypatch.setattr(schedule._Schedule, "_start", refuse)
-    happened, _ = await run(("cluster.kill.n",), {})
-    assert happened == ["kill.n1"]
-
-
-async def test_a_fault_that_lacks_evidence_twice_is_not_repeated_on_other_nodes(run, monkeypatch):
-    monkeypatch.setattr(Attempt, "unmet", "no failover")
-    happened, _ = await run(("cluster.kill.n",), {})
-    assert [name for name in happened if name != "start"] == ["kill.n1", "kill.n2", "kill.n3", "kill.n1"]
 
 
 async def test_each_fault_has_a_case_before_any_has_two(run):
@@ -176,19 +127,15 @@ async def test_each_fault_has_a_case_before_any_has_two(run):
     cases = [name.split(".") for name in happened if name != "start" and "-and-" not in name]
     kinds = {fault for fault, *_ in cases}
     assert {fault for fault, *_ in cases[: len(kinds)]} == kinds
-    assert [node for _, node in cases[:3]] == ["n1", "n2", "n3"], "a leader that moves would evade one node's turns"
+    lost = [case[1] for case in cases if case[0] in {one.name for one in faults.FAULTS if one.deposes}]
+    assert lost[:3] == ["n1", "n2", "n3"], "a leader that moves would evade one node's turns"
     assert not findings.agenda.open
 
 
 async def test_a_cluster_whose_clock_was_shifted_gets_no_other_fault(run):
     happened, _ = await run(("cluster.clock-forward.n", "cluster.cut-inbound.n"), {})
     kinds = [name.partition(".")[0] for name in happened]
-    assert kinds == ["start", "clock-forward", "start", *["cut-inbound"] * 3, *["clock-forward"] * 2]
-
-
-def test_clock_jumps_do_not_spoil_a_second_cluster_while_it_has_other_work():
-    queue = CaseQueue(Planned(fault, "n1") for fault in (faults.FORWARD, faults.BACK, faults.MUTE))
-    assert [queue.take().fault for _ in range(3)] == [faults.FORWARD, faults.MUTE, faults.BACK]
+    assert {after for kind, after in itertools.pairwise(kinds) if kind == "clock-forward"} == {"clock-forward", "start"}
 
 
 @pytest.mark.parametrize(("lasted_s", "starts"), [(10, 1), (70, 2)])
@@ -198,74 +145,10 @@ async def test_an_exempted_overlap_costs_a_cluster_only_after_a_long_fault(run, 
     assert happened.count("start") == starts
 
 
-@pytest.mark.parametrize("on_disk", [False, True])
-def test_within_a_turn_a_cluster_takes_the_faults_that_suit_its_disks(on_disk):
-    queue = CaseQueue(Planned(fault, node) for node in ("n1", "n2") for fault in (faults.MUTE, disk_faults.STALL))
-    assert [queue.take(on_disk=on_disk).fault.on_disk for _ in range(2)] == [on_disk, not on_disk]
-
-
-@pytest.mark.parametrize(("idle", "goes_on"), [(0.1, False), (1, True)])
-def test_a_resting_cluster_takes_idle_cores_before_the_load_average_falls(idle, goes_on):
-    capacity = Capacity(machine(cores=2, idle=idle, overloaded=True))
-    assert (capacity.may_go_on(3), capacity.has_room(2)) == (goes_on, False)
-
-
-@pytest.mark.parametrize(("beside", "runs"), [(TWO_HOLDERS.replace("k1", "k2"), 1), ("", 3)], ids=["unsafe", "alone"])
-async def test_a_slow_service_repeats_a_lesser_violation_once_if_its_run_had_two_holders(run, beside, runs):
-    _, findings = await run(("cluster.kill.n1", "cluster.kill.n2"), {"*n1": failover(20), "*n2": f"{beside}\n{SLOW}"})
-    assert sum(one.confirms is not None and not one.confirms.safety for one in findings.runs) == runs
-
-
-@pytest.mark.parametrize(("cases_s", "at_once"), [([50] * 2, 4), ([50] * 12, 2), ([5] * 12, 1), ([500] * 12, 4)])
-def test_the_time_left_follows_how_many_cases_have_run_at_once(cases_s, at_once):
-    assert Capacity(machine(cores=2)).effective(4, 300, cases_s) == at_once
-
-
-def test_the_cases_of_a_further_pass_run_together_and_the_next_pass_waits():
-    queue = CaseQueue(Planned(faults.KILLED, node, number) for number in (2, 3) for node in ("n1", "n2"))
-    assert [(one := queue.take()) and one.repeat for _ in range(3)] == [2, 2, None]
-
-
 async def test_cases_are_spread_over_several_clusters_and_each_runs_once(run):
     happened, findings = await run(("cluster.kill.n", "cluster.pause.n", "cluster.slow.n"), {}, jobs=3)
     assert 1 < happened.count("start") <= 3
     assert len(findings.runs) == len(findings.latest) == 9
-
-
-@pytest.mark.parametrize(("boot_s", "kept"), [(60, True), (0, False)])
-async def test_a_cluster_waits_for_a_crowded_machine_if_it_was_slow_to_start(run, monkeypatch, boot_s, kept):
-    looks = itertools.count()
-    monkeypatch.setattr(Capacity, "is_exceeded", lambda *_: 1 <= next(looks) <= 3)
-    monkeypatch.setattr(schedule._Schedule, "_needs_lane", lambda self: not self._lanes and self._queue.ready())
-    monkeypatch.setattr(Capacity, "has_room", lambda *_: True)
-    others = schedule.OtherCases(boot_s=boot_s)
-    monkeypatch.setattr(schedule.Pace, "booted", lambda *_: None)
-    happened, findings = await run(("cluster.kill.n",), {}, others=others)
-    assert (happened.count("start") == 1, len(findings.latest)) == (kept, 3)
-
-
-@pytest.mark.parametrize(
-    ("histories", "cases"),
-    [({"kill.*": failover(20)}, 2), ({"kill.n3": failover(20)}, 3), ({"kill.*": failover(3)}, 3)],
-)
-async def test_a_slow_service_gets_a_fault_on_a_leader_and_on_one_other_node(run, monkeypatch, histories, cases):
-    monkeypatch.setattr(Plan, "planned", lambda _: [Planned(faults.KILLED, f"n{number}") for number in (1, 2, 3)])
-    _, findings = await run((), histories, thorough=False)
-    assert (len(findings.latest), findings.agenda.open) == (cases, {})
-
-
-@pytest.mark.parametrize(("seconds", "broken", "ends"), [(20, True, False), (20, False, True), (3, True, True)])
-async def test_a_slow_service_that_a_partition_breaks_gets_no_partitions_after_other_faults(
-    run, monkeypatch, seconds, broken, ends
-):
-    order = faults.KILLED, faults.ISOLATE, restarts.STOP, restarts.ROLLING
-    monkeypatch.setattr(Plan, "planned", lambda _: [Planned(fault, "n1") for fault in order])
-    monkeypatch.setattr(Plan, "resilient", True)
-    histories = {"kill.*": failover(seconds)} | ({"isolate.*": TWO_HOLDERS} if broken else {})
-    _, findings = await run((), histories, thorough=False, survives=EVERYTHING)
-    kinds = {one.name: {spec.fault for spec in one.attempt.case.scenario.nemesis} for one in findings.latest}
-    assert ("partition" in kinds["cluster.stop.n1"], "cluster.rolling-restart.n1" in kinds) == (ends, ends)
-    assert findings.agenda.open == {}
 
 
 @pytest.mark.parametrize(("lost_s", "failures"), [(2, 0), (9, 1)])
@@ -278,45 +161,10 @@ async def test_a_lengthened_lease_that_ends_early_in_a_stall_may_be_fixed(run, m
     assert (findings.runs[0].attempt.violated, len(findings.by_cause())) == (("mutual-exclusion",), failures)
 
 
-async def test_a_project_that_can_run_only_once_gets_one_cluster_after_the_other_cases(run, monkeypatch):
-    start, findings, stopped = schedule._Schedule._start, Findings(), asyncio.Event()
-    findings.agenda.concurrent = True
-
-    async def once(self, lane):
-        asyncio.get_running_loop().call_later(0.01, stopped.set)
-        if not stopped.is_set() or any(one.cluster for one in self._lanes):
-            raise PlaceError("the subnet is in use")
-        return await start(self, lane)
-
-    monkeypatch.setattr(schedule._Schedule, "_start", once)
-    happened, _ = await run(
-        ("cluster.kill.n", "cluster.pause.n"), {}, findings, 3, schedule.OtherCases(done=stopped.wait)
-    )
-    assert (happened.count("start"), len(findings.latest)) == (1, 6)
-    assert not any(one.attempt.outcome.failure for one in findings.runs)
-
-
-async def test_clusters_that_the_other_cases_starved_run_in_parallel_afterwards(run, monkeypatch):
-    start, findings, stopped = schedule._Schedule._start, Findings(), asyncio.Event()
-    findings.agenda.concurrent = True
-
-    async def starved(self, lane):
-        if not stopped.is_set():
-            asyncio.get_running_loop().call_later(0.01, stopped.set)
-            raise PlaceError("the cluster did not become ready")
-        return await start(self, lane)
-
-    monkeypatch.setattr(schedule._Schedule, "_start", starved)
-    happened, _ = await run(
-        ("cluster.kill.n", "cluster.pause.n"), {}, findings, 3, schedule.OtherCases(done=stopped.wait)
-    )
-    assert (happened.count("start") > 1, len(findings.latest), findings.notes) == (True, 6, [])
-
-
 async def test_a_cut_that_a_balancer_could_have_bridged_is_repeated_once_the_failover_is_known(
     run, monkeypatch, tmp_path
 ):
-    monkeypatch.setattr(schedule, "_uses_own_nodes", lambda _: False)
+    monkeypatch.setattr(cluster_plan, "_uses_own_nodes", lambda _: False)
     earlier = Findings()
     earlier.add(attempt(ACQUIRE.traced(subject()), FINE, tmp_path / "trace"))
     _, findings = await run(("cluster.kill.n", "cluster.isolate.n2"), {"kill.n3": failover(40)}, earlier)
@@ -336,14 +184,6 @@ async def test_a_node_without_which_the_others_never_serve_is_essential_and_wait
     assert waits_s[0] == waits_s[1] > 120 > 30 > waits_s[2]
 
 
-async def test_under_a_time_limit_a_case_without_a_verdict_is_repeated_before_further_targets(run, monkeypatch):
-    findings, unclear = Findings(), [True]
-    findings.agenda.deadline_s = time.monotonic() + 3600
-    monkeypatch.setattr(schedule._Schedule, "_is_worth_repeating", lambda *_: bool(unclear and unclear.pop()))
-    happened, _ = await run(("cluster.pause.n",), {}, findings)
-    assert happened[1:3] == ["pause.n1", "pause.n1"]
-
-
 async def test_a_case_that_cannot_finish_in_time_is_left_out_and_shorter_ones_run(run):
     findings = Findings()
     findings.agenda.deadline_s = time.monotonic() + 60
@@ -351,38 +191,37 @@ async def test_a_case_that_cannot_finish_in_time_is_left_out_and_shorter_ones_ru
     assert (happened, list(findings.agenda.open)) == (["start", "pause.n1"], ["cluster.long-split"])
 
 
-@pytest.mark.parametrize(
-    ("spare", "cores", "memory_gb", "clusters"),
-    [
-        (machine(cores=2, idle=0), 0.3, 0.5, 3),  # a busy machine
-        (machine(cores=2, idle=0), 0.05, 0.5, 3),  # starved clusters look cheap
-        (machine(cores=2, idle=0, overloaded=True), 0.05, 0.5, 2),
-        (machine(cores=2, idle=0), 1.5, 0.5, 1),
-        (machine(cores=2, idle=1.5), 0.1, 0.5, 6),
-        (machine(cores=16, idle=15, free_gb=3), 0.1, 2, 1),
-    ],
-)
-def test_the_number_of_clusters_follows_their_cost(spare, cores, memory_gb, clusters):
-    capacity = Capacity(spare)
-    capacity.measured(10 * cores, 10, memory_gb * 2**30)
-    assert next(running for running in itertools.count() if not capacity.has_room(running)) == clusters
+@pytest.mark.parametrize(("hit", "noted"), [((), False), (("kill.n3",), True), (("kill.n3", "isolate.n1"), False)])
+async def test_a_fault_that_an_unknown_leader_evaded_is_named_and_not_repeated(run, hit, noted):
+    only = "cluster.kill.n", "cluster.isolate.n"
+    _, findings = await run(only, dict.fromkeys(hit, INTERRUPTED), survives=("failover",))
+    assert (len(findings.runs), any("isolate" in note for note in findings.notes)) == (6, noted)
 
 
-@pytest.mark.parametrize(
-    ("spare", "cores", "clusters"),
-    [(machine(cores=2), 0.2, 3), (machine(cores=2), 0.4, 1), (machine(cores=2, overloaded=True), 0.05, 1)],
-)
-def test_the_cluster_of_the_request_cases_takes_its_share(spare, cores, clusters):
-    capacity = Capacity(spare)
-    capacity.beside = 1
-    capacity.measured(10 * cores, 10, 2**28)
-    assert next(running for running in itertools.count() if not capacity.has_room(running)) == clusters
+async def test_a_slow_service_with_a_failure_still_gets_every_case(run, monkeypatch):
+    order = faults.KILLED, faults.ISOLATE, restarts.STOP, restarts.ROLLING
+    monkeypatch.setattr(Plan, "planned", lambda _: [Planned(fault, node) for fault in order for node in ("n1", "n2")])
+    _, findings = await run((), {"kill.*": failover(20), "isolate.*": TWO_HOLDERS}, thorough=False, survives=EVERYTHING)
+    assert len({one.name for one in findings.runs if one.confirms is None}) == 8
 
 
-@pytest.mark.parametrize(("idle", "together"), [(0.1, False), (1.5, True)])
-def test_a_busy_machine_boots_one_cluster_at_a_time(idle, together):
-    capacity = Capacity(machine(cores=2, idle=idle))
-    assert (capacity.has_room(1), capacity.has_room(1, booting=1)) == (True, together)
+@pytest.mark.parametrize("most", [0, 1, 2])
+async def test_the_cases_run_on_as_many_clusters_as_will_start_or_are_listed(run, monkeypatch, most):
+    started, alive = worker.started, []
+
+    @contextlib.asynccontextmanager
+    async def few(*_):
+        if len(alive) >= most:
+            raise PlaceError("the subnet is in use")
+        async with started() as cluster:
+            alive.append(cluster)
+            yield cluster
+            alive.pop()
+
+    monkeypatch.setattr(worker, "started", few)
+    _, findings = await run(("cluster.kill.n", "cluster.pause.n"), {}, jobs=3)
+    errors = [bool(one.attempt.error) for one in findings.runs]
+    assert (errors, len(findings.not_run), alive) == (([False] * 6, 0, []) if most else ([True], 6, []))
 
 
 def leads(node):

@@ -15,7 +15,7 @@ from cluster.errors import PlaceError
 from cluster.places import fuse_mount
 from cluster.places.networks import privileges
 from fencepost import scenario
-from fencepost.locktest.clusters import disk_faults, schedule
+from fencepost.locktest.clusters import disk_faults, worker
 from fencepost.locktest.clusters.cases import Plan, Planned
 from fencepost.locktest.clusters.power_rounds import PowerRound
 from fencepost.locktest.lock_under_test import subject_of, with_nodes
@@ -24,7 +24,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.scenario import writer
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
-from tests.fencepost.locktest.scripted_lock import FINE, SLOW, TWO_HOLDERS, attempt
+from tests.fencepost.locktest.scripted_lock import FINE, SLOW, TWO_HOLDERS, attempt, schedule
 from tests.needed import needs
 
 CALLS = {"write wal": 90, "sync wal": 80, "create N.tmp": 2, "write N.tmp": 2, "sync N.tmp": 2, "write pid": 1}
@@ -69,12 +69,11 @@ def run(tmp_path, monkeypatch):
         state.mounts, findings = mounts, Findings()
         monkeypatch.setattr(disk_faults, "unsupported", lambda _: unsupported)
         executor = SimpleNamespace(folder=RunFolder(tmp_path / str(next(numbers))), run=execute)
-        await schedule.run(lock(only=only, **promises), executor, findings, lambda _: True, jobs=1)
+        await schedule(lock(only=only, **promises), executor, findings, jobs=1, requests=False)
         return happened, findings
 
     run.totals = []
-    monkeypatch.setattr(schedule.worker, "started", started)
-    monkeypatch.setattr(schedule, "POLL_S", 0.001)
+    monkeypatch.setattr(worker, "started", started)
     monkeypatch.setattr("fencepost.locktest.clusters.cases.systems.names", lambda: ())
     monkeypatch.setattr(Plan, "_requirements", lambda *_: ())
     monkeypatch.setattr(PowerRound, "requirements", lambda *_: ())

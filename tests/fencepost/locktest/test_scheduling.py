@@ -148,15 +148,6 @@ def test_overlaps_of_one_shape_are_one_bug(tmp_path, first, second, count):
     assert len(result_of(tmp_path, histories, only=("reuse", "holder-killed")).failures) == count
 
 
-def test_a_contradicted_promise_stands_alone(tmp_path):
-    result = result_of(
-        tmp_path, {"wait-11s": TWO_HOLDERS, "*": TWO_HOLDERS.replace("1 ok", "1 fail held", 1)}, [PROMISE]
-    )
-    assert (result.exit_code, [one.cases for one in result.failures]) == (1, [("try.1",)])
-    assert [case.name for case in result.cases if case.state == "broken"] == ["try.1"]
-    assert RACE not in ran(result)
-
-
 def test_a_contradicted_promise_does_not_hide_two_holders_in_the_basic_checks(tmp_path):
     assert [one.cases for one in result_of(tmp_path, {}, [EARLY, PROMISE]).failures] == [("try.1",), ("try.2",)]
 

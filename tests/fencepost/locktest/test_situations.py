@@ -20,6 +20,7 @@ from fencepost.scenario.reader import for_test
 from fencepost.scenario.rules.validation import rule_violations
 from tests.checker import script
 from tests.fencepost.locktest import scripted_lock
+from tests.fencepost.locktest.scripted_lock import schedule
 
 ASK = 'acquire k1 lease_ms=30000 wait_ms={} step="{}"'.format
 HELD = f"0 {ASK(0, 'own')}\n0 ok\n"
@@ -95,7 +96,7 @@ def test_a_case_that_misses_its_situation_is_adapted_or_repeated(name, runs, tmp
 
     monkeypatch.setattr(scheduler, "shared_launcher", lambda **_: contextlib.nullcontext())
     subject, ran = lock("planted", only=(name,)), []
-    asyncio.run(scheduler.Scheduler(subject, Executor(tmp_path, {}, ()), scheduler.Findings(), 1).run())
+    asyncio.run(schedule(subject, Executor(tmp_path, {}, ()), scheduler.Findings()))
     titles = [case.title for case in ran if case.name == name]
     assert (len(titles), len(set(titles))) == (runs, (runs + 1) // 2)
     first, *_, last = [case.scenario for case in ran if case.name == name] * 2 or [None] * 2

@@ -2,17 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 from concurrent.futures import Executor, Future
 from dataclasses import replace
 
 import pytest
 
 from fencepost.job_dispatch import Dispatcher
-from fencepost.locktest.admission import Slots
-from fencepost.locktest.clusters import faults
-from fencepost.locktest.clusters.case_queue import CaseQueue
-from fencepost.locktest.clusters.cases import Planned
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.suites.planning import Job, Plan
@@ -173,19 +168,3 @@ def test_a_test_starts_with_the_cases_of_its_open_findings(night):
     example = replace(night[1].load(), name="release.GET.hold-reply")
     job = Plan(night, seed=1, budget_s=60, red={"long"}, examples={"long": [example]}).next(0)
     assert job.entry.load().test.first == (example.name,)
-
-
-async def test_an_urgent_case_gets_the_first_slot():
-    slots, order = Slots(1), []
-
-    async def case(name):
-        async with slots.turn(name, urgent=name == "c"):
-            order.append(name)
-
-    await asyncio.gather(*map(case, "abc"))
-    assert order == ["c", "a", "b"]
-
-
-def test_the_cluster_case_of_an_open_finding_is_taken_first():
-    planned = [Planned(fault, "n1") for fault in faults.FAULTS]
-    assert CaseQueue(planned, [planned[-1].name]).take() == planned[-1]

@@ -1,0 +1,219 @@
+"""Plans and runs the cluster cases. Each is sized by the `Pace` that the earlier ones have measured.
+
+- A violation or an unclear result may mean that a cluster's state is damaged, so that cluster gets no further case.
+- If the leader is unknown, each node gets one turn. A leader moves away from a fault, so a cluster's next target is the
+  node that it has gone longest without losing. The result names the faults that seem to have missed the leader.
+- If a further cluster does not start, as with fixed addresses, the test goes on with fewer.
+"""
+
+from __future__ import annotations
+
+import itertools
+import math
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+
+from cluster.errors import PlaceError
+from cluster.plurals import counted
+from fencepost.locktest.attempt import Attempt
+from fencepost.locktest.case_executor import Executor
+from fencepost.locktest.cases.case_scenario import Case
+from fencepost.locktest.clusters import disk_follow_ups, failovers, faults
+from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned, Roles
+from fencepost.locktest.clusters.confirmations import confirmations
+from fencepost.locktest.clusters.faults import ClusterFault
+from fencepost.locktest.clusters.pace import Failover, Pace
+from fencepost.locktest.clusters.pool import Cluster, Pool
+from fencepost.locktest.next_cases import Done, Job, Value
+from fencepost.locktest.results.result import State
+from fencepost.locktest.run_log import Findings, Run
+from nemesis.faults.clients import client_name
+
+
+class ClusterPlan:
+    def __init__(self, plan: Plan, executor: Executor, findings: Findings) -> None:
+        self._plan, self._executor, self._findings = plan, executor, findings
+        self._pace, self.pool = Pace(), Pool(plan, executor.folder)
+        self._disks = disk_follow_ups.DiskFollowUps(plan, findings.notes)
+        self._cases: dict[str, tuple[Planned, Case]] = {}
+        #: The latest run of each case, as it was built, and what it showed about the loss of its target.
+        self._latest: dict[str, tuple[ClusterCase, Attempt, Failover | None]] = {}
+        #: The roles with which a cluster has started.
+        self._fresh_roles: Roles = {}
+        #: How many clusters would start beside the shared server, which may have their addresses, and without it.
+        self._limits = {True: math.inf, False: math.inf}
+        self._beside_server = True
+        self._add(filter(plan.selects, plan.planned()))
+        if any(map(plan.selects, plan.on_disks())) and plan.no_disks is not None:
+            self._skip_disks(plan.no_disks)
+
+    def _add(self, added: Iterable[Planned]) -> None:
+        for planned in added:
+            self._cases[planned.name] = planned, (case := self._plan.shared(planned, {}).case)
+            self._findings.selected += 1
+            self._findings.agenda.add(case)
+        self._findings.agenda.reserved = self._disks.most(self._pending())
+
+    def _pending(self) -> list[Planned]:
+        return [planned for name, (planned, _) in self._cases.items() if name not in self._latest]
+
+    def _skip(self, reason: str, only: Callable[[ClusterFault], bool], *, blocks: bool) -> None:
+        for name, (planned, case) in list(self._cases.items()):
+            if only(planned.fault):
+                del self._cases[name]
+                if name not in self._latest:
+                    self._findings.skip(case, reason, blocks=blocks)
+
+    def _skip_disks(self, reason: str) -> None:
+        self._disks.untested(reason)
+        self._findings.agenda.reserved = 0
+        self._skip("they need faulty disks", lambda fault: fault.on_disk, blocks=False)
+
+    def jobs(self) -> list[Job]:
+        return [self._job(planned, case) for planned, case in self._cases.values()]
+
+    def _job(self, planned: Planned, case: Case) -> Job:
+        fault, pace, roles = planned.fault, self._pace, self._plan.roles
+        odds = 1 if planned.target in (None, *roles[:1]) else 0 if roles else 1 / 2
+        value, outdated = Value.USUAL, False
+        measures = fault is faults.KILLED and planned.target == (roles or self._plan.nodes)[0]
+        if measures or fault is faults.NONE or planned.name in self._plan.subject.spec.first:
+            value = Value.URGENT
+        if planned.name in self._latest:
+            built, attempt, failover = self._latest[planned.name]
+            timing = self._plan.timing(fault, pace, follows=built.script.rounds[0].aim.follows)
+            outdated = attempt.unmet is not None and timing.failover_s > built.script.timing.failover_s
+            outdated |= failover is not None and pace.was_too_short(failover, timing) and fault not in pace.given_up
+        # The cuts before single disk calls are variations of the fault that recorded those.
+        kind = fault.name.partition(".")[0] if fault.outage else fault.name
+        return Job(planned.name, case, kind, pace.expected_s(fault, odds), value, on_cluster=True, outdated=outdated)
+
+    def admit(self, waiting: Sequence[Job], running: int, *, beside_server: bool) -> Job | None:
+        """Return which of the most valuable jobs is the cheapest to start now; None if there is no room for it."""
+        pool, self._beside_server = self.pool, beside_server
+        measured = any(failover for *_, failover in self._latest.values())
+
+        def cost(job: Job) -> tuple[bool, ...]:
+            fault = self._cases[job.name][0].fault
+            # It would have to be repeated once the failover is known.
+            unsized = fault.deposes and not (measured or fault.min_s or job.value is Value.URGENT)
+            if (cluster := pool.find(fault)) is None:  # faulty disks would distort the first measurements
+                return job.quiet, unsized, True, fault.shifts_clock, fault.on_disk != measured
+            return job.quiet, unsized, False, fault.shifts_clock != cluster.skewed, fault.on_disk != cluster.on_disk
+
+        waiting = [one for one in waiting if one.name in self._cases]
+        if not waiting or running >= self._limits[beside_server]:
+            return None
+        job = min((one for one in waiting if one.value is waiting[0].value), key=cost)
+        cluster = None if job.confirms else pool.find(self._cases[job.name][0].fault)
+        if cluster is None and not pool.idle and sum(one.seconds for one in waiting) < pool.boot_s * running:
+            return None  # the running clusters would have done its work before it has started
+        if cluster is not None and not self._plan.roles and not job.question:
+            lost: dict[str | None, int] = {node: place for place, node in enumerate(cluster.lost)}
+            targets = (one for one in waiting if one.kind == job.kind and not one.question)
+            job = min(targets, key=lambda one: lost.get(self._cases[one.name][0].target, -1))
+        booting = 0 if cluster else pool.booting + 1
+        return job if self._executor.load.has_room_for_cluster(running, booting, quiet=job.quiet) else None
+
+    async def run(self, job: Job) -> Done | None:
+        """Return the finished job; None if it found no cluster. Raises PlaceError if no cluster starts at all."""
+        pool, findings, planned = self.pool, self._findings, self._cases[job.name][0]
+        if job.confirms is not None:
+            attempt = await self._executor.run(job.case, pool.record_alone)
+            return Done(job, findings.add(attempt, confirms=job.confirms), job.case)
+        if (cluster := await self._cluster(planned.fault)) is None:
+            return None
+        try:
+            built, run = await self._attempt(planned, cluster)
+            if not _may_have_damaged(planned.fault, run.attempt, self._latest[job.name][2]):
+                pool.idle.append(cluster)
+        finally:
+            if cluster not in pool.idle:
+                await pool.discard(cluster)
+        self._disks.saw(planned, run)
+        if planned.fault.untargeted and not run.causes and disk_follow_ups.is_unused(planned, run.attempt):
+            self._skip_disks(disk_follow_ups.UNUSED)
+        self._add(self._disks.cases(self._pending()))
+        return Done(
+            job, run, job.case, list(confirmations(self._plan, planned, built, run, self._fresh_roles, self._pace))
+        )
+
+    async def _cluster(self, fault: ClusterFault) -> Cluster | None:
+        pool, beside = self.pool, self._beside_server
+        if not pool.boot_s:
+            self._pace.direct = all(map(_uses_own_nodes, self._findings.runs))
+        alike = (
+            case
+            for one, case in self._cases.values()
+            if one.fault.upgrades == fault.upgrades and one.fault.on_disk <= fault.on_disk
+        )
+        crowded = beside or pool.booting or len(pool) > bool(pool.idle)
+        try:
+            return await pool.take(fault, [spec for case in alike for spec in case.scenario.nemesis])
+        except PlaceError as problem:
+            reason = str(problem).partition("\n")[0]
+            if crowded or len(pool):
+                self._limits[beside] = limit = max(not beside, min(len(pool), self._limits[beside] - 1))
+                await pool.discard(*[pool.idle.pop() for _ in pool.idle[1:]])
+                self._findings.notes += [f"no more than {counted(int(limit), 'cluster')} would start: {reason}"] * (
+                    not beside
+                )
+            elif fault.on_disk and pool.boot_s and not self._disks.work:
+                self._skip_disks(f"the cluster did not start on the faulty disk: {problem}")
+                self._limits[beside] = math.inf
+            else:
+                self._skip("no cluster started", lambda _: not pool.boot_s, blocks=True)
+                raise PlaceError(f"the cluster did not start: {problem}") from problem
+        return None
+
+    async def _attempt(self, planned: Planned, cluster: Cluster) -> tuple[ClusterCase, Run]:
+        fault, pace, roles = planned.fault, self._pace, await cluster.worker.roles()
+        self._fresh_roles, pace.boot_s = self._fresh_roles or roles, self.pool.boot_s
+        built = self._plan.shared(planned, roles, pace, fresh=not cluster.used)
+        attempt = self._disks.judged(built, await self._executor.run(built.case, cluster.worker.record))
+        earlier, round = tuple(cluster.used), built.script.rounds[0]
+        cluster.used += [planned.name] * (fault is not faults.NONE)
+        cluster.skewed |= fault.shifts_clock
+        cluster.lost += [round.aim.node] * fault.deposes
+        if disk_follow_ups.is_unused(planned, attempt):
+            attempt = replace(attempt, case=replace(attempt.case, optional=True))
+        failover = built.failover(attempt.evidence)
+        if fault is faults.RESTART_ALL:
+            pace.restart_s = failovers.outage_s(round, attempt.evidence)
+            pace.restart_excused = attempt.state is State.NOT_PROMISED
+        if failover and math.isinf(failover.seconds) and planned.target and self._plan.must_fail_over(fault):
+            # Whatever its role, the other nodes depend on the target.
+            attempt = replace(attempt, case=replace(attempt.case, essential=True))
+        pace.saw(fault, attempt.seconds, failover)
+        self._latest[planned.name] = built, attempt, failover
+        return built, self._findings.add(attempt, earlier=earlier)
+
+    async def close(self) -> None:
+        self._findings.notes.extend(self._pace.notes(self._plan.subject))
+        seen = [(built.script.rounds[0].fault, failover) for built, _, failover in self._latest.values() if failover]
+        hit = {fault.name for fault, failover in seen if failover.interrupted}
+        missed = ", ".join(sorted({fault.name for fault, _ in seen if self._plan.must_fail_over(fault)} - hit))
+        # A lagging node interrupts even a service without a leader, because it must catch up.
+        if missed and hit - {faults.LAGGING.name} and not self._plan.roles:
+            self._findings.notes.append(
+                f"these faults may have missed the leader; a `leader` probe aims them: {missed}"
+            )
+        await self.pool.close()
+
+
+def _uses_own_nodes(run: Run) -> bool:
+    """Return whether each client of a run sent its recorded requests only to its own node."""
+    scenario = run.attempt.case.scenario
+    nodes = itertools.cycle(scenario.node_names())
+    own = dict(zip(map(client_name, range(scenario.workload.clients)), nodes, strict=False))
+    return all(one.node == own.get(one.client) for one in run.attempt.evidence.wire)
+
+
+def _may_have_damaged(fault: ClusterFault, attempt: Attempt, failover: Failover | None) -> bool:
+    """Return whether a run may have left its cluster changed or broken, such as split for good."""
+    state = attempt.state
+    # A lock that is kept alive rightly ends in most faults. Nodes give up on one another only in a long one.
+    long = failover is not None and failover.lasted_s > faults.LONG_S / 2
+    excused = state is State.NOT_PROMISED and (fault.shifts_clock or long)
+    stuck = state is State.NOT_EXERCISED and (failover is None or math.isinf(failover.seconds))
+    return fault.upgrades or excused or stuck or bool(attempt.violated) or state in (State.UNKNOWN, State.ERROR)

@@ -1,0 +1,89 @@
+"""Keeps the clusters of a test between their cases, and starts one when no idle cluster suits a fault."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+
+from fencepost.locktest.clusters import faults, worker
+from fencepost.locktest.clusters.cases import Plan
+from fencepost.locktest.clusters.faults import ClusterFault
+from fencepost.run_folder import RunFolder
+from fencepost.scenario import Scenario
+from nemesis.spec import FaultSpec
+
+
+@dataclass(slots=True, eq=False)
+class Cluster:
+    worker: worker.Worker
+    #: Whether its nodes have faulty disks, which are slower.
+    on_disk: bool = False
+    skewed: bool = False
+    #: The cases with a fault that it has had, and the nodes that those took away, the latest last.
+    used: list[str] = field(default_factory=list)
+    lost: list[str] = field(default_factory=list)
+
+    def suits(self, fault: ClusterFault) -> bool:
+        fresh = fault.upgrades or (fault is faults.NONE and self.used)
+        return not fresh and self.on_disk >= fault.on_disk and self.skewed <= fault.shifts_clock
+
+
+class Pool:
+    def __init__(self, plan: Plan, folder: RunFolder) -> None:
+        self._plan, self._folder = plan, folder.path / "clusters"
+        self._stacks: dict[Cluster, contextlib.AsyncExitStack] = {}
+        self.idle: list[Cluster] = []
+        self.booting = 0
+        #: How long the first cluster took to start. Later ones compete for the CPU.
+        self.boot_s = 0.0
+
+    def __len__(self) -> int:
+        return len(self._stacks)
+
+    def find(self, fault: ClusterFault) -> Cluster | None:
+        return max((one for one in self.idle if one.suits(fault)), key=lambda one: one.skewed, default=None)
+
+    async def take(self, fault: ClusterFault, specs: Sequence[FaultSpec]) -> Cluster:
+        """Return a cluster for a fault. A new one is equipped for the faults `specs`. Raises PlaceError."""
+        if (cluster := self.find(fault)) is not None:
+            self.idle.remove(cluster)
+            return cluster
+        paths = (self._folder / str(number) for number in itertools.count(1))
+        folder, began = RunFolder(next(path for path in paths if not path.exists())), time.monotonic()
+        folder.path.mkdir(parents=True)
+        self.booting += 1
+        try:
+            cluster = await self._new(self._plan.base, folder)
+            await cluster.worker.start(replace(self._plan.base, nemesis=tuple(specs)), folder, self._plan.subject.forks)
+        except Exception:
+            await self.discard(*filter(None, [cluster]))
+            raise
+        finally:
+            self.booting -= 1
+        cluster.on_disk, self.boot_s = fault.on_disk, self.boot_s or time.monotonic() - began
+        return cluster
+
+    async def record_alone(self, scenario: Scenario, folder: RunFolder) -> str | None:
+        """Run a case on a fresh cluster. Return the description of a harness failure, or None."""
+        cluster = await self._new(scenario, folder)
+        try:
+            return await cluster.worker.record(scenario, folder)
+        finally:
+            await self.discard(cluster)
+
+    async def _new(self, base: Scenario, folder: RunFolder) -> Cluster:
+        if self.idle:  # it has the memory, and perhaps the addresses, that the new one needs
+            await self.discard(self.idle.pop(0))
+        stack = contextlib.AsyncExitStack()
+        self._stacks[cluster := Cluster(await stack.enter_async_context(worker.started(base, folder.log)))] = stack
+        return cluster
+
+    async def discard(self, *clusters: Cluster) -> None:
+        await asyncio.gather(*(self._stacks.pop(one).aclose() for one in clusters))
+
+    async def close(self) -> None:
+        await self.discard(*self._stacks)

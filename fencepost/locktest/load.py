@@ -1,0 +1,132 @@
+"""Decides whether the machine has room for another case, so that the cases of a test do not starve one another.
+
+Cases mostly wait, and need the CPU when they start. So only a few start at once, and more are added while nothing lacks
+CPU. Other programs may keep the machine busy for good, so a minimum runs anyway. Clusters get their part of it first.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+import os
+from collections.abc import AsyncIterator, Callable, Collection, Iterator
+from pathlib import Path
+
+import psutil
+
+from checker.events import NEMESIS, Event
+from checker.timeline import BUSY, NANOSECONDS
+
+#: The machine is busy while a timer of TICK_S takes twice as long, and for CALM_S after a process has waited for a CPU.
+TICK_S, CALM_S = 0.04, 1.5
+#: The most per core, and in all. A busy machine runs a quarter. Clients that are not forks need far more memory.
+CASES_PER_CORE, UNFORKED_CASES_PER_CORE, CASES_MAX = 32, 8, 96
+#: Restarting nodes need far more CPU than the average, and each cluster takes a Docker network.
+CLUSTERS_PER_CORE, CLUSTERS_MAX = 3, 12
+#: What must be spare for another cluster.
+CLUSTER_CORES, CLUSTER_BYTES = 0.5, 2 << 30
+#: The files with a control group's memory limit and its use, in version 2 and version 1.
+_CGROUP_MEMORY = (("memory.max", "memory.current"), ("memory/memory.limit_in_bytes", "memory/memory.usage_in_bytes"))
+
+
+class Load:
+    """`jobs` is the user's limit on the cases, and on the clusters, that run at once."""
+
+    def __init__(self, jobs: int | None = None, *, forks: bool = True) -> None:
+        self._cores = cores = len(os.sched_getaffinity(0))
+        usual = min(CASES_MAX, cores * (CASES_PER_CORE if forks else UNFORKED_CASES_PER_CORE))
+        self._cases_max, self._share = jobs or usual, usual // 4
+        self._clusters_max = min(jobs or CLUSTERS_MAX, CLUSTERS_MAX, cores * CLUSTERS_PER_CORE)
+        #: How many cases run even on a busy machine.
+        self._minimum = self._share
+        self._calm, self._starved_s = True, -math.inf
+        self._idle_cores, self._sample = 0.0, (-math.inf, 0.0)
+        #: The names of the cases whose clients have not started yet.
+        self.starting: set[str] = set()
+        self._entrance, self._users, self._unused = asyncio.Lock(), 0, asyncio.Event()
+
+    async def wait(self, tasks: Collection[asyncio.Task[None]]) -> None:
+        """Wait for one tick, or until one of the tasks ends, and measure the machine."""
+        time = asyncio.get_running_loop().time
+        before_s = time()
+        await asyncio.wait(tasks, timeout=TICK_S, return_when=asyncio.FIRST_COMPLETED)
+        self._calm = time() - before_s < 2 * TICK_S and time() - self._starved_s > CALM_S
+        if (elapsed_s := time() - self._sample[0]) > 2 * CALM_S:
+            idle_s = _idle_s()
+            self._idle_cores, self._sample = (idle_s - self._sample[1]) / elapsed_s, (time(), idle_s)
+
+    def has_room(self, cases: int, clusters: int, *, quiet: bool = False) -> bool:
+        """Return whether a case without a cluster of its own may join those that run."""
+        most = self._cores + 1 if quiet else math.inf if self._calm else self._minimum // (1 + clusters)
+        return len(self.starting) <= self._cores and cases < min(self._cases_max, max(self._cores, most))
+
+    def has_room_for_cluster(self, running: int, booting: int, *, quiet: bool = False) -> bool:
+        """Return whether a cluster case may join the `running` ones. `booting` includes its own cluster, if new."""
+        if not running:
+            return True
+        # Boots that starve one another may never finish.
+        if running >= self._clusters_max or booting > (self._cores if self._calm else 1):
+            return False
+        if running > self._cores - quiet:
+            idle_cores, self._idle_cores = self._idle_cores, 0  # one measurement admits one case
+            if idle_cores < CLUSTER_CORES:
+                return False
+        return not booting or _free_bytes() >= booting * CLUSTER_BYTES
+
+    @contextlib.contextmanager
+    def watching(self, name: str) -> Iterator[Callable[[Event], None]]:
+        """Yield an observer of a case's events.
+
+        A call that times out before any fault shows an overwhelmed server. Its clients retry, so it does not recover
+        until it gets fewer cases: the minimum is halved, and grows by one with each case that has no such call.
+        """
+        invoked: dict[int | str, int] = {}
+        faulted = overwhelmed = False
+
+        def observe(event: Event) -> None:
+            nonlocal faulted, overwhelmed
+            self.starting.discard(name)
+            if event.process == NEMESIS:
+                faulted |= "action" in (event.value or {})
+                self._starved_s = asyncio.get_running_loop().time() if event.f == BUSY else self._starved_s
+            elif event.type == "invoke":
+                invoked[event.process] = event.time
+            elif event.type == "info" and not (faulted or overwhelmed):
+                overwhelmed = event.time - invoked.get(event.process, event.time) >= NANOSECONDS
+                self._minimum //= 1 + overwhelmed
+
+        yield observe
+        self._minimum = min(self._share, self._minimum + (not overwhelmed))
+
+    @contextlib.asynccontextmanager
+    async def server(self, *, exclusive: bool) -> AsyncIterator[None]:
+        """Use the shared server. An `exclusive` user waits for the others to leave, and lets no new one in."""
+        async with self._entrance:
+            if exclusive:
+                if self._users:
+                    await self._unused.wait()
+                yield
+                return
+        self._users += 1
+        self._unused.clear()
+        try:
+            yield
+        finally:
+            self._users -= 1
+            if not self._users:
+                self._unused.set()
+
+
+def _idle_s() -> float:
+    cores = os.sched_getaffinity(0)
+    return sum(times.idle for core, times in enumerate(psutil.cpu_times(percpu=True)) if core in cores)
+
+
+def _free_bytes() -> int:
+    free = [psutil.virtual_memory().available]
+    for files in _CGROUP_MEMORY:
+        with contextlib.suppress(OSError, ValueError):  # there is no such group, or its limit is "max"
+            limit, used = (int(Path("/sys/fs/cgroup", name).read_text()) for name in files)
+            free.append(limit - used)
+    return min(free)

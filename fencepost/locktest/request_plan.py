@@ -1,0 +1,164 @@
+"""Plans and runs the cases that need no cluster of their own.
+
+The fault-free traces come first. The cases that target a call's requests follow as soon as a trace has recorded them.
+
+A failure without a fault must not hide another bug, and must not be blamed on every fault either. So the cases that
+start like a failed trace leave out the claims that it broke. They are skipped only if it had too many holders.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Collection, Iterable
+from dataclasses import replace
+
+from checker.claims.catalog import EXCLUSION
+from checker.severity import is_safety
+from cluster.libraries.fork_launcher import shared_launcher
+from fencepost.locktest.case_executor import Executor
+from fencepost.locktest.cases import (
+    baseline_requests,
+    combined_cases,
+    neighbour_cases,
+    server_cases,
+    standard_cases,
+    traced_cases,
+)
+from fencepost.locktest.cases.baseline_cases import ACQUIRE, REFUSED, WAIT, Situation, situations_of
+from fencepost.locktest.cases.case_scenario import Case
+from fencepost.locktest.lock_under_test import LockUnderTest
+from fencepost.locktest.next_cases import RUNS_MAX, Done, Job, Value
+from fencepost.locktest.results.result import State
+from fencepost.locktest.run_log import Findings, Run
+
+
+class RequestPlan:
+    def __init__(self, subject: LockUnderTest, executor: Executor, findings: Findings) -> None:
+        self._subject, self._executor, self._findings = subject, executor, findings
+        self.jobs: dict[str, Job] = {}
+        #: Whether the first traces have shown that the lock works without faults.
+        self.works = False
+        self._situations = {one.name: one for one in situations_of(subject)}
+        self._unplanned = list(self._situations.values())
+        #: The latest run of each case that `advance` has yet to see, and of each trace that it has seen.
+        self.new: dict[str, Run] = {}
+        self._traces: dict[str, Run] = {}
+        #: The claims that each trace violates.
+        self._broken: dict[str | None, set[str]] = {}
+        for situation in self._unplanned:
+            self._add(situation.traced(subject), Value.URGENT)
+
+    async def run(self, job: Job) -> Done:
+        case, traced = job.case, job.confirms is not None
+        async with contextlib.AsyncExitStack() as stack:
+            if traced or not case.forks:
+                await stack.enter_async_context(shared_launcher(fork=False, trace=traced))
+            ended = asyncio.Event()
+            if job.name == neighbour_cases.BESIDE_OTHERS and not traced:
+                (await stack.enter_async_context(asyncio.TaskGroup())).create_task(self._disturb(ended))
+            run = self._findings.add(await self._executor.run(case), confirms=job.confirms)
+            ended.set()
+        # A lease can end before a slow step.
+        hurried = run.attempt.unmet is not None and self._subject.promises.lease == "ends" and not case.own_server
+        alone = [[(cause, replace(case, alone=True))] * (RUNS_MAX - 1) for cause in run.causes]
+        return Done(job, run, case.slowed() if hurried and not job.question else case, alone)
+
+    async def _disturb(self, ended: asyncio.Event) -> None:
+        for _ in range(RUNS_MAX):
+            if not ended.is_set():
+                self._findings.add(await self._executor.run(neighbour_cases.neighbour(self._subject)))
+
+    def advance(self, unsettled: Collection[str]) -> None:
+        """Plan the cases that follow from the runs so far. The `unsettled` cases are running, or will run again."""
+        findings, subject = self._findings, self._subject
+        unrepeated = any(
+            one.wrong and one.again and not one.confirmed and is_safety(one.answer.claim) for one in findings.basics
+        )
+        for name in [one for one in self.new if one not in unsettled]:
+            run, later = self.new.pop(name), self.jobs[name].case.then
+            unrepeated |= not run.attempt.case.own_server and any(
+                one.safety and not findings.is_repeated(one) for one in run.causes
+            )
+            if name in self._situations and name not in self._traces:
+                self._read_trace(self._situations[name], run)
+            for case in (one for one in later if one.name not in self.jobs):
+                findings.agenda.close(case.name)  # `_add` lists those again that apply
+            if run.attempt.state is State.HELD:
+                self._add_all(later)
+            for case in (one for one in later if run.causes and subject.spec.selects(one.name)):
+                findings.skip(case, f"{name} failed", blocks=False)
+        if unrepeated and neighbour_cases.BESIDE_OTHERS not in self.jobs:
+            self._add(neighbour_cases.holder(subject), Value.URGENT)
+        contended = REFUSED if REFUSED.name in self._situations else WAIT
+        if not self.works and self._traces.keys() >= {ACQUIRE.name, contended.name}:
+            if (reason := self._unusable(contended)) is not None:
+                findings.unusable = f"the lock does not work without faults: {reason}"
+                return
+            self.works = True
+            self._add_all([*standard_cases.cases(subject), *server_cases.cases(subject)])
+        if self.works and WAIT.name in self._traces and self._unplanned:
+            for situation in [one for one in self._unplanned if one.name in self._traces]:
+                self._unplanned.remove(situation)
+                self._add_all(traced_cases.cases(subject, situation, findings.protocol))
+            if not self._unplanned:
+                self._combine()
+
+    def _read_trace(self, situation: Situation, run: Run) -> None:
+        attempt, findings = run.attempt, self._findings
+        self._traces[situation.name], findings.protocol[situation] = run, []
+        if attempt.history is not None:
+            wire, clients = attempt.evidence.wire, attempt.case.scenario.workload.clients
+            findings.protocol[situation] = baseline_requests.requests(situation, attempt.history, wire, clients)
+        # A violation that no rerun repeats is a race, which other cases may expose better.
+        sure = any(map(findings.is_repeated, run.causes)) or findings.forks_differ
+        self._broken[situation.name] = set(attempt.violated if sure else ())
+
+    def _unusable(self, contended: Situation) -> str | None:
+        """Return the reason if no case could show anything: a free lock is not granted, or a held one is. Else None."""
+        first = self._traces[ACQUIRE.name].attempt
+        if first.state in (State.NOT_EXERCISED, State.ERROR) or (self._broken[ACQUIRE.name] and first.missed):
+            return first.reason
+        return next(
+            (self._traces[one.name].attempt.reason for one in (ACQUIRE, contended) if self._overlaps(one.name)), None
+        )
+
+    def _overlaps(self, trace: str | None) -> bool:
+        return not self._broken.get(trace, set()).isdisjoint(EXCLUSION)
+
+    def _combine(self) -> None:
+        for overlaps in (False, True):  # the covering set must not rely on cases that show nothing new
+            if group := [one for name, one in self._situations.items() if self._overlaps(name) is overlaps]:
+                protocol = {one: traced_cases.marked(one, self._findings.protocol) for one in group}
+                self._add_all(combined_cases.cases(self._subject, protocol))
+        self._findings.agenda.complete = True
+
+    def _add_all(self, cases: Iterable[Case]) -> None:
+        spec, findings = self._subject.spec, self._findings
+        for case in cases:
+            if case.name in self.jobs or not any(spec.selects(one.name) for one in (case, *case.then)):
+                continue
+            if not self._overlaps(case.situation):
+                self._add(case.without(self._broken[ACQUIRE.name] | self._broken.get(case.situation, set())))
+            elif findings.keep_going:
+                self._add(case)
+            else:
+                findings.selected += 1
+                findings.skipped += 1
+                findings.skip(case, "they would only repeat a failure without a fault; --keep-going runs them")
+
+    def _add(self, case: Case, value: Value = Value.USUAL) -> None:
+        value = Value.URGENT if case.then or case.name in self._subject.spec.first else value
+        self.jobs[case.name] = Job(case.name, case, case.row, _seconds(case), value)
+        self._findings.selected += self._subject.spec.selects(case.name)
+        self._findings.agenda.add(case)
+
+
+def _seconds(case: Case) -> float:
+    """Return a rough duration: the longest chain of the script's delays, and one lease for whatever waits."""
+    scenario, ends_ns = case.scenario, dict[str | None, int]()
+    latest_ns = 0
+    for step in scenario.workload.steps or ():
+        start_ns = max((ends_ns.get(signal, latest_ns) for signal in step.after), default=0)
+        ends_ns[step.id] = latest_ns = start_ns + step.at_ns + 2 * step.turns * step.hold_ns
+    return max(ends_ns.values(), default=0) / 1e9 + scenario.workload.lease_ms / 1000
