@@ -64,6 +64,8 @@ LOCKS = {
     "round2-lock13": f"{UNSEEN}/round2/lock13.py -k reacquires",
     "round2-lock13-subsecond": f"{UNSEEN}/round2/lock13.py -k subsecond-lease",
     "checks-existence": f"{SUBTLE}/checks_existence.py -k refused.SET.drop -k wait.SET.drop -k deadline",
+    "rounds-lease": f"{SUBTLE}/mylock.py -k fractional",
+    "coredis": f"{SUBTLE}/coredis_lock.py -k exception -k acquire.SET.drop-reply",
     "whole-seconds": f"{SUBTLE}/mysql_row.py:WholeSeconds",
     "portalocker_115": f"{REPORTS}/portalocker_115.py -k wait",
     "walrus_110": f"{REPORTS}/walrus_110.py -k holder-killed -k fractional",

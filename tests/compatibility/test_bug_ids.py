@@ -1,0 +1,61 @@
+"""What commit 0093b24f printed and stored still applies. `ids.json` has its IDs for the failures of each recording."""
+
+import json
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+
+from fencepost.findings import storage
+from fencepost.findings.accepted import Accepted
+from fencepost.locktest.results import result
+from fencepost.locktest.results.verdict import decide
+from fencepost.locktest.tolerance import Tolerance
+from fencepost.run_folder import RunFolder
+from tests.compatibility.commands import STORED, unpack
+from tests.compatibility.test_cluster_tests_and_records import contains
+from tests.fencepost.locktest.replay import RECORDINGS, replayed
+
+IDS = json.loads((STORED / "0093b24f/ids.json").read_text())
+WHOLE_TEST_BYTES = 50_000
+
+
+def accepting(*ids):
+    return Tolerance(accepted={one: Accepted(one, one) for one in ids})
+
+
+def by_size(name):
+    whole = (RECORDINGS / f"{name}.json.xz").stat().st_size > WHOLE_TEST_BYTES
+    return pytest.param(name, marks=[pytest.mark.slow] * whole)
+
+
+@pytest.mark.parametrize("name", [by_size(name) for name in IDS])
+def test_the_ids_of_a_recording_still_accept_its_failures(name, tmp_path):
+    done = replayed(name, tmp_path, accepting(*IDS[name]))
+    assert done.parts
+    assert [(one.id, one.claim, one.cases) for one in done.parts if not one.tolerated] == []
+
+
+@pytest.mark.parametrize("earlier", ["f97c95a4", "f6b2ddbc"], ids=["7190d06d", "0093b24f"])
+def test_a_rounded_lease_has_its_own_id_and_keeps_the_earlier_ones(earlier, tmp_path):
+    done = replayed("rounds-lease", tmp_path, accepting(earlier))
+    (failure,) = done.parts
+    assert (done.exit_code, failure.trigger.situation) == (0, "no fault: fraction")
+    assert any(earlier in note and failure.id in note for note in done.notes)
+
+
+@pytest.mark.parametrize("earlier", ["f97c95a4", "f6b2ddbc"])
+def test_a_stored_finding_with_an_earlier_id_is_not_new(earlier, tmp_path):
+    done = replayed("rounds-lease", tmp_path)
+    violation = done.identify(done.parts[0], RunFolder(tmp_path))
+    (stored,) = (SimpleNamespace(signature=one, narrower=()) for one in violation.former if one.id == earlier)
+    assert storage._finding_of(violation, [stored]) is stored
+
+
+def test_every_stored_test_is_read_whole_and_decided_alike(tmp_path):
+    paths = list(unpack("0093b24f", tmp_path).glob("**/2026-*/test.json"))
+    assert len(paths) == 3
+    for path in paths:
+        now = result.read(path.parent)
+        assert contains(json.loads(msgspec.json.encode(now)), json.loads(path.read_text())), path
+        assert decide(now).exit_code == now.exit_code
