@@ -242,7 +242,8 @@ class Findings:
         return {run for run in shared if self.passed_alone(run.name)} if self.disturbed else set()
 
     def confirmed_causes(self) -> set[Cause]:
-        return set(filter(self.is_confirmed, self.by_cause()))
+        """Return the failures that no later run can clear. Those of a shared server may yet prove innocent."""
+        return {one for one in self.by_cause() if self.is_repeated(one) or (one.fault and self.is_confirmed(one))}
 
 
 def _may_pass(doubt: Finding) -> bool:

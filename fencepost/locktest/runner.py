@@ -30,7 +30,7 @@ from fencepost.locktest.results import html_report, result, terminal
 from fencepost.locktest.results.merged_outcome import merged
 from fencepost.locktest.results.progress import CaseProgress
 from fencepost.locktest.results.result import LockTestResult, State
-from fencepost.locktest.run_log import Findings
+from fencepost.locktest.run_log import Findings, Run
 from fencepost.locktest.scheduler import Scheduler
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.run_folder import RunFolder
@@ -191,7 +191,9 @@ class _Test:
             if confirmed == known:
                 continue
             known, agenda = confirmed, replace(findings.agenda, open={})
-            snapshot = replace(findings, log=[*findings.log], protocol={**findings.protocol}, agenda=agenda)
+            pending = {run for run in findings.runs if run.causes and confirmed[0].isdisjoint(run.causes)}
+            log = [one for one in findings.log if not (isinstance(one, Run) and one in pending)]
+            snapshot = replace(findings, log=log, protocol={**findings.protocol}, agenda=agenda)
             so_far = await asyncio.to_thread(self._summarize, snapshot)  # the cases' timing needs the event loop
             for failure in so_far.failures:
                 if printed.isdisjoint(ids := {part.id for part in failure.parts}):

@@ -82,7 +82,7 @@ class CaseResult(msgspec.Struct, frozen=True):
 
 
 class KnownLimit(msgspec.Struct, frozen=True):
-    """Violations of `claims` in `cases` that are no failure, because of what is `declared`.
+    """Violations of `claims`, the worst first, in `cases` that are no failure, because of what is `declared`.
 
     `remedy` says how to make them one; it is empty if nothing does. Nearly every lock has the `usual` limits.
     """
@@ -251,10 +251,10 @@ class LockTestResult(msgspec.Struct, frozen=True):
     def weaknesses(self, *, brief: bool = False) -> Iterator[str]:
         """Yield a phrase for everything that weakens the result. `brief` omits what `tally` and `limits` say."""
         grave = [one for one in self.limits if not one.usual and any(map(severity.is_safety, one.claims))]
-        for one in grave:
-            harm = severity.harm_of(min(one.claims, key=severity.worst_first))
-            why = f", as {one.declared}" + f" ({one.remedy})" * bool(one.remedy)
-            yield f"known limit ({one.reason}): {harm}{'' if brief else why}"
+        for (declared, remedy), one in {(one.declared, one.remedy): one for one in grave}.items():
+            reasons = ", ".join(one.reason for one in grave if (one.declared, one.remedy) == (declared, remedy))
+            why = f", as {declared} ({remedy})" if remedy else f", as {declared}" * (not brief)
+            yield f"known limit ({reasons}): {severity.harm_of(one.claims[0])}{why}"
         if lesser := [one.reason for one in self.limits if one not in grave and not brief]:
             yield f"known limits: {', '.join(lesser)}"
         if tolerated := [str(one.id) for one in (*self.parts, *self.unconfirmed) if one.tolerated]:

@@ -224,6 +224,15 @@ def test_etcd_3_4_revokes_renewed_leases_after_its_leader_stalls(name, violated,
     assert not is_usual(SERVER_OUT)
 
 
+@pytest.mark.parametrize("dropped", [None, "busy"])
+def test_zookeeper_may_end_a_session_after_all_its_servers_were_down_for_longer(dropped, tmp_path):
+    recorded = Path(__file__).parent / "recorded" / "zookeeper-restart-all.jsonl.gz"
+    text = gzip.decompress(recorded.read_bytes()).decode().replace(f'"f":"{dropped}"', '"f":"ignored"')
+    (path := tmp_path / "history.jsonl").write_text(text)
+    promises = Promises(**{**SESSION, "session_timeout_s": 10}, connects_to="any")
+    assert outcome(checker.check_file(path, ["mutual-exclusion"], Options(0.01, promises=promises))) == SERVER_OUT
+
+
 def test_the_summary_counts_every_exempted_overlap():
     lines = acquire(2, 1) + fault("client-pause", "client-1", 3, 13) + acquire(12, 2)
     summary = summary_line(check("mutual-exclusion", lines, **RENEWED))

@@ -58,3 +58,8 @@ def test_a_short_lease_is_not_blamed_on_the_faults_that_outlast_it(tmp_path):
 def test_two_bugs_at_one_request_are_two_entries(tmp_path):
     unsafe, stuck = replayed("checks-existence", tmp_path).failures
     assert (unsafe.claim, unsafe.source.frames[0].function, stuck.claim) == ("mutual-exclusion", "landed", "available")
+
+
+def test_two_bugs_with_one_symptom_at_different_lines_are_two_entries(tmp_path):
+    failures = replayed("coredis", tmp_path).failures
+    assert [(one.claim, one.source.frames[0].line) for one in failures] == [("available", 234), ("available", 126)]
