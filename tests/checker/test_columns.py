@@ -91,6 +91,7 @@ def test_the_same_answers_on_small_histories(tmp_path: Path) -> None:
     assert refused > SAMPLE / 4
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("short", [0, key_batches.SHORT], ids=["by columns", "operation by operation"])
 def test_the_same_answers_on_many_short_keys(short: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Keys that are laid end to end, most of them right and some wrong, each in a way of its own."""

@@ -58,6 +58,7 @@ def core(environment):
 PRIVATE = '[[tool.uv.index]]\nname = "own"\nurl = "URL/private"\n'
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("settings", "expected"),
     [

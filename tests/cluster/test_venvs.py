@@ -32,6 +32,7 @@ def sdist(folder, name, version, code):
     return shutil.make_archive(str(source), "gztar", folder, source.name)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("index")
 @pytest.mark.parametrize("make", [wheel, project, sdist])
 def test_changed_code_under_the_same_name_is_installed_again(tmp_path, make):

@@ -31,6 +31,7 @@ def test_the_guide_shows_code_that_is_there(block: Block) -> None:
     assert any(block.text in source for source in sources)
 
 
+@pytest.mark.slow
 def test_the_scenario_finds_the_bug(tmp_path: Path) -> None:
     scenario = shutil.copytree(EXAMPLES, tmp_path / "examples") / "tinylock.yaml"
     done = long_enough(scenario, lambda: run(scenario, "--json", cwd=tmp_path))
@@ -43,6 +44,7 @@ def test_the_scenario_finds_the_bug(tmp_path: Path) -> None:
     assert document["coverage"]["kills"] == 2
 
 
+@pytest.mark.slow
 def test_without_the_kill_nothing_is_wrong(tmp_path: Path) -> None:
     """So it is the bug that is found, and not the module that is wrong."""
     text = (EXAMPLES / "tinylock.yaml").read_text()

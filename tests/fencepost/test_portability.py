@@ -42,6 +42,7 @@ def python(tmp_path):
     return run
 
 
+@pytest.mark.slow
 def test_simulating_checking_and_explaining_need_no_posix(python):
     assert "INVALID" in python(1, "-c", NOT_POSIX, "run", "broken.yaml")
     assert "INVALID" in python(1, "-c", NOT_POSIX, "check", "store/latest")
@@ -70,6 +71,7 @@ async def test_clients_are_forked_on_a_python_without_pidfd_open(monkeypatch):
         assert client.poll() == 0
 
 
+@pytest.mark.slow
 def test_pytest_runs_named_scenarios_in_a_project_with_our_package_names(python, tmp_path):
     (tmp_path / "checker").mkdir()
     for file in ("checker/__init__.py", "cluster.py"):

@@ -19,6 +19,7 @@ pytestmark = pytest.mark.usefixtures("long_budgets")
 S = 1_000 * MS
 
 
+@pytest.mark.slow
 async def test_faults_of_links(tmp_path: Path) -> None:
     async with under_load(tmp_path, Capability.SHAPE_FRAMES) as arena:
         await one_after_the_other(
@@ -38,6 +39,7 @@ async def test_faults_of_links(tmp_path: Path) -> None:
     assert "failed authentication" not in logs, "frames that come twice or out of order reach Raft, on either network"
 
 
+@pytest.mark.slow
 async def test_faults_of_clocks(tmp_path: Path) -> None:
     specs = [
         (fault("clock", "leader", jump=3600 * S), r"the lease clock moved.* by \+3(600\.0|599\.9)"),
@@ -51,6 +53,7 @@ async def test_faults_of_clocks(tmp_path: Path) -> None:
         await one_after_the_other(arena, specs)
 
 
+@pytest.mark.slow
 async def test_faults_of_disks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     # The kill waits so long for a sync to be held: in full, where a node is left with nothing to write.
     monkeypatch.setattr("nemesis.faults.disks.STRAGGLER_BUDGET_S", 5.0)

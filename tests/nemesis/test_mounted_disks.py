@@ -19,7 +19,7 @@ from tests.cluster.standin import Standin
 from tests.cluster.writer import Writer, lines
 from tests.needed import needs
 from tests.nemesis.arena import Arena, fault, open_arena
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, eventually
 
 pytestmark = pytest.mark.usefixtures("long_budgets")
 
@@ -77,6 +77,7 @@ async def test_every_kind_takes_effect_and_ends(arena: Arena) -> None:
 @mounts
 async def test_what_a_node_has_synced_survives_every_kill(arena: Arena) -> None:
     specs = [fault(kinds.DISK_LOSE_UNSYNCED, ("n1",), at=n * 1_500, lasts=500, slow=(60, 60)) for n in range(4)]
+    await eventually(lambda: log(arena).exists() and written(arena) > 1, "the first line is synced")
     seen: list[int] = []
     running = asyncio.create_task(arena.nemesis(specs).run())
     lost = 0

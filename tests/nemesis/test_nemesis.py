@@ -16,7 +16,7 @@ from cluster.places.local import LocalPlace
 from nemesis.injector import Fault
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FOR_NS_MIN, validate
-from tests.cluster.standin import ask
+from tests.cluster.standin_node import ask
 from tests.nemesis.arena import LIMIT_NS, MS, Arena, fault, open_arena
 from tests.patience import PATIENCE_S
 

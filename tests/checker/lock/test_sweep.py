@@ -68,7 +68,7 @@ WRONG = {
 @pytest.mark.parametrize("wrong", WRONG)
 def test_the_comparison_notices_a_wrong_sweep(monkeypatch: pytest.MonkeyPatch, wrong: str) -> None:
     monkeypatch.setattr(*WRONG[wrong])
-    assert compare(500, seed=7).disagreements
+    assert any(compare(1, seed=7, first=number).disagreements for number in range(500))
 
 
 @pytest.mark.parametrize("name", VERDICTS)

@@ -142,8 +142,8 @@ WRONG: dict[str, tuple[Any, str, Any, str]] = {
 def test_the_comparison_notices_what_is_wrong(monkeypatch: pytest.MonkeyPatch, wrong: str) -> None:
     owner, name, replacement, way = WRONG[wrong]
     monkeypatch.setattr(owner, name, replacement)
-    disagreements = compare(200, seed=7).disagreements
-    assert way in {which.split()[1] for which in disagreements}
+    disagreements = (which for number in range(200) for which in compare(1, seed=7, first=number).disagreements)
+    assert any(which.split()[1] == way for which in disagreements)
 
 
 def test_whoever_knows_less_refuses_less() -> None:

@@ -30,6 +30,7 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return path
 
 
+@pytest.mark.slow
 def test_it_is_a_wheel_whose_record_is_right(made: Path) -> None:
     name, version, python, abi, platform = made.stem.split("-")
     assert (name, python, abi) == ("fencepost_node", python, python)

@@ -113,6 +113,7 @@ def test_waiters_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     assert scripts[3].error() == "too-many-waiters"
 
 
+@pytest.mark.slow
 async def test_members_and_leadership_from_the_command_line(three: RealCluster) -> None:
     client = await three.serving("n1")
     assert (await client.acquire("a", HOUR_MS)).token == 1
@@ -190,6 +191,7 @@ async def test_only_who_knows_the_secret_is_served(tmp_path: Path, monkeypatch: 
         assert await client.inspect("a") == Reply("ok", token=1)
 
 
+@pytest.mark.slow
 async def test_a_node_whose_log_is_gone_votes_for_nobody_and_joins_again(three: RealCluster) -> None:
     """Two of three have granted a token; with the one that has forgotten it and the third it would come again."""
     for node in three.ports:  # two of them serve before the third has a log
@@ -293,6 +295,7 @@ async def test_a_connection_that_says_nothing_is_closed(monkeypatch: pytest.Monk
     quiet._storage.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "code", "message"),
     [

@@ -209,6 +209,7 @@ def test_a_node_that_is_silent_is_said_to_time_out(command: str) -> None:
     assert (got.returncode, ": timed out; " in got.stderr) == (255, True), got.stderr
 
 
+@pytest.mark.slow
 async def test_the_command_line(one: tuple[RealCluster, Client]) -> None:
     cluster, _ = one
     port = cluster.ports["n1"]
@@ -226,6 +227,7 @@ async def test_the_command_line(one: tuple[RealCluster, Client]) -> None:
     assert json.loads(got.stdout)["counters"]["grants"] == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "code", "message"),
     [

@@ -30,8 +30,6 @@ from tests.patience import PATIENCE_S
 #: These need a leader to serve clients.
 LED = ("etcd", "zookeeper")
 SERVERS = [name for name in systems.names() if packages(systems.create(name))]
-#: The others take minutes. These use images that other tests build anyway.
-QUICK = {("local", "etcd"), ("docker", "redis")}
 
 
 @contextlib.contextmanager
@@ -54,7 +52,7 @@ def made(where: str, name: str, folder: Path) -> Iterator[Place]:
 def cells() -> Iterator[object]:
     for where in ("local", "docker", "ssh"):
         for name in ["redis"] if where == "docker" else SERVERS:  # `test_fault_contract` runs the others in Docker
-            marks = [] if (where, name) in QUICK else [pytest.mark.slow]
+            marks = [pytest.mark.slow]
             if where != "local":
                 marks.append(pytest.mark.containers)
             else:

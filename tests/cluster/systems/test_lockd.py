@@ -80,6 +80,7 @@ async def test_exactly_one_node_leads(place: LocalPlace) -> None:
     assert {"grants", "releases", "expiries", "ghosts"} <= set(leading[0].counters)
 
 
+@pytest.mark.slow
 async def test_an_incarnation_lasts_as_long_as_the_process(place: LocalPlace) -> None:
     async def incarnation() -> int:
         return (await place.system.status(place.address("n1"), PATIENCE_S)).incarnation
@@ -92,6 +93,7 @@ async def test_an_incarnation_lasts_as_long_as_the_process(place: LocalPlace) ->
     assert await incarnation() != before
 
 
+@pytest.mark.slow
 async def test_probes_go_through_links(place: LocalPlace) -> None:
     assert await place.probe_link(Link("n1", "n2"), PATIENCE_S)
     await place.set_cuts([Link("n1", "n2")])
@@ -99,6 +101,7 @@ async def test_probes_go_through_links(place: LocalPlace) -> None:
     assert await place.probe_link(Link("n2", "n1"), PATIENCE_S)
 
 
+@pytest.mark.slow
 async def test_an_isolated_leader_is_replaced_and_the_cluster_mends(place: LocalPlace) -> None:
     statuses = await agreed(place, NODES)
     old = next(status for status in statuses if status.leads)

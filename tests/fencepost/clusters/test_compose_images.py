@@ -26,7 +26,7 @@ services:
 """
 
 
-@pytest.fixture(params=["installed", pytest.param("current", marks=pytest.mark.slow)])
+@pytest.fixture(params=["installed", "current"])
 def compose(request, monkeypatch):
     if request.param == "current":
         team.use_current_compose(monkeypatch)
@@ -37,6 +37,7 @@ def load(folder, text):
     return project.load(Deployment((str(folder / "compose.yaml"),)))
 
 
+@pytest.mark.slow
 @pytest.mark.containers
 @pytest.mark.usefixtures("compose")
 def test_no_service_runs_the_image_of_an_earlier_build(tmp_path):
@@ -58,6 +59,7 @@ def test_no_service_runs_the_image_of_an_earlier_build(tmp_path):
                 engine().images.remove(image, force=True)
 
 
+@pytest.mark.slow
 @pytest.mark.containers
 @pytest.mark.usefixtures("compose")
 def test_a_service_may_name_the_default_tag_of_another(tmp_path, monkeypatch):

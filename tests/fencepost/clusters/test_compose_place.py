@@ -80,6 +80,7 @@ async def test_a_project_keeps_its_settings_and_its_faults(tmp_path, monkeypatch
     assert "Redis server v=" in (tmp_path / "run/services/setup/node.log").read_text()
 
 
+@pytest.mark.slow
 async def test_an_isolated_node_loses_its_store_but_stays_reachable_for_a_load_balancer(tmp_path):
     service = {"image": team.redis_image(), "command": "--protected-mode no --save ''"}
     (tmp_path / "compose.yaml").write_text(json.dumps({"services": dict.fromkeys(("a", "b", "c", "store"), service)}))

@@ -18,13 +18,12 @@ from tests.fencepost.places.killed_runs import MOMENT_S_MAX, STAGES, left
 from tests.fencepost.started import start
 from tests.patience import PATIENCE_S, until
 
-pytestmark = [pytest.mark.containers, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.slow, pytest.mark.containers, pytest.mark.timeout(900)]
 
 KILLS = len(STAGES)
 REDIS = "image: {name: IMAGE, command: --protected-mode no --save '' --requirepass $PW}\nauth: {password: $PW}"
 
 
-@pytest.mark.slow
 def test_three_etcd_nodes_with_mutual_tls_meet_every_fault(tmp_path):
     image = team.etcd_project(tmp_path)
     assert len((tmp_path / "s.yaml").read_text().splitlines()) <= 15
@@ -36,7 +35,6 @@ def test_three_etcd_nodes_with_mutual_tls_meet_every_fault(tmp_path):
     assert left(tmp_path) == []
 
 
-@pytest.mark.slow
 def test_an_audit_is_tied_to_the_image(tmp_path):
     image = team.etcd_project(tmp_path)
     (tmp_path / "suite.yaml").write_text("suite: release\nscenarios: [s.yaml]")
@@ -47,7 +45,6 @@ def test_an_audit_is_tied_to_the_image(tmp_path):
     assert any(digest in file.read_text() for file in (tmp_path / "audit").glob("*.json"))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("jumps", [True, False])
 def test_a_jump_of_the_wall_clock_of_redis_gives_two_holders(tmp_path, jumps):
     scenario = team.example("yaml").replace("image: redis:7.2", REDIS.replace("IMAGE", team.redis_image()))
@@ -58,7 +55,6 @@ def test_a_jump_of_the_wall_clock_of_redis_gives_two_holders(tmp_path, jumps):
     assert ("assumed clock error" in " ".join(output.split())) == jumps
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(KILLS))
 def test_a_killed_harness_leaves_nothing(tmp_path, seed):
     team.etcd_project(tmp_path)
@@ -84,7 +80,6 @@ def processes_in(folder):
     return [one for one in psutil.process_iter(["cwd"]) if (one.info["cwd"] or "").startswith(str(folder))]
 
 
-@pytest.mark.slow
 def test_the_starter_runs_and_its_violation_is_repeated_in_another_checkout(tmp_path, monkeypatch):
     (mine := tmp_path / "mine").mkdir()
     assert team.fencepost(mine, "new", "service", "own")[0] == 0
@@ -135,7 +130,6 @@ leader = {"command": ["redis-cli", "info", "commandstats"], "match": "cmdstat_se
 """
 
 
-@pytest.mark.slow
 def test_requests_to_a_side_service_are_recorded_and_a_command_finds_the_leader(tmp_path):
     (tmp_path / "compose.yaml").write_text(BALANCED.replace("IMAGE", team.redis_image()))
     assert team.fencepost(tmp_path, "new", "library", "own")[0] == 0

@@ -205,6 +205,7 @@ def test_a_scenario_is_run_as_it_was_read_whatever_becomes_of_its_file(tmp_path:
     assert runner.load(outcome.folder.scenario) == plan
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command", [["repro", "--times", "3"], ["fuzz", "--mutant", "every-node-grants", "--seeds", "0..9", "--keep-going"]]
 )
@@ -247,6 +248,7 @@ def test_what_commands_do_is_told_in_whole_sentences(command: list[str]) -> None
     assert [line for line in told if line.endswith("...")] == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("started", ["name", "path"])
 def test_printed_commands_can_be_typed_as_they_are(tmp_path: Path, started: str) -> None:
     script = tmp_path / "some where" / "fencepost"
@@ -303,6 +305,7 @@ main()
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("module", ["fencepost.commands.app", "typer", "rich.console", "fencepost.runs.runner", "yaml"])
 def test_ctrl_c_while_something_is_loaded_is_quiet(module: str, tmp_path: Path) -> None:
     command = [sys.executable, "-c", INTERRUPTED, module]
@@ -429,6 +432,7 @@ def test_what_only_lockd_can_is_refused_for_other_systems(command: list[str], sa
     assert (result.returncode, says in result.stderr) == (254, True), result.stderr
 
 
+@pytest.mark.slow
 def test_a_system_is_found_beside_its_scenario_and_from_the_runs_folder(tmp_path: Path) -> None:
     (tmp_path / "mine").mkdir()
     (tmp_path / "mine" / "cli_test_locks.py").write_text(LOCKS)

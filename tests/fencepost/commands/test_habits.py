@@ -136,6 +136,7 @@ def test_help_and_version_are_asked_for_as_elsewhere(typed: str, meant: str) -> 
     assert (result.returncode, result.stdout) == (0, fencepost(*meant.split()).stdout)
 
 
+@pytest.mark.slow
 def test_a_typo_in_the_project_file_is_told_and_another_commands_option_is_none(folder: Path) -> None:
     (folder / "fencepost.toml").write_text('plcae = "sim"\nseeds = "1..3"\n[runs]\n')
     result = ran("fencepost", "run", "s.yaml", "-q", "--place", "SIM", cwd=folder, path=[ROOT])

@@ -56,7 +56,12 @@ def pipx(folder: Path) -> Path:
 
 
 @pytest.mark.parametrize(
-    "install", [wheel, git_url, pytest.param(pipx, marks=[pytest.mark.slow, pytest.mark.timeout(900)])]
+    "install",
+    [
+        wheel,
+        pytest.param(git_url, marks=pytest.mark.slow),
+        pytest.param(pipx, marks=[pytest.mark.slow, pytest.mark.timeout(900)]),
+    ],
 )
 def test_an_installed_package_is_whole(tmp_path: Path, install: Callable[[Path], Path]) -> None:
     programs = install(tmp_path)

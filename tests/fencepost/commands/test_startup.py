@@ -34,6 +34,7 @@ def test_ours_come_first_for_ourselves(theirs: Path, place: str) -> None:
     assert result.returncode == 0, result.stderr
 
 
+@pytest.mark.slow
 def test_what_else_is_in_such_a_folder_is_found(theirs: Path) -> None:
     text = TINY.replace("place: sim", "system: mine:Locks")
     (theirs / "s.yaml").write_text(text)
@@ -41,6 +42,7 @@ def test_what_else_is_in_such_a_folder_is_found(theirs: Path) -> None:
     assert result.returncode == 0, result.stderr
 
 
+@pytest.mark.slow
 def test_searches_and_other_processes_have_ours_too(theirs: Path) -> None:
     lines = []
     for call in range(40):  # too many for a search without a process

@@ -31,7 +31,7 @@ SLOW = {"java": "javac", "php": "php", "node": "node", "rust": "cargo"}
     "language",
     [
         "sh",
-        pytest.param("go", marks=needs_program("go")),
+        pytest.param("go", marks=[pytest.mark.slow, needs_program("go")]),
         *(pytest.param(name, marks=[pytest.mark.slow, needs_program(tool)]) for name, tool in SLOW.items()),
     ],
 )
@@ -43,6 +43,7 @@ def test_each_template_passes_try(tmp_path, language):
     assert tried.returncode == 0, tried.stdout + tried.stderr
 
 
+@pytest.mark.slow
 def test_a_broken_program_is_the_subject_of_a_report_that_runs_elsewhere(tmp_path):
     project = tmp_path / "project"
     fencepost("new", "library", "my-lock", "--language", "sh", "--folder", project, cwd=tmp_path)
@@ -62,6 +63,7 @@ def test_a_broken_program_is_the_subject_of_a_report_that_runs_elsewhere(tmp_pat
     assert "differs" not in again.stdout
 
 
+@pytest.mark.slow
 def test_a_lost_notice_ends_the_hold(tmp_path):
     (tmp_path / "my_lock.yaml").write_text(
         "server: files\ncalls: lost\ncommand: echo @fencepost ready; while read call id rest; do"
@@ -72,6 +74,7 @@ def test_a_lost_notice_ends_the_hold(tmp_path):
     assert json.loads(ran.stdout)["claims"]["mutual-exclusion"]["verdict"] == "valid"
 
 
+@pytest.mark.slow
 def test_an_audit_runs_the_released_program_instead_of_the_working_copy(tmp_path):
     fencepost("new", "library", "my-lock", "--language", "sh", cwd=tmp_path)
     release = tmp_path / "release 2" / "client.sh"

@@ -122,6 +122,7 @@ def test_a_mistake_in_an_adapter_is_named(tmp_path: Path, library: str, adapter:
         load(written(tmp_path, library, adapter))
 
 
+@pytest.mark.slow
 def test_two_holders_are_found_on_a_healthy_server_and_the_control_is_valid(tmp_path: Path) -> None:
     for stretch in STRETCHES:
         limit = ("--time-limit", f"{3 * stretch}s")
@@ -144,6 +145,7 @@ def test_the_first_files_work_as_they_are_and_are_never_overwritten(tmp_path: Pa
     assert "ends after" in tried.stdout
 
 
+@pytest.mark.slow
 def test_the_first_files_of_a_service_work_as_they_are(tmp_path: Path) -> None:
     assert fencepost("new", "system", "my-service", cwd=tmp_path).returncode == 0
     assert load(tmp_path / "my_service.yaml").nodes == 1

@@ -147,6 +147,7 @@ def test_a_file_that_is_no_scenario_fails_with_what_is_wrong(project: pytest.Pyt
     assert "Traceback" not in said
 
 
+@pytest.mark.slow
 @needs_program("redis-server")
 def test_a_lock_of_ones_own(project: pytest.Pytester) -> None:
     (project.path / "tests" / "test_locks.py").write_text(LOCKS)

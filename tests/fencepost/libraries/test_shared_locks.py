@@ -23,12 +23,13 @@ def scenario(folder, library, kind="worker"):
     return folder / "scenario.yaml"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("library", "kind", "violated"),
     [
         ("Semaphore", "worker", []),
         ("OneTooMany", "worker", ["permits"]),
-        pytest.param("ReadersOnly", "read-write", ["read-write"], marks=pytest.mark.slow),
+        ("ReadersOnly", "read-write", ["read-write"]),
     ],
 )
 def test_too_many_holders_are_found_and_no_more(library, kind, violated, tmp_path):

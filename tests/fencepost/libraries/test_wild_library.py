@@ -4,9 +4,12 @@ import json
 from pathlib import Path
 
 import psutil
+import pytest
 
 from tests.fencepost.typed_apart import fencepost
 from tests.patience import STRETCHES, until
+
+pytestmark = pytest.mark.slow
 
 ADAPTER = Path(__file__).with_name("wild_library.py")
 SCENARIO = """

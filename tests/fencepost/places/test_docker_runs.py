@@ -21,7 +21,7 @@ from tests.fencepost.started import ROOT, finish, history_has, start
 from tests.fencepost.traces import left as left_of
 from tests.patience import PATIENCE_S, until
 
-pytestmark = pytest.mark.containers
+pytestmark = [pytest.mark.slow, pytest.mark.containers]
 
 
 def run_of(folder: Path) -> str:

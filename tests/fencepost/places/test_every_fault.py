@@ -43,6 +43,8 @@ from tests.ssh_hosts import lab
 from workloads import kinds as workload_kinds
 from workloads.interpreter import Interpreter
 
+pytestmark = pytest.mark.slow
+
 
 @contextlib.contextmanager
 def nothing(folder: Path, nodes: int) -> Iterator[str]:  # noqa: ARG001
@@ -89,10 +91,7 @@ BEGIN_S = 1.5
 #: Time enough to be killed in.
 LONG_S = 250
 
-#: Containers, and hosts in containers, take minutes for all kinds, and more on a busy machine; what `make test` tries
-#: there is in `test_docker_runs` and `test_ssh_runs`.
-SLOW = {"docker": [pytest.mark.slow], "ssh": [pytest.mark.slow]}
-EVERYWHERE = pytest.mark.parametrize("place", [pytest.param(name, marks=SLOW.get(name, [])) for name in PLACES])
+EVERYWHERE = pytest.mark.parametrize("place", PLACES)
 
 
 def scenario(place: str, nodes: int, faults: Sequence[str], lasts_s: float) -> str:
@@ -135,7 +134,6 @@ async def test_every_kind_takes_effect_and_ends(tmp_path: Path, place: str) -> N
     await every_kind(tmp_path, place)
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("long_budgets")
 async def test_every_kind_takes_effect_and_ends_where_links_are_proxied(tmp_path: Path) -> None:
     await every_kind(tmp_path, "local", "network: proxies\n")

@@ -35,6 +35,7 @@ def job(folder, provider):
     return [step["run"] for step in steps if "run" in step], save["with"]["path"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("provider", WORKFLOWS)
 def test_a_violation_fails_only_the_first_night(tmp_path, provider):
     first = tmp_path / "first"

@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import sys
 
+import pytest
 import requests
 from uv import find_uv_bin
 
@@ -13,6 +14,8 @@ from fencepost.ci import install_source
 from tests.fencepost.releases.repository import git, make, wheel_of
 from tests.needed import needs_program
 from tests.wheels import offline
+
+pytestmark = pytest.mark.slow
 
 
 @needs_program("redis-server")

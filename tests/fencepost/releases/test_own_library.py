@@ -73,6 +73,7 @@ def test_a_finding_from_before_subjects_keeps_its_id(broken, finding):
         assert (kept.id, kept.state, kept.signature) == (old.id, State.ONGOING, new.signature)
 
 
+@pytest.mark.slow
 def test_a_clone_tests_its_own_code_and_says_that_it_differs(broken, finding, tmp_path):
     git(tmp_path, "clone", "-q", broken, "clone")
     git(tmp_path / "clone", "checkout", "-q", "v1.2")
@@ -110,6 +111,7 @@ def test_an_excerpt_keeps_the_holder_whose_expiry_started_a_waiters_lease(broken
     assert [one.process for one in kept.operations][:3] == [0, 1, 2]
 
 
+@pytest.mark.slow
 def test_committed_findings_run_as_a_suite(broken, finding, tmp_path):
     assert "1 violation" in run(1, "suite", finding.parent, "--store", tmp_path / "store", cwd=broken)
 
@@ -121,6 +123,7 @@ def test_the_index_and_the_report_name_the_library(broken):
     assert label in (broken / "store/latest/report.html").read_text()
 
 
+@pytest.mark.slow
 def test_an_open_bug_in_a_folder_is_not_a_plain_pass(broken, tmp_path):
     expecting = SCENARIO.replace("checks: [mutual-exclusion]", "expect: {invalid: [mutual-exclusion]}")
     (broken / "chaos/open.yaml").write_text(expecting)

@@ -132,6 +132,7 @@ def test_a_damaged_history_makes_a_page() -> None:
     assert page.data["calls"] == 1
 
 
+@pytest.mark.slow
 def test_a_huge_history_is_thinned_out_and_says_so() -> None:
     events = chaos(operations=110_000, seconds=600, keys=tuple(f"k{number}" for number in range(60)))
     calls = pair(events)

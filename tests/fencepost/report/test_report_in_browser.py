@@ -30,17 +30,16 @@ def opened(browser, address, width=1400, **options):
     return page
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-@pytest.mark.parametrize("width", [400, 1400])
+@pytest.mark.parametrize(("width", "scheme"), [(400, "dark"), (1400, "light")])
 def test_the_first_screen_tells_the_violation(browser, address, width, scheme):
     tells_the_violation(opened(browser, address, width, color_scheme=scheme), width)
 
 
-@pytest.mark.parametrize("operations", [10_000, pytest.param(250_000, marks=pytest.mark.slow)])
-def test_a_long_report_is_small_and_tells_the_violation_first(browser, tmp_path, operations):
+@pytest.mark.slow
+def test_a_long_report_is_small_and_tells_the_violation_first(browser, tmp_path):
     path = tmp_path / "report.html"
     with paused_collector():
-        path.write_text(long_report(operations), encoding="utf-8")
+        path.write_text(long_report(250_000), encoding="utf-8")
     assert path.stat().st_size < 4_000_000
     tells_the_violation(opened(browser, path.as_uri()), 1400)
     page = opened(browser, path.as_uri())

@@ -80,6 +80,7 @@ def test_a_run_without_a_grant_leads_with_the_exception(project):
     assert (again.returncode, NO_GRANT in again.stdout) == (3, True)
 
 
+@pytest.mark.slow
 def test_bisect_skips_a_commit_without_a_grant(project):
     assert shell(project, "fencepost repro no-grant.yaml --bisect").returncode == 125
 
@@ -91,6 +92,7 @@ def test_a_suite_without_grants_or_releases_is_not_trustworthy(project):
         assert (NO_GRANT in text, NO_RELEASE in text, "check passed" in text) == (True, True, False)
 
 
+@pytest.mark.slow
 def test_an_audit_without_a_grant_does_not_pass(project):
     audit = shell(project, "fencepost audit no-grant.yaml --subject locks.py --out audit")
     assert audit.returncode == 2, audit.stdout + audit.stderr
@@ -104,6 +106,7 @@ def test_an_audit_and_its_verification_show_caveats(project):
     assert f"caveat      waived: {SKIPPED}" in fencepost("audit", "verify", project / "audit").stdout
 
 
+@pytest.mark.slow
 def test_pytest_fails_without_a_grant_and_lists_the_caveats_of_a_pass(project):
     output = shell(project, "pytest locks.py waived.yaml --fencepost-scenarios=waived.yaml --junitxml=j.xml").stdout
     assert "1 failed, 1 passed" in output
@@ -126,6 +129,7 @@ def test_a_suite_shows_the_caveats_of_a_pass(project):
         assert SKIPPED in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("scenario", "code"), [("never-came.yaml", 3), ("waived.yaml", 0)])
 def test_fuzz_applies_the_floor_and_shows_caveats(project, scenario, code):
     search = shell(project, f"fencepost fuzz {scenario} --seeds 0..0 --jobs 1")

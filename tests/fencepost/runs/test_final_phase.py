@@ -62,6 +62,7 @@ def test_every_client_and_a_fresh_one_take_a_lock_that_was_left_held():
     assert [one.process for one in history.operations if one.f == "acquire" and one.outcome == "ok"] == [1, 0, 1, 2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("lock", "verdict"), [("Flock", "invalid"), ("Counting", "valid")])
 def test_a_nested_release_must_not_free_the_lock(lock, verdict):
     steps = in_order(
@@ -113,6 +114,7 @@ def test_a_call_that_never_returns_is_a_caveat(error, end_s, warned):
     assert any("1 call never returned" in warning for warning in warnings) is warned
 
 
+@pytest.mark.slow
 def test_a_short_lease_does_not_hide_a_release_that_frees_nothing():
     steps = [acquire(1, "a", lease_ms=200), release(1, "a")]
     results, _ = run(in_order(*steps), lease="200ms", library="file_locks:OnlyExpires")
@@ -141,6 +143,7 @@ def test_try_honours_unpromised():
     assert "is not possible with this API" in tried.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("lock", "verdict"), [("RaisesOnce", "invalid"), ("ExpectsToRaise", "valid")])
 def test_an_exception_without_a_fault_is_a_violation_unless_it_is_declared(lock, verdict):
     results, history = run(in_order(acquire(1, "a"), release(1, "a")), library=f"file_locks:{lock}")

@@ -58,6 +58,7 @@ def test_it_stops_at_the_first_violation(
     assert len(next(tmp_path.glob("store/watched/*/history.jsonl")).read_text().splitlines()) < 200
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("mutant", "checks"), [("", "linearizable, fencing"), (BROKEN, "recovery")])
 def test_it_goes_on_without_one_that_is_asked_for(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], mutant: str, checks: str

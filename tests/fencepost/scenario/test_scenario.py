@@ -349,6 +349,7 @@ def test_what_the_command_line_says_is_validated(tmp_path: Path) -> None:
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seconds", [1, 10])
 def test_every_shipped_scenario_can_be_run_in_less_time(seconds: int) -> None:
     for file in shipped.scenarios().values():

@@ -44,6 +44,7 @@ def test_a_search_without_end_has_all_seeds_of_both_kinds():
     assert [next(seeds) for _ in range(4)] == [0, UNUSUAL_FROM, 1, UNUSUAL_FROM + 1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mutant", "thing"),
     [
@@ -61,6 +62,7 @@ def test_what_is_unusual_shows_a_fault_that_needs_it_and_none_of_the_true_node(m
     assert simulate(plan).violated == ()
 
 
+@pytest.mark.slow
 def test_late_copies_small_chunks_and_short_elections_are_simulated():
     plan = shipped("mutex-kills", time_limit_ns=8 * 10**9, nemesis=())
     odd = SimulationOptions(late=0.2, election_ms=100, chunk_bytes=20, append_entries=1)

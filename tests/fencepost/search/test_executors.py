@@ -72,6 +72,7 @@ def worker(
     )  # fmt: skip
 
 
+@pytest.mark.slow
 def test_a_dask_worker_that_is_killed_costs_nothing_and_nothing_is_counted_twice(
     scheduler: str, tmp_path: Path
 ) -> None:

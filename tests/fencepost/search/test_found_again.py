@@ -15,6 +15,8 @@ import pytest
 from tests.fencepost.started import finish, start
 from tests.patience import until
 
+pytestmark = pytest.mark.slow
+
 BROKEN = """
 time_limit: 5s
 workload: {kind: mutex, clients: 4, keys: 1, rate: 50/s, lease: 2s, hold: 50ms..500ms}

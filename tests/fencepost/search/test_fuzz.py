@@ -83,6 +83,7 @@ def test_the_true_lockd_has_no_violation() -> None:
     assert "4 seeds" in tally.describe()
 
 
+@pytest.mark.slow
 def test_the_first_violation_ends_it_and_keep_going_collects() -> None:
     broken = shipped("every-node-grants", expect=Expectation())
     tally = fuzzed(broken, range(50))
@@ -192,6 +193,7 @@ def test_a_simulation_that_differs_is_a_failure_of_the_harness(monkeypatch: pyte
     assert "not deterministic" in (tally.failed[0].failure or "")
 
 
+@pytest.mark.slow
 def test_runs_that_reach_something_new_are_kept_and_changed() -> None:
     plan = shipped("mutex-kills", time_limit_ns=2 * 10**9, nemesis=())
     guide = fuzz.CoverageGuide(fuzz.jobs([plan], range(8)))
@@ -291,6 +293,7 @@ def small(run: SimulatedRun) -> bool:
     return faults <= 3 and operations <= 12 and nodes <= 3
 
 
+@pytest.mark.slow
 def test_a_failure_is_made_small_and_fails_the_same_way(tmp_path: Path) -> None:
     plan = shipped("late-ghost-release", mutant="ghost-clean-up-any-holder", place="sim", seed=0, nodes=3)
     steps: list[shrink.Step] = []
@@ -318,6 +321,7 @@ def test_a_failure_is_made_small_and_fails_the_same_way(tmp_path: Path) -> None:
     assert "part of the finding" in picture
 
 
+@pytest.mark.slow
 def test_operations_become_steps_of_which_few_are_needed() -> None:
     """Candidates are refused unless the claim is still violated, so what is left is what it takes."""
     plan = shipped("release-retry-steals", mutant="release-ignores-token", place="sim", time_limit_ns=4 * 10**9)

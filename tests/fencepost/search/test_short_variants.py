@@ -45,6 +45,7 @@ def test_the_largest_values_that_are_drawn_survive_a_file(tmp_path):
         assert scenarios.load(file) == plan
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", ["keys-without-case", "client-whole-seconds"])
 def test_short_variants_find_what_their_scenario_is_not_about(mutant):
     base = shipped("torn-writes", mutant=mutant)

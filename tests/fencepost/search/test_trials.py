@@ -56,6 +56,7 @@ def shrunk(folder: Path, mutant: str, said: list[str]) -> Shrinker:
     return shrinker
 
 
+@pytest.mark.slow
 def test_every_trial_is_a_run_in_the_store(tmp_path: Path) -> None:
     """The simulation, as any other place."""
     said: list[str] = []

@@ -129,6 +129,7 @@ def test_a_worker_that_stands_still_past_its_lease_is_found(python: Path, tmp_pa
     assert "after its lease of 1 s" in finding["message"]
 
 
+@pytest.mark.slow
 def test_a_wrong_clock_of_a_host_is_no_false_alarm(python: Path, tmp_path: Path) -> None:
     folder = tmp_path / "record"
     with service(python, folder) as web, web.worker(80) as one, web.worker(80) as other:

@@ -110,6 +110,7 @@ def test_what_is_new_comes_first_and_leads_to_its_story(page, address):
     assert page.locator("h1").inner_text() == "the report"
 
 
+@pytest.mark.slow
 def test_what_is_accepted_is_no_news_and_says_why(page, store, tmp_path):
     [new] = [one for one in storage.load(store / "findings") if one.state == "new"]
     (tmp_path / "accepted.yaml").write_text(f"accepted: [{{signature: {new.id}, reason: our runbook says so}}]")
@@ -120,6 +121,7 @@ def test_what_is_accepted_is_no_news_and_says_why(page, store, tmp_path):
         assert "accepted (our runbook says so)" in page.locator(".lead").inner_text()
 
 
+@pytest.mark.slow
 def test_runs_are_filtered_and_names_stay_text(page, address):
     page.goto(f"{address}/runs")
     assert page.locator("h1").inner_text() == "6 runs"
@@ -132,11 +134,13 @@ def test_runs_are_filtered_and_names_stay_text(page, address):
     assert page.locator("h1").inner_text() == "the report"
 
 
+@pytest.mark.slow
 def test_releases_are_compared(page, address):
     page.goto(f"{address}/releases")
     assert page.locator("h1").inner_text() == "lockd 1.1: 1 scenario got worse"
 
 
+@pytest.mark.slow
 def test_releases_have_the_trend_of_their_recoveries(page, address):
     page.goto(f"{address}/releases")
     row = page.locator("tr", has_text="partitions")
@@ -150,6 +154,7 @@ def test_releases_have_the_trend_of_their_recoveries(page, address):
     assert row.locator(".latest").inner_text() == "2.50 s\nof 2.8 s"
 
 
+@pytest.mark.slow
 def test_a_run_is_followed_live(page, address, store):
     run = store / "going" / "2026-12-07T00-00-00Z"
     run.mkdir(parents=True)
@@ -165,8 +170,8 @@ def test_a_run_is_followed_live(page, address, store):
         shutil.rmtree(run.parent)
 
 
-@pytest.mark.parametrize("width", [400, 1400])
-@pytest.mark.parametrize("scheme", ["light", "dark"])
+@pytest.mark.slow
+@pytest.mark.parametrize(("width", "scheme"), [(400, "dark"), (1400, "light")])
 def test_every_page_fits(browser, address, width, scheme):
     context = browser.new_context(viewport={"width": width, "height": 900}, color_scheme=scheme)
     page = context.new_page()

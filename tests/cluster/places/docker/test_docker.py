@@ -272,6 +272,7 @@ async def test_a_node_whose_end_was_interrupted_is_started_again(place: DockerPl
 # ---- links
 
 
+@pytest.mark.slow
 async def test_a_node_is_starved_and_fed_again(place: DockerPlace) -> None:
     assert (await place.usage("n1")).limits == Limits()
     await place.starve_node("n1", Limits(cpu=0.02, memory=200 * 1024 * 1024))
@@ -341,6 +342,7 @@ async def _one_way(place: DockerPlace) -> None:
         await pinger.until("0 unanswered, acknowledged")  # TCP sends again what was lost
 
 
+@pytest.mark.slow
 async def test_a_cut_that_is_not_renewed_ends(place: DockerPlace, monkeypatch: pytest.MonkeyPatch) -> None:
     await _unrenewed(place, monkeypatch)
 
@@ -429,6 +431,7 @@ async def equipped(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Do
     assert left(place.run) == []
 
 
+@pytest.mark.slow
 async def test_clients_are_cut_off_alone(equipped: DockerPlace) -> None:
     await _clients_cut(equipped)
 
@@ -524,6 +527,7 @@ class NoLicence(Lockd):
         return super().launch(node)
 
 
+@pytest.mark.slow
 async def test_a_program_that_there_is_not_is_told_of(tmp_path: Path) -> None:
     engine()
     place = DockerPlace(NoProgram(), ("n1", "n2"), tmp_path)
@@ -535,6 +539,7 @@ async def test_a_program_that_there_is_not_is_told_of(tmp_path: Path) -> None:
         await place.close()
 
 
+@pytest.mark.slow
 async def test_a_start_that_fails_leaves_nothing_but_logs(tmp_path: Path) -> None:
     engine()
     place = DockerPlace(NoLicence(), ("n1", "n2"), tmp_path)
@@ -544,6 +549,7 @@ async def test_a_start_that_fails_leaves_nothing_but_logs(tmp_path: Path) -> Non
     assert (tmp_path / "nodes" / "n1" / "agent.log").exists()
 
 
+@pytest.mark.slow
 async def test_a_start_that_is_cancelled_leaves_nothing(tmp_path: Path) -> None:
     engine()
     place = DockerPlace(Lockd(), NODES, tmp_path)
@@ -558,6 +564,7 @@ async def test_a_start_that_is_cancelled_leaves_nothing(tmp_path: Path) -> None:
     assert left(place.run) == []
 
 
+@pytest.mark.slow
 async def test_an_agent_without_a_working_filter_says_so(tmp_path: Path) -> None:
     engine()
     place = DockerPlace(Lockd(), ("n1",), tmp_path, packet_filter="none")

@@ -15,6 +15,7 @@ from tests.docker_engine import engine, left
 from tests.needed import needs
 
 pytestmark = [
+    pytest.mark.slow,
     pytest.mark.containers,
     needs(fuse_mount.unsupported()),
 ]

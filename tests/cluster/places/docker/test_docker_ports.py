@@ -16,15 +16,13 @@ from tests.cluster.twoports import TwoPorts
 from tests.docker_engine import engine, left
 from tests.patience import PATIENCE_S
 
-pytestmark = [pytest.mark.containers, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.containers, pytest.mark.asyncio(loop_scope="module")]
 
 THERE, BACK = Link("n1", "n2"), Link("n2", "n1")
 ALL = [PortCut(link, port) for link in (THERE, BACK) for port in ("main", "peer")]
 
 
-@pytest_asyncio.fixture(
-    scope="module", loop_scope="module", params=["nft", pytest.param("iptables", marks=pytest.mark.slow)]
-)
+@pytest_asyncio.fixture(scope="module", loop_scope="module", params=["nft", "iptables"])
 async def place(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[DockerPlace]:
     engine()
     place = DockerPlace(TwoPorts(), ("n1", "n2"), tmp_path_factory.mktemp("docker"), packet_filter=request.param)

@@ -12,6 +12,8 @@ from tests import ordinary_user
 from tests.cluster.places.networks import lost_leader
 from tests.needed import needs
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     ("name", "nodes"),

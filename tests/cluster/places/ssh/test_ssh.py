@@ -492,6 +492,7 @@ class Interrupted(Lockd):
         return super().launch(node)
 
 
+@pytest.mark.slow
 async def test_a_start_that_fails_or_is_cancelled_leaves_nothing(lab: Lab, tmp_path: Path) -> None:
     hosts = [replace(host, node_port=OTHER_PORT) for host in lab.hosts[:2]]
     place = SshPlace(NoLicence(), ("n1", "n2"), tmp_path, hosts=hosts)
