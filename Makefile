@@ -9,14 +9,14 @@ INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no
 # Let Python cache bytecode: each node and command is a process, and takes twice as long to start without it.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test test-fast test-slow test-all needs lint docs bench lock lowest clean
+.PHONY: demo test test-fast test-slow test-changed test-all needs lint docs bench lock lowest clean
 
 demo: .venv/runtime
 	$(BIN)/fencepost run workloads/scenarios/demo.yaml
 
 # Tests mostly wait, so many run in parallel (tests/conftest.py groups those that must share a worker).
 test: needs
-	$(BIN)/python -m pytest -rs -m "not slow" --numprocesses 6 --dist loadgroup
+	$(BIN)/python -m pytest -rfEs -m "not slow" --numprocesses 6 --dist loadgroup --cpu-times=build/cpu-times/test.tsv
 
 # The tests that need no servers, containers or browser; tests/fast lists them as pytest arguments.
 test-fast: .venv/development
@@ -24,7 +24,12 @@ test-fast: .venv/development
 
 # The slow tests of one area; CONTRIBUTING.md lists the groups.
 test-slow: needs
-	$(BIN)/python -m pytest -rs --slow-group="$(GROUP)" --numprocesses 4 --dist worksteal
+	$(BIN)/python -m pytest -rfEs --slow-group="$(GROUP)" --numprocesses 3 --dist worksteal \
+	  --cpu-times="build/cpu-times/$(GROUP).tsv"
+
+# The slow groups that test the files changed since BASE.
+test-changed: .venv/development
+	$(BIN)/python -m tests.changed_groups --base="$(BASE)"
 
 test-all: needs
 	$(BIN)/python -m pytest

@@ -1,6 +1,8 @@
-"""The slow tests by area, in groups that take about ten minutes each: `make test-slow GROUP=NAME`."""
+"""The slow tests by area: `make test-slow GROUP=NAME`."""
 
 import re
+from collections import Counter
+from collections.abc import Iterable
 from fnmatch import fnmatchcase
 
 #: Patterns for the start of a test's ID, without `tests/`. A test belongs to the first group that matches.
@@ -20,7 +22,8 @@ GROUPS = {
     "servers-in-docker": ("cluster/systems/*-docker]",),
     "servers": ("cluster/systems/",),
     "scenarios": ("fencepost/places/test_both_networks.py",),
-    "places": ("cluster/places/", "cluster/image/", "cluster/fuse_disk/", "fencepost/places/", "nemesis/"),
+    "faults": ("nemesis/", "cluster/fuse_disk/", "fencepost/places/test_every_fault.py"),
+    "places": ("cluster/places/", "cluster/image/", "fencepost/places/"),
     "simulation": ("cluster/explore/", "cluster/node/", "fencepost/search/", "fuzz/", "workloads/"),
     "cluster-cases": (
         "fencepost/clusters/test_cluster_cases_",
@@ -31,11 +34,68 @@ GROUPS = {
     "known-bugs": ("fencepost/locktest/test_subtle_bugs.py", "fencepost/locktest/test_team_locks.py"),
     "locktest": ("fencepost/locktest/",),
     "watch": ("fencepost/watching/",),
-    "checker": ("checker/", "fencepost/runs/", "fencepost/report/", "fencepost/findings/"),
+    "checker": ("checker/", "fencepost/report/", "fencepost/findings/", "fencepost/web/"),
+    "runs": ("fencepost/runs/", "fencepost/scenario/"),
     "tutorials": ("docs/*[[]tutorial-", "docs/*[[]README"),
     "docs": ("docs/",),
     "releases": ("compatibility/", "fencepost/"),
 }
+
+#: By the start of a path: the groups that test it. The longest match counts.
+SOURCES = {
+    "README.md": ("tutorials",),
+    "checker/": ("checker",),
+    "cluster/": ("adapters",),
+    "cluster/explore/": ("simulation",),
+    "cluster/faulty/": ("faults",),
+    "cluster/fuse_disk/": ("faults", "cluster-cases"),
+    "cluster/image/": ("places", "server-images"),
+    "cluster/libraries/": ("locktest", "adapters"),
+    "cluster/mutants/": ("simulation",),
+    "cluster/node/": ("simulation",),
+    "cluster/places/": ("places", "faults"),
+    "cluster/places/docker/": ("places", "servers-in-docker"),
+    "cluster/places/docker/compose/": ("compose",),
+    "cluster/places/networks/": ("places", "scenarios"),
+    "cluster/places/sim/": ("simulation",),
+    "cluster/places/ssh/": ("ssh",),
+    "cluster/systems/": ("servers", "servers-in-docker", "server-images"),
+    "cluster/wire/": ("locktest", "adapters"),
+    "docs/": ("docs",),
+    "docs/start/": ("tutorials",),
+    "fencepost/": ("releases",),
+    "fencepost/findings": ("checker", "releases"),
+    "fencepost/libraries/": ("adapters",),
+    "fencepost/locktest/": ("locktest",),
+    "fencepost/locktest/cases/": ("locktest", "known-bugs"),
+    "fencepost/locktest/clusters/": ("cluster-cases",),
+    "fencepost/maintenance/": ("places",),
+    "fencepost/pytest_plugin.py": ("adapters",),
+    "fencepost/report/": ("checker",),
+    "fencepost/runs/": ("runs",),
+    "fencepost/scenario/": ("runs",),
+    "fencepost/search/": ("simulation",),
+    "fencepost/templates/": ("checker",),
+    "fencepost/templates/new/": ("adapters", "releases"),
+    "fencepost/watching/": ("watch",),
+    "fencepost/web/": ("checker",),
+    "nemesis/": ("faults",),
+    "pyproject.toml": ("releases",),
+    "requirements": ("releases",),
+    "workloads/": ("simulation", "runs"),
+    "workloads/scenarios/": ("scenarios",),
+}
+
+
+def selected_by(files: Iterable[str]) -> list[str]:
+    """Return the groups that test these files, those with the most files first. A test file selects its own group."""
+    counts: Counter[str] = Counter()
+    for file in files:
+        if starts := [start for start in SOURCES if file.startswith(start)]:
+            counts.update(SOURCES[max(starts, key=len)])
+        elif file.startswith("tests/") and (group := group_of(file)):
+            counts[group] += 1
+    return [group for group, _ in counts.most_common()]
 
 
 def may_contain(group: str, file: str) -> bool:

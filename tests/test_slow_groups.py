@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.slow_groups import GROUPS, group_of
+from tests.slow_groups import GROUPS, SOURCES, group_of, may_contain, selected_by
 
 TESTS = Path(__file__).parent
 
@@ -28,6 +28,25 @@ def test_every_file_with_slow_tests_has_a_group():
 )
 def test_a_test_belongs_to_the_first_group_that_matches(test_id, group):
     assert group_of(test_id) == group
+    assert group is None or may_contain(group, test_id.partition("::")[0])
+
+
+@pytest.mark.parametrize(
+    ("files", "groups"),
+    [
+        (["LICENSE"], []),
+        (["cluster/places/ssh/place.py"], ["ssh"]),
+        (["fencepost/new_package/a.py"], ["releases"]),
+        (["checker/a.py", "nemesis/a.py", "tests/nemesis/test_a.py"], ["faults", "checker"]),
+    ],
+)
+def test_changed_files_select_their_groups(files, groups):
+    assert selected_by(files) == groups
+
+
+def test_every_group_is_selected_by_paths_that_exist():
+    assert {group for groups in SOURCES.values() for group in groups} == set(GROUPS) - {"smoke"}
+    assert [start for start in SOURCES if not any(TESTS.parent.glob(f"{start}*"))] == []
 
 
 @pytest.mark.parametrize("start", GROUPS["smoke"])
