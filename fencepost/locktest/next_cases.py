@@ -78,12 +78,15 @@ def next_cases(
     history: dict[str, list[Done]] = {}
     for one in done:
         history.setdefault(one.job.name, []).append(one)
-    spent = Counter(one.job.question for one in done if one.job.question and _left_open(one, findings))
+    costly = (one.job for one in done if one.job.question and _left_open(one, findings))
+    spent = Counter(job.question for job in (*costly, *running) if job.question)
     busy, wanted = {job.name for job in running}, list[Job]()
     is_repeated = cache(findings.is_repeated)
     for job in (one for one in planned if one.name not in busy):
         options = _reruns(job, history[job.name], findings, is_repeated) if job.name in history else [job]
-        wanted += [one for one in options if spent[one.question] < RERUNS_MAX][:1]
+        if (chosen := next((one for one in options if spent[one.question] < RERUNS_MAX), None)) is not None:
+            wanted.append(chosen)
+            spent[chosen.question] += bool(chosen.question and not chosen.confirms)  # those of one cause take turns
     limited = math.isfinite(spare_s)
     turns = Counter(job.kind for job in planned if job.name in busy or job.name in history)
     ranked = []
@@ -96,9 +99,8 @@ def next_cases(
 
 
 def _left_open(rerun: Done, findings: Findings) -> bool:
-    if rerun.job.confirms is not None:
-        return True  # or its cause needs no further rerun
-    return rerun.run.attempt.starved if rerun.job.question == STARVED else findings.wants_repeat(rerun.run.name)
+    """Return whether a rerun counts against the budget. Only a repeat that gave its case a result does not."""
+    return bool(rerun.job.confirms) or rerun.job.question == STARVED or findings.wants_repeat(rerun.run.name)
 
 
 def _reruns(
