@@ -32,8 +32,9 @@ def record_subject(base: Scenario, test: RunFolder, server: Service) -> None:
 
 def prepare_case(scenario: Scenario, rules: record.Rules, title: str, folder: RunFolder, test: RunFolder) -> None:
     record.write(folder, scenario, rules)
-    write_text(folder.scenario, f"# {title}\n{scenarios.dump(scenario)}")
-    write_text(folder.repro, f"# {title}\n{dump_repro(scenario)}")
+    text = scenarios.dump(scenario)
+    write_text(folder.scenario, f"# {title}\n{text}")
+    write_text(folder.repro, f"# {title}\n{text if scenario.deployment is None else dump_repro(scenario)}")
     shutil.copytree(test.code, folder.code, copy_function=_link)
     for file in (test.versions, test.requirements):
         if file.exists():

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import pickle
+from functools import lru_cache
 from typing import Any
 
 import yaml
@@ -114,7 +116,17 @@ def _line(name: str, value: Any) -> str:
 
 
 def _flow(value: Any, *, braces: bool = True) -> str:
-    # A test writes thousands of steps. libyaml is much faster, but escapes some characters and fails on surrogates.
+    """Return a line of YAML. A test writes thousands of steps, but they consist of few different fields."""
+    if braces and isinstance(value, dict):
+        fields = (_yaml(pickle.dumps({name: part}), braces=True).rstrip()[1:-1] for name, part in value.items())
+        return f"{{{', '.join(fields)}}}\n"
+    return _yaml(pickle.dumps(value), braces=braces)
+
+
+@lru_cache(maxsize=4096)
+def _yaml(pickled: bytes, *, braces: bool) -> str:
+    value = pickle.loads(pickled)  # lists and mappings cannot be the keys of a cache
+    # libyaml is much faster, but escapes some characters and fails on surrogates.
     dumper = yaml.SafeDumper if "\\" in ascii(value) else getattr(yaml, "CSafeDumper", yaml.SafeDumper)
     text: str = yaml.dump(
         value, None, dumper, default_flow_style=braces, sort_keys=False, allow_unicode=True, width=10_000
