@@ -9,6 +9,7 @@ import sys
 if __name__ == "__main__" and not getattr(sys.flags, "safe_path", False):
     del sys.path[0]  # the modules beside this script must not hide the library's
 
+import functools
 import importlib
 import importlib.util
 import os
@@ -18,12 +19,17 @@ from typing import Any
 RUNTIME = "_fencepost_runtime"
 
 
+@functools.lru_cache
+def _compiled(name: str, file: str) -> Any:
+    """Return a file's module spec and code. Forked clients inherit them."""
+    spec: Any = importlib.util.spec_from_file_location(name, file)
+    return spec, spec.loader.get_code(name)
+
+
 def load_file(name: str, file: str) -> Any:
-    spec = importlib.util.spec_from_file_location(name, file)
-    assert spec is not None
-    assert spec.loader is not None
+    spec, code = _compiled(name, file)
     module = sys.modules[name] = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
+    exec(code, vars(module))
     return module
 
 

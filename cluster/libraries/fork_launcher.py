@@ -21,6 +21,10 @@ from cluster.libraries.client_process import CLIENT_VARIABLE, START_BUDGET_S
 from cluster.places.base import Process
 from cluster.places.networks.namespace_syscalls import pidfd_open
 from cluster.places.processes.reaper import Reaper
+from cluster.venvs import Environment
+
+#: So many requests fit into the buffer of a fork server's socket.
+FORKS_MAX = 16
 
 current: ContextVar[Launcher | None] = ContextVar("launcher", default=None)
 
@@ -44,11 +48,15 @@ async def shared_launcher(*, fork: bool = True, trace: bool = False) -> AsyncIte
 class Launcher:
     def __init__(self, *, fork: bool, trace: bool = False) -> None:
         self.traces = trace
+        #: The libraries' environments. Building one again would hash its sources, and pick up edits during a test.
+        self.installed: dict[object, Environment] = {} if (outer := current.get()) is None else outer.installed
         self.reaper = Reaper()
         self.forks = fork and sys.platform == "linux"  # forked clients are awaited through a pidfd
         self._controls: dict[tuple[str, ...], socket.socket | None] = {}
         self._servers: list[asyncio.subprocess.Process] = []
         self._lock = asyncio.Lock()
+        self._forking = asyncio.Semaphore(FORKS_MAX)
+        self._environments: dict[socket.socket, Mapping[str, str]] = {}
 
     async def spawn(self, *argv: str, **options: Any) -> Process:
         """Start a Python driver as `asyncio.create_subprocess_exec` would, by forking if that is safe."""
@@ -58,12 +66,19 @@ class Launcher:
         async with self._lock:
             if before + after not in self._controls:
                 self._controls[before + after] = await self._start_server(before, after, options["env"])
-            if (control := self._controls[before + after]) is not None:
-                socket.send_fds(control, [json.dumps(options["env"]).encode()], [channel, options["stdout"].fileno()])
-                if not (pid := await _receive(control)):
+        if (control := self._controls[before + after]) is None:
+            return await asyncio.create_subprocess_exec(*argv, **options)
+        changes = dict(options["env"].items() - self._environments[control].items())
+        async with self._forking:
+            ours, theirs = socket.socketpair()
+            ours.setblocking(False)
+            with ours:
+                with theirs:
+                    descriptors = channel, options["stdout"].fileno(), theirs.fileno()
+                    socket.send_fds(control, [json.dumps(changes).encode()], descriptors)
+                if not (pid := await _receive(ours)):
                     raise OSError("the fork server does not answer")
-                return ForkedProcess(int(pid))
-        return await asyncio.create_subprocess_exec(*argv, **options)
+        return ForkedProcess(int(pid))
 
     async def _start_server(
         self, before: Sequence[str], after: Sequence[str], environment: Mapping[str, str]
@@ -74,13 +89,14 @@ class Launcher:
         """
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         ours.setblocking(False)
+        self._environments[ours] = {**environment, CLIENT_VARIABLE: ""}
         with theirs:
             server = await asyncio.create_subprocess_exec(
                 *(*before, str(theirs.fileno()), *after),
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,
                 stderr=subprocess.DEVNULL,
-                env={**environment, CLIENT_VARIABLE: ""},
+                env=self._environments[ours],
                 pass_fds=(theirs.fileno(),),
                 start_new_session=True,
             )

@@ -6,11 +6,14 @@ A fork takes milliseconds, much less than importing the library again.
 from __future__ import annotations
 
 import array
+import contextlib
+import functools
 import gc
 import json
 import os
 import signal
 import socket
+import sys
 from typing import Callable
 
 REQUEST_BYTES_MAX = 1024 * 1024
@@ -22,7 +25,7 @@ def serve(control: socket.socket, preload: Callable[[], object]) -> socket.socke
     Exit if forking is unsafe or the harness has gone.
     """
     before = _threads_and_files()
-    preload()
+    _warm(preload)
     if _threads_and_files() != before:  # threads do not survive a fork, and connections would be shared
         os._exit(0)
     gc.freeze()  # keeps memory pages shared
@@ -32,11 +35,11 @@ def serve(control: socket.socket, preload: Callable[[], object]) -> socket.socke
         request, ancillary, _, _ = control.recvmsg(REQUEST_BYTES_MAX, socket.CMSG_SPACE(64))
         if not request:
             os._exit(0)
-        channel, log = array.array("i", ancillary[0][2])
+        channel, log, reply = array.array("i", ancillary[0][2])
         if os.fork() == 0:
             break
-        os.close(channel)
-        os.close(log)
+        for descriptor in (channel, log, reply):
+            os.close(descriptor)
     # Linux shares CPU time out by session. With one each, a hundred clients would crowd out the proxies and the server.
     os.setpgid(0, 0)
     signal.signal(signal.SIGCHLD, handler)
@@ -44,9 +47,26 @@ def serve(control: socket.socket, preload: Callable[[], object]) -> socket.socke
     os.dup2(log, 2)
     os.close(log)
     os.environ.update(json.loads(request))
-    control.send(str(os.getpid()).encode())  # only now, so that its process group exists
+    os.write(reply, b"%d" % os.getpid())  # only now, so that its process group exists
+    os.close(reply)
     control.close()
     return socket.socket(fileno=channel)
+
+
+def _warm(preload: Callable[[], object]) -> None:
+    """Call `preload`, and do the standard library's part of a first connection, which is half of a client's CPU time.
+
+    That is to load the resolver, and to parse the metadata of a package that reports its version to the server.
+    """
+    import importlib.metadata  # slow to import, and only a fork server gains from it
+
+    socket.getaddrinfo("127.0.0.1", None, flags=socket.AI_NUMERICHOST)
+    version = importlib.metadata.version = functools.lru_cache(maxsize=None)(importlib.metadata.version)
+    preload()
+    for name, module in list(sys.modules.items()):
+        with contextlib.suppress(Exception):  # it is no distribution's name; a client that asks gets the error itself
+            if "." not in name and "site-packages" in str(module.__file__):
+                version(name)
 
 
 def _threads_and_files() -> tuple[int, int]:

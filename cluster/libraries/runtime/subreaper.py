@@ -15,7 +15,7 @@ def adopt_orphans() -> None:
     with contextlib.suppress(ImportError, AttributeError):  # a Python without ctypes, or not Linux
         import ctypes
 
-        ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+        ctypes.pythonapi.prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 
 
 if __name__ == "__main__":
