@@ -6,7 +6,7 @@ namespaces of its own (`cluster.libraries.runtime.private_network`), which works
 
 1. In a mount namespace, /etc/hosts has the services' names.
 2. If the client has proxies, a network namespace has the cluster's addresses on its loopback interface. The client
-   listens on each of them and hands the sockets to the harness, which relays their connections to its proxies. There is
+   listens on each of them and hands the sockets to the harness, where its proxies accept their connections. There is
    no other route, so no request can bypass them.
 """
 
@@ -61,11 +61,15 @@ def _write_hosts(names: Sequence[tuple[str, str]], file: Path) -> Path | None:
 
 
 async def open_networks(
-    directory: Directory, routes: Mapping[str, Mapping[str, Address]], outside: Iterable[Address], hosts_file: Path
+    directory: Directory,
+    routes: Mapping[str, Mapping[str, Address]],
+    outside: Iterable[Address],
+    hosts_file: Path,
+    proxies: Mapping[Address, ProxyListener] | None = None,
 ) -> dict[str, ClientNetwork]:
     """Return each client's network. `routes` says, by client, where connections to each label of `directory` go.
 
-    The `outside` servers stay reachable, unobserved.
+    The `outside` servers stay reachable, unobserved. A route to one of the `proxies` needs no second connection.
     """
     names, direct = list(directory.names), {}
     for server in outside:
@@ -75,7 +79,7 @@ async def open_networks(
             names += [(server.host, address.host)] if server.host not in (address.host, "localhost") else []
     hosts, real = _write_hosts(names, hosts_file), {**directory.nodes, **directory.others}
     return {
-        client: ClientNetwork(direct | {real[label]: route for label, route in own.items()}, hosts)
+        client: ClientNetwork(direct | {real[label]: route for label, route in own.items()}, hosts, proxies or {})
         for client, own in routes.items()
     }
 
@@ -83,12 +87,15 @@ async def open_networks(
 class ClientNetwork:
     """One client's view of the cluster. `routes` maps each real address to where its connections must go."""
 
-    def __init__(self, routes: Mapping[Address, Address], hosts: Path | None) -> None:
+    def __init__(
+        self, routes: Mapping[Address, Address], hosts: Path | None, proxies: Mapping[Address, ProxyListener]
+    ) -> None:
         self._routes = routes if any(real != route for real, route in routes.items()) else {}
         self._hosts = hosts
         self._name = f"\0fencepost-{uuid.uuid4().hex}"
-        self._gate = Gate(random.Random(0))  # never shaped, so nothing is drawn
-        self._relays: list[ProxyListener] = []
+        gate = Gate(random.Random(0))  # never shaped, so nothing is drawn
+        self._relays = {real: proxies.get(to) or ProxyListener(to, gate, gate) for real, to in self._routes.items()}
+        self._servers: dict[Address, asyncio.Server] = {}
         self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self._socket.setblocking(False)
         self._socket.bind(self._name)
@@ -100,24 +107,22 @@ class ClientNetwork:
         return json.dumps({"hosts": self._hosts and str(self._hosts), "addresses": addresses, "harness": self._name})
 
     async def _receive(self) -> None:
-        """Relay from the listeners of each process that starts, and close those of earlier ones once they are idle."""
+        """Relay from the listeners of each process that starts, and close those of earlier ones."""
         while True:
             process, _ = await asyncio.get_running_loop().sock_accept(self._socket)
             with process:
                 while (listener := await _next_socket(process)) is not None:
-                    relay = ProxyListener(self._routes[Address(*listener.getsockname())], self._gate, self._gate)
-                    self._relays.append(relay)
-                    await relay.open(listener)
-            for relay in self._relays[: -len(self._routes)]:
-                if not relay.connections:
-                    relay.close()
-                    self._relays.remove(relay)
+                    if (real := Address(*listener.getsockname())) in self._servers:
+                        self._servers[real].close()  # its connections stay open
+                    self._servers[real] = await self._relays[real].serve(listener)
 
     async def close(self) -> None:
         self._receiving.cancel()
         await asyncio.wait([self._receiving])
         self._socket.close()
-        for relay in self._relays:
+        for server in self._servers.values():
+            server.close()
+        for relay in self._relays.values():
             relay.close()
 
 

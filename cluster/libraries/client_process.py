@@ -30,12 +30,12 @@ from cluster.places.processes.node_process import NodeProcess
 from cluster.places.processes.reaper import kill_marked
 from cluster.redaction import StreamRedactor
 from cluster.systems.base import Launch
+from cluster.ticks import TICK_S, each_tick
 
 #: Enough to import a large library on a busy machine.
 START_BUDGET_S = 60.0
 LOG_BYTES_MAX = 16 * 1024 * 1024
 READ_BYTES = 64 * 1024
-SUPERVISE_INTERVAL_S = 0.25
 #: A program that owes an answer but reads its input for this long has not flushed. If it has other threads they may
 #: still be working, so that is only concluded for `ready`, and later.
 UNFLUSHED_S, UNFLUSHED_WITH_THREADS_S = 1.0, 5.0
@@ -141,7 +141,7 @@ class ClientProcess:
         return [] if (pid := self._live_pid()) is None else process_tree.members(pid)
 
     def _live_pid(self) -> int | None:
-        return None if self._process is None or self._process.state() is ProcessState.DEAD else self._process.pid
+        return None if self._process is None else self._process.live_pid
 
     def log_tail(self) -> str:
         return self._log.tail()
@@ -232,10 +232,8 @@ class ClientProcess:
 
     async def _supervise(self, process: NodeProcess) -> None:
         assert process.pid is not None
-        while not await process.ended(SUPERVISE_INTERVAL_S):
-            self._truncate_log()
-            if self._protocol.uses_stdio and not self._paused:
-                self._check_flushed(process.pid)
+        with each_tick(self._check):
+            await process.ended(None)
         self._read()
         self._fail(ClientGoneError(ENDED, Reason.ENDED))
         with contextlib.suppress(ProcessLookupError, PermissionError):
@@ -245,10 +243,15 @@ class ClientProcess:
         self._truncate_log()
         self._close_streams()
 
+    def _check(self) -> None:
+        self._truncate_log()
+        if self._protocol.uses_stdio and not self._paused and (pid := self._live_pid()) is not None:
+            self._check_flushed(pid)
+
     def _check_flushed(self, pid: int) -> None:
         for serial, call in self._calls.items():
             reading = process_tree.reading_input(pid, os.fstat(self._input).st_ino)
-            call.reading_s = call.reading_s + SUPERVISE_INTERVAL_S if any(reading) else 0.0
+            call.reading_s = call.reading_s + TICK_S if any(reading) else 0.0
             certain = all(reading) and call.reading_s >= UNFLUSHED_S
             if certain or (serial == 0 and call.reading_s >= UNFLUSHED_WITH_THREADS_S):
                 owed = "`@fencepost ready`" if serial == 0 else "`@fencepost ANSWER` for the last call"
@@ -298,7 +301,7 @@ class ClientProcess:
 
     def state(self) -> ProcessState:
         """Return PAUSED only when no process of the tree is running."""
-        if (pid := self._live_pid()) is None:
+        if (pid := self.pid) is None or self._process is None or self._process.state() is ProcessState.DEAD:
             return ProcessState.DEAD
         return ProcessState.PAUSED if self._paused and not process_tree.running(pid) else ProcessState.RUNNING
 
@@ -318,7 +321,7 @@ class ClientProcess:
     async def kill(self) -> None:
         """Kill the process tree. It is stopped first, so that no member can react to the death of another."""
         self.doomed, self._paused = True, False
-        if (pid := self._live_pid()) is not None:
+        if (pid := self._live_pid()) is not None and self.state() is not ProcessState.DEAD:
             self._killed = True
             process_tree.send(reversed(process_tree.stop(pid)), signal.SIGKILL)
         if self._process is not None:

@@ -20,7 +20,7 @@ import math
 import os
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
 
@@ -40,6 +40,7 @@ from cluster.libraries.runtime import line_trace
 from cluster.places import ownership_markers
 from cluster.places.base import Directory, HostsClients, Place
 from cluster.places.processes.reaper import MARK_VARIABLE, Reaper
+from cluster.places.proxies.streams import ProxyListener
 from cluster.proxy_bypass import bypassing
 from cluster.systems.base import UNABLE, Address, NodeUnreachable, Outcome
 from cluster.systems.credentials import Access
@@ -97,6 +98,8 @@ class LibraryClients:
         self._hosts: HostsClients | None = None
         self._networks: dict[str, client_network.ClientNetwork] = {}
         self._directory = Directory({})
+        #: The proxies that routes lead to, by their addresses.
+        self.proxies: Mapping[Address, ProxyListener] = {}
         self._processes: dict[str, ClientProcess] = {}
         self._starting: dict[str, asyncio.Task[None]] = {}
         self._down: set[str] = set()
@@ -137,7 +140,7 @@ class LibraryClients:
             hosts = self._folder / "clients" / "hosts"
             self._directory, self._networks = (
                 directory,
-                await client_network.open_networks(directory, routes, outside, hosts),
+                await client_network.open_networks(directory, routes, outside, hosts, self.proxies),
             )
             for name, server in self._servers.items():
                 self._servers[name] = replace(server, nodes={node: directory.nodes[node] for node in server.nodes})
@@ -231,13 +234,17 @@ class LibraryClients:
             raise PlaceError(f"{stage} {_describe(answer)}; {process.log_tail()}")
 
     def _environment(self, client: str) -> dict[str, str]:
+        return self._common_environment | client_network.environment(self._networks.get(client))
+
+    @cached_property
+    def _common_environment(self) -> dict[str, str]:
         inherited = {name: value for name, value in os.environ.items() if name not in ("PYTHONPATH", "PYTHONHOME")}
         if venvs.is_own(self._python) and (path := os.environ.get(venvs.PATH_VARIABLE)):
             inherited["PYTHONPATH"] = path
         hosts = [address.host for server in self._servers.values() for address in server.nodes.values()]
         hosts += [word for entry in self._directory.names for word in entry]
         hosts += [address.host for address in self._directory.nodes.values()]
-        inherited = bypassing(inherited, hosts) | client_network.environment(self._networks.get(client))
+        inherited = bypassing(inherited, hosts)
         return {**inherited, **ownership_markers.environment(self._folder), MARK_VARIABLE: self._reaper.mark}
 
     def _watch(self, process: psutil.Process) -> None:
@@ -251,9 +258,13 @@ class LibraryClients:
     def process(self, name: str) -> ClientProcess | None:
         return self._processes.get(name)
 
+    def roots(self) -> list[int]:
+        """Return the PIDs of the client processes that are ready for calls."""
+        return [one.pid for one in self._processes.values() if one.pid and one.opened and one.usable]
+
     def pids(self) -> list[int]:
-        """Return the PIDs of the client processes that are ready for calls, and of their descendants."""
-        return [pid for one in self._processes.values() if one.opened and not one.doomed for pid in one.pids()]
+        """Return those PIDs, and their descendants'."""
+        return [pid for root in self.roots() for pid in process_tree.members(root)]
 
     @property
     def asynchronous(self) -> bool:

@@ -9,11 +9,14 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 
-SAMPLE_INTERVAL_S = 0.25
+from cluster.libraries import process_tree
+from cluster.places.processes.cpu_quota import cpu_time_ns
+from cluster.ticks import TICK_S, each_tick
+
+SAMPLE_INTERVAL_S = TICK_S
 #: A thread is starved if it waits WAITED_S within WITHIN_S. The least patient library known, portalocker, considers a
 #: holder dead after one second.
 WAITED_S, WITHIN_S = 0.5, 1.0
@@ -46,24 +49,55 @@ class RunQueueSamples:
         return busy_s
 
 
-async def watch(pids: Callable[[], Iterable[int]], tell: Callable[[float], object]) -> None:
-    """Sample until cancelled, and call `tell` with the length in seconds of each period of starvation."""
+class TreeWaits:
+    """Reads how long the threads of process trees have waited for a CPU.
+
+    A wait is counted when its thread runs, and only a process that runs can start another. So a tree is read again only
+    if it has used CPU time, which takes one system call per process to find out.
+    """
+
+    def __init__(self) -> None:
+        self._trees: dict[int, tuple[dict[int, int], dict[int, float]]] = {}
+
+    def seconds(self, roots: Iterable[int]) -> dict[int, float]:
+        """Return the total wait of each thread of these processes and their descendants."""
+        self._trees = {root: self._tree(root) for root in roots}
+        return {thread: total for _, waits in self._trees.values() for thread, total in waits.items()}
+
+    def _tree(self, root: int) -> tuple[dict[int, int], dict[int, float]]:
+        used, waits = self._trees.get(root, ({}, {}))
+        if (now := _cpu_times_ns(used or [root])) == used:
+            return used, waits
+        members = process_tree.members(root)
+        return {pid: now.get(pid, 0) for pid in members}, run_queue_seconds(members)
+
+
+def _cpu_times_ns(pids: Iterable[int]) -> dict[int, int]:
+    found = {}
+    for pid in pids:
+        with contextlib.suppress(OSError):
+            found[pid] = cpu_time_ns(pid)
+    return found
+
+
+async def watch(roots: Callable[[], Iterable[int]], tell: Callable[[float], object]) -> None:
+    """Sample process trees until cancelled, and call `tell` with the length in seconds of each period of starvation."""
     time = asyncio.get_running_loop().time
-    waits, late_s = RunQueueSamples(), 0.0
-    while True:
-        now_s = time()
-        if busy_s := waits.busy_s(now_s, {TESTBED: late_s, **run_queue_seconds(pids())}):
+    samples, trees, sampled_s, late_s = RunQueueSamples(), TreeWaits(), time(), 0.0
+
+    def sample() -> None:
+        nonlocal sampled_s, late_s
+        before_s, sampled_s = sampled_s, time()
+        late_s += max(0.0, sampled_s - before_s - SAMPLE_INTERVAL_S)
+        if busy_s := samples.busy_s(sampled_s, {TESTBED: late_s, **trees.seconds(roots())}):
             tell(busy_s)
-        await asyncio.sleep(SAMPLE_INTERVAL_S)
-        late_s += time() - now_s - SAMPLE_INTERVAL_S
+
+    sample()
+    with each_tick(sample):
+        await asyncio.Event().wait()
 
 
 def run_queue_seconds(pids: Iterable[int]) -> dict[int, float]:
     """Return the seconds that each thread of these processes has waited for a CPU."""
-    found = {}
-    for pid in pids:
-        with contextlib.suppress(OSError):
-            for thread in os.listdir(f"/proc/{pid}/task"):
-                with contextlib.suppress(OSError), open(f"/proc/{pid}/task/{thread}/schedstat", "rb", 0) as file:
-                    found[int(thread)] = int(file.read(100).split()[1]) / 1e9
-    return found
+    files = (one for pid in pids for one in process_tree.thread_files(pid, "schedstat").items())
+    return {thread: int(text.split()[1]) / 1e9 for thread, text in files}

@@ -6,7 +6,7 @@ import contextlib
 import os
 import platform
 import signal
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 
 import psutil
 
@@ -65,7 +65,7 @@ def reading_input(root: int, inode: int) -> list[bool]:
     for pid in members(root):
         with contextlib.suppress(OSError):
             has_pipe = os.readlink(f"/proc/{pid}/fd/0") == f"pipe:[{inode}]"
-            calls = [call.split() for call in _thread_files(pid, "syscall")]
+            calls = [call.split() for call in thread_files(pid, "syscall").values()]
             found += [has_pipe and call[:2] == [_READ, "0x0"] for call in calls if call[:1] != [_WAIT4]]
     return found
 
@@ -74,8 +74,8 @@ def child_activity(pids: Iterable[int]) -> dict[int, str]:
     """Return a value that changes whenever the tree starts a process, even one that has exited since."""
     activity = {}
     for pid in pids:
-        with contextlib.suppress(OSError), open(f"/proc/{pid}/stat", errors="replace") as stat:
-            activity[pid] = stat.read().rpartition(")")[2].split()[_CHILD_PAGE_FAULTS]
+        with contextlib.suppress(OSError):
+            activity[pid] = _read(f"/proc/{pid}/stat").rpartition(")")[2].split()[_CHILD_PAGE_FAULTS]
     return activity
 
 
@@ -85,14 +85,28 @@ def only_shells(pids: Iterable[int]) -> bool:
 
 def _children(pid: int) -> list[int]:
     if _LISTS_CHILDREN:  # psutil would scan every process of the machine
-        return [int(child) for listed in _thread_files(pid, "children") for child in listed.split()]
+        return [int(child) for listed in thread_files(pid, "children").values() for child in listed.split()]
     with contextlib.suppress(psutil.Error):
         return [child.pid for child in psutil.Process(pid).children()]
     return []
 
 
-def _thread_files(pid: int, name: str) -> Iterator[str]:
+def thread_files(pid: int, name: str) -> dict[int, str]:
+    """Return the content of each thread's file `name` in /proc, by thread ID."""
+    found = {}
     with contextlib.suppress(OSError):
         for thread in os.listdir(f"/proc/{pid}/task"):
-            with contextlib.suppress(OSError), open(f"/proc/{pid}/task/{thread}/{name}", "rb", 0) as file:
-                yield file.read().decode()
+            with contextlib.suppress(OSError):
+                found[int(thread)] = _read(f"/proc/{pid}/task/{thread}/{name}")
+    return found
+
+
+def _read(path: str) -> str:
+    """Return a small file's content, with half the system calls of a file object."""
+    descriptor, content = os.open(path, os.O_RDONLY), b""
+    try:
+        while piece := os.read(descriptor, 4096):
+            content += piece
+    finally:
+        os.close(descriptor)
+    return content.decode(errors="replace")

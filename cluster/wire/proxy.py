@@ -139,6 +139,9 @@ class WireProxy:
         except OSError as problem:
             raise PlaceError(f"the proxy for {self._client} could not listen: {problem}") from problem
 
+    def listeners(self) -> dict[Address, ProxyListener]:
+        return {address: self._listeners[node] for node, address in self.addresses.items()}
+
     def disconnect(self, *, silent: bool, reset: bool) -> None:
         """Stop forwarding (`silent`), or reset existing and new connections (`reset`). With neither, forward again."""
         for listener in self._listeners.values():

@@ -27,6 +27,7 @@ from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
 from fencepost.locktest.servers_used import ServersUsed
 from fencepost.run_folder import RunFolder
 from fencepost.runs import phases
+from fencepost.runs.early_end import EarlyEnd
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results import judging
 from fencepost.runs.results.outcome import Outcome
@@ -36,9 +37,6 @@ from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError
 from fencepost.scenario import Scenario
 from fencepost.store.layout import folder_name
-
-#: No faults are injected into the shared server, so its leader need not be watched.
-SHARED_MONITOR_INTERVAL_S = 60.0
 
 #: Runs a case's scenario in its directory, and returns the description of a harness failure or None.
 Record = Callable[[Scenario, RunFolder], Awaitable[str | None]]
@@ -51,7 +49,7 @@ class Executor:
         self._subject = subject
         self.folder = folder
         self._servers = tuple(str(server.place.address(node)) for node in server.place.nodes)
-        self._starvation = server.starvation
+        self._server = server
         # Clients of a cluster may discover names and addresses, which only its own place knows.
         discovers = subject.base.deployment is not None or subject.base.nodes > 1 or redirects_clients(server.system)
         self._owner = server if discovers else None
@@ -62,8 +60,8 @@ class Executor:
         self._tokens_span_keys = server.system.tokens_span_keys
         self._names: Counter[str] = Counter()
         self._running: dict[Path, tuple[Case, Scenario]] = {}
-        # Dozens of threads that write YAML would keep the interpreter from the event loop, which runs the proxies.
-        self._preparing = asyncio.Lock()
+        # Dozens of threads would keep the interpreter from the event loop, which runs the proxies.
+        self._judging = asyncio.Lock()
         self.load = Load(jobs, forks=subject.forks)
         #: What the cases are judged by.
         self.promises = subject.promises
@@ -75,8 +73,7 @@ class Executor:
         if not scenario.workload.wire:  # otherwise its own requests show which servers were used
             scenario = replace(scenario, connects_to=self._servers_used.shown)
         rules = judging.rules_of(scenario, self._tokens_span_keys, self.promises)
-        async with self._preparing:
-            await asyncio.to_thread(case_directories.prepare_case, scenario, rules, case.title, folder, self.folder)
+        case_directories.prepare_case(scenario, rules, case.title, folder, self.folder)
         began, interrupts = time.monotonic(), Interrupts()
         self._running[folder.path] = case, scenario
         if record is not None:
@@ -86,14 +83,19 @@ class Executor:
             placed = self._shared(scenario, folder) if shared else scenario
             async with self._turn(shared=shared, alone=case.alone):
                 failure = await self._record(placed, folder, interrupts, shared=shared)
-        history = checker.read(folder.history) if folder.history.exists() else None
-        self._servers_used.learn(scenario, folder, history)
-        results = None if history is None else StoredRun(folder).judge(history)
-        outcome = Outcome(scenario, folder, results, failure, enough=interrupts.enough)
-        await asyncio.to_thread(write_json, folder.results, outcome.to_dict())
-        seconds = time.monotonic() - began
-        logger.info("case %s: %s after %.1f s", folder.path.name, failure or outcome.status, seconds)
+        outcome, seconds = Outcome(scenario, folder, None, failure, enough=interrupts.enough), time.monotonic() - began
+        async with self._judging:
+            attempt = await asyncio.to_thread(self._judged, case, outcome, seconds)
         del self._running[folder.path]
+        return attempt
+
+    def _judged(self, case: Case, outcome: Outcome, seconds: float) -> Attempt:
+        folder = outcome.folder
+        history = checker.read(folder.history) if folder.history.exists() else None
+        self._servers_used.learn(outcome.scenario, folder, history)
+        outcome = replace(outcome, results=None if history is None else StoredRun(folder).judge(history))
+        write_json(folder.results, outcome.to_dict())
+        logger.info("case %s: %s after %.1f s", folder.path.name, outcome.failure or outcome.status, seconds)
         return Attempt(case, outcome, history, seconds)
 
     def cut_short(self) -> Iterator[Attempt]:
@@ -114,16 +116,12 @@ class Executor:
     async def _record(
         self, scenario: Scenario, folder: RunFolder, interrupts: Interrupts, *, shared: bool
     ) -> str | None:
-        """Run a case and record its history. Return the description of a harness failure, or None.
-
-        A violation during the scripted steps skips the final phase.
-        """
+        """Run a case and record its history. Return the description of a harness failure, or None."""
+        end_early = EarlyEnd(folder, interrupts, expected=not shared)
 
         def observe(event: Event) -> None:
             watch(event)
-            steps_over = event.f == "phase" and (event.value or {}).get("name") == "recovery"
-            if steps_over and StoredRun(folder).judge().violated:
-                interrupts.stop_early("the steps showed a violation")
+            end_early(event)
 
         with self.load.watching(scenario.name) as watch:
             try:
@@ -131,8 +129,7 @@ class Executor:
                     scenario, folder, interrupts, observe, lambda _: None, owner=self._owner if shared else None
                 )
                 if shared:
-                    run.service.clients.monitor_interval_s = SHARED_MONITOR_INTERVAL_S
-                    run.service.starvation = self._starvation
+                    run.service.share(self._server)
                 await run.run()
             except Exception as problem:
                 return logged(problem, scenario.name)

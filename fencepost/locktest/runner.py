@@ -112,7 +112,7 @@ def _run(
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, OPEN_FILES)), hard))
     test = create(folder)
     test.interrupts.first = interrupted
-    with layout.logging_to(folder.log), test.interrupts.deferred(folder.path):
+    with layout.logging_to(folder.log), test.interrupts.deferred(folder.path), event_loop.responsive():
         end_with_caller()
         try:
             with shown(test.progress, console):

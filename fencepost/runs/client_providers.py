@@ -9,7 +9,7 @@ from typing import Any
 
 from checker.faults.traits import traits
 from cluster import places, venvs
-from cluster.libraries import cpu_contention
+from cluster.libraries import cpu_contention, fork_launcher
 from cluster.libraries.adapter_metadata import Adapter
 from cluster.libraries.clients import LibraryClients, Server
 from cluster.places.base import Directory, Place
@@ -72,8 +72,10 @@ class LibraryProvider(ClientProvider):
 
     def __init__(self, scenario: Scenario, system: System, route: Route, adapter: Adapter, folder: Path) -> None:
         super().__init__(scenario, system, route)
+        installed = {} if (launcher := fork_launcher.current.get()) is None else launcher.installed
+        key = scenario.library, scenario.path, scenario.version, scenario.python, scenario.subject
         try:
-            self._environment = adapters.environment(scenario, logger.info)
+            self._environment = installed[key] = installed.get(key) or adapters.environment(scenario, logger.info)
         except venvs.InstallError as problem:
             raise PhaseError(str(problem)) from problem
         self.processes = LibraryClients(adapter, self._environment.python, folder)
@@ -106,7 +108,7 @@ class LibraryProvider(ClientProvider):
         return await self.processes.connect(client_name(thread), self._timeout_s)
 
     async def watch_cpu(self, starved: Callable[[float], None]) -> None:
-        await cpu_contention.watch(self.processes.pids, starved)
+        await cpu_contention.watch(self.processes.roots, starved)
 
     async def close(self) -> None:
         await self.processes.close()

@@ -8,10 +8,13 @@ abandoned.
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import gc
 import logging
 import signal
+import sys
 import threading
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, TypeVar
 
@@ -63,6 +66,23 @@ def run(work: Coroutine[Any, Any, T], new_loop: Callable[[], asyncio.AbstractEve
         finally:
             asyncio.set_event_loop(None)
             loop.close()
+
+
+@contextlib.contextmanager
+def responsive() -> Iterator[None]:
+    """Tune the interpreter for a loop that relays the requests of many runs, whose histories stay in memory.
+
+    By default, garbage collections stop such a loop for a tenth of its time, and a thread that computes delays it by
+    5 ms after each system call.
+    """
+    thresholds, interval_s = gc.get_threshold(), sys.getswitchinterval()
+    gc.set_threshold(20_000, 10, 100)
+    sys.setswitchinterval(0.001)
+    try:
+        yield
+    finally:
+        gc.set_threshold(*thresholds)
+        sys.setswitchinterval(interval_s)
 
 
 def run_until_interrupted(

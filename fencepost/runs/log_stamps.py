@@ -9,9 +9,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import re
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import Path
 
+from cluster.concurrency import DeadlineError, all_of, within
 from cluster.errors import PlaceError
 from cluster.places.base import Place, ReadsLogs, SupportsNodeInspection
 from cluster.redaction import StreamRedactor
@@ -32,20 +33,20 @@ _SIMULATED = re.compile(rb"(\d+\.\d+) node=\S+ ")
 class _TimedLog:
     """Appends a stream of output to a file, as lines that start with their time in seconds."""
 
-    def __init__(self, path: Path) -> None:
-        self._path = path
+    def __init__(self, path: Path, clock: Callable[[], int]) -> None:
+        self._path, self._clock = path, clock
         self._unfinished = b""
         self._redactor = StreamRedactor()  # the logs on SSH hosts are not masked
 
-    def feed(self, output: bytes, time_ns: int | None) -> None:
-        """Store the lines that `output` completes. `time_ns` is None for output from before the history."""
+    def feed(self, output: bytes, earlier: bool) -> None:
+        """Store the lines that `output` completes. Those that are `earlier` than the history get no time."""
         *lines, self._unfinished = (self._unfinished + self._redactor.feed(output)).split(b"\n")
         if len(self._unfinished) > LINE_BYTES_MAX:
             lines, self._unfinished = [*lines, self._unfinished], b""
-        self._write(lines, time_ns)
+        self._write(lines, None if earlier else self._clock())
 
-    def finish(self, time_ns: int) -> None:
-        self._write((self._unfinished + self._redactor.finish()).splitlines(), time_ns)
+    def close(self) -> None:
+        self._write((self._unfinished + self._redactor.finish()).splitlines(), self._clock())
 
     def _write(self, lines: list[bytes], time_ns: int | None) -> None:
         if lines:
@@ -59,9 +60,62 @@ def _append(path: Path, data: bytes) -> None:
             file.write(data)
 
 
+#: Receives a piece of a node's output, and whether that is older than the listener.
+Listener = Callable[[bytes, bool], object]
+
+
+class _NodeFollower:
+    """Reads one node's output for as long as any run listens."""
+
+    def __init__(self, place: ReadsLogs, node: str) -> None:
+        self._place, self._node = place, node
+        self._listeners: list[Listener] = []
+        self._offset, self._begun = -1, False
+        self._reading = asyncio.Lock()
+
+    @contextlib.contextmanager
+    def listening(self, listener: Listener, *, from_start: bool) -> Iterator[None]:
+        if not self._listeners:
+            self._offset, self._begun = 0 if from_start else -1, False
+            self._polling = asyncio.create_task(self._poll())
+        self._listeners.append(listener)
+        try:
+            yield
+        finally:
+            self._listeners.remove(listener)
+            if not self._listeners:
+                self._polling.cancel()
+
+    async def read(self) -> None:
+        async with self._reading:
+            with contextlib.suppress(PlaceError, OSError):  # the output is read once the node's host answers again
+                output, self._offset = await self._place.read_log(self._node, self._offset)
+                for listener in self._listeners if output else ():
+                    listener(output, not self._begun)
+                self._begun = True
+
+    async def _poll(self) -> None:
+        time = asyncio.get_running_loop().time
+        while True:
+            asked_s = time()
+            await self.read()
+            await asyncio.sleep(max(INTERVAL_S, min(PAUSE_S_MAX, 10 * (time() - asked_s))))
+
+
+class LogFollower:
+    """Reads the output of a place's nodes once for all the runs that share them."""
+
+    def __init__(self, place: Place) -> None:
+        self.place = place
+        self.nodes = {node: _NodeFollower(place, node) for node in place.nodes} if isinstance(place, ReadsLogs) else {}
+
+
 @contextlib.asynccontextmanager
-async def following(place: Place, folder: RunFolder, clock: Callable[[], int], *, own: bool) -> AsyncIterator[None]:
+async def following(
+    logs: LogFollower, folder: RunFolder, clock: Callable[[], int], *, own: bool
+) -> AsyncIterator[None]:
     """Stamp what the nodes log inside the block. Their earlier output is included only if they are the run's `own`."""
+    place = logs.place
     if not isinstance(place, ReadsLogs):
         yield
     elif isinstance(place, SupportsNodeInspection):  # timers for polling would change a simulated run
@@ -70,38 +124,15 @@ async def following(place: Place, folder: RunFolder, clock: Callable[[], int], *
         for node in place.nodes:
             _append(folder.timed_log(node), _restamped((await place.read_log(node, 0))[0], origin_ns))
     else:
-        done = asyncio.Event()
-        logs = {node: _TimedLog(folder.timed_log(node)) for node in place.nodes}
-        tasks = [asyncio.create_task(_follow(place, node, log, clock, done, own)) for node, log in logs.items()]
-        try:
-            yield
-        finally:
-            done.set()
+        with contextlib.ExitStack() as stack:
+            for node, follower in logs.nodes.items():
+                log = stack.enter_context(contextlib.closing(_TimedLog(folder.timed_log(node), clock)))
+                stack.enter_context(follower.listening(log.feed, from_start=own))
             try:
-                await asyncio.wait(tasks, timeout=LAST_READ_BUDGET_S)
+                yield
             finally:
-                for task, log in zip(tasks, logs.values(), strict=True):
-                    task.cancel()
-                    log.finish(clock())
-
-
-async def _follow(
-    place: ReadsLogs, node: str, log: _TimedLog, clock: Callable[[], int], done: asyncio.Event, own: bool
-) -> None:
-    offset, begun = 0 if own else -1, False
-    while True:
-        last, asked_ns = done.is_set(), clock()
-        with contextlib.suppress(PlaceError, OSError):  # the output is read once the node's host answers again
-            output, offset = await place.read_log(node, offset)
-            if output:
-                log.feed(output, clock() if begun else None)
-            begun = True
-        if last:
-            return
-        pause_s = max(INTERVAL_S, min(PAUSE_S_MAX, 10 * (clock() - asked_ns) / 1e9))
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(pause_s):
-                await done.wait()
+                with contextlib.suppress(DeadlineError):
+                    await within(all_of(one.read() for one in logs.nodes.values()), LAST_READ_BUDGET_S)
 
 
 def _restamped(output: bytes, origin_ns: int) -> bytes:

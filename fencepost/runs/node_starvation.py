@@ -10,8 +10,7 @@ import contextlib
 from collections.abc import Callable
 
 from cluster.errors import PlaceError
-from cluster.libraries import process_tree
-from cluster.libraries.cpu_contention import SAMPLE_INTERVAL_S, RunQueueSamples, run_queue_seconds
+from cluster.libraries.cpu_contention import SAMPLE_INTERVAL_S, RunQueueSamples, TreeWaits
 from cluster.places.base import Place, SupportsProcessIds
 
 #: Receives a node's name, and for how many seconds up to now it was starved.
@@ -39,13 +38,13 @@ class NodeStarvation:
 
     async def _sample(self, place: SupportsProcessIds) -> None:
         time = asyncio.get_running_loop().time
-        samples = {node: RunQueueSamples() for node in self._place.nodes}
+        samples = {node: (RunQueueSamples(), TreeWaits()) for node in self._place.nodes}
         while True:
-            for node, waits in samples.items():
+            for node, (waits, tree) in samples.items():
                 pids = []
                 with contextlib.suppress(PlaceError):  # the health check reports a place that has failed
-                    pids = [] if (pid := await place.process_id(node)) is None else process_tree.members(pid)
-                if seconds := waits.busy_s(time(), run_queue_seconds(pids)):
+                    pids = [] if (pid := await place.process_id(node)) is None else [pid]
+                if seconds := waits.busy_s(time(), tree.seconds(pids)):
                     for listener in self._listeners:
                         listener(node, seconds)
             await asyncio.sleep(SAMPLE_INTERVAL_S)

@@ -107,7 +107,8 @@ class Run:
             if self.service.entries is not None and processes is not None:
                 record = self.service.entries.recording(record, processes, self._scenario.workload.clients)
             recording = RecordedPhases(self._scenario, self.service, self._interrupts, record, clock, ledger)
-            stamping = log_stamps.following(self.service.place, self._folder, clock, own=self.service.owns_nodes)
+            own = self.service.owns_nodes and not self.service.undisturbed
+            stamping = log_stamps.following(self.service.logs, self._folder, clock, own=own)
             try:
                 async with stamping if self._keeps else nullcontext():
                     await recording.run()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from cluster.places.proxies.streams import ProxyListener
 from cluster.systems.base import Address
 from cluster.wire.log import WireLog
 from cluster.wire.proxy import WireProxy
@@ -41,6 +42,9 @@ class RecordingProxies:
         for name in map(client_name, range(clients)):
             self.proxies[name] = WireProxy(name, nodes, self.log, latency_ms)
             await self.proxies[name].open()
+
+    def listeners(self) -> dict[Address, ProxyListener]:
+        return {address: one for proxy in self.proxies.values() for address, one in proxy.listeners().items()}
 
     def address(self, thread: int, node: str) -> Address | None:
         proxy = self.proxies.get(client_name(thread))

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import logging
+import math
+import time
 from collections.abc import Collection, Mapping
 
 from cluster import places, systems
@@ -28,6 +30,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs import client_providers, lock_readiness, recording_proxies
 from fencepost.runs.client_entries import ClientEntries, SupportsEntries
 from fencepost.runs.connection_pool import ConnectionPool, Open
+from fencepost.runs.log_stamps import LogFollower
 from fencepost.runs.node_starvation import NodeStarvation
 from fencepost.runs.time_budgets import (
     PhaseError,
@@ -42,6 +45,9 @@ from fencepost.scenario import Scenario, container_fields, credentials, fault_pl
 from fencepost.scenario.model import addresses
 from nemesis.faults.clients import client_name
 from nemesis.kinds import LOSE_REPLY
+
+#: Runs that start on shared nodes within this time of a successful probe do not probe them again.
+PROBE_VALID_S = 1.0
 
 logger = logging.getLogger(__name__)
 
@@ -59,6 +65,10 @@ class Service:
         self.place, self.contract = _create_place(scenario, folder) if owner is None else (owner.place, owner.contract)
         self.system = self.place.system
         self.starvation = NodeStarvation(self.place)
+        self.logs = LogFollower(self.place)
+        #: Whether the nodes were running before this run, and no run injects faults into them.
+        self.undisturbed = False
+        self._server, self._probed_s = self, -math.inf
         self.clients = client_providers.create(scenario, self.system, self._route, folder.path)
         #: The version that the running server reports; None before start-up or if it reports none.
         self.serving: str | None = None
@@ -76,6 +86,11 @@ class Service:
         self.notices: list[str] = []
         #: How long `start` waits for the first grants; 0 if the nodes' own readiness suffices.
         self.first_grant_budget_s = first_grant_budget_s(scenario) if self.owns_nodes else 0
+
+    def share(self, server: Service) -> None:
+        """Use what `server` knows and observes of its nodes, which serve many runs at once and get no faults."""
+        self.starvation, self.logs, self.serving = server.starvation, server.logs, server.serving
+        self._server, self.undisturbed = server, True
 
     def version(self) -> str:
         there = self.place.system_version() if isinstance(self.place, KnowsVersion) else None
@@ -107,8 +122,11 @@ class Service:
 
     async def start(self) -> None:
         """Start the nodes and clients, and return once every node serves. Raises PhaseError, PlaceError."""
-        await self.start_nodes()
-        self.serving = await serving(self.system, self.place.address(self.place.nodes[0]))
+        if time.monotonic() - self._server._probed_s > PROBE_VALID_S:
+            await self.start_nodes()
+            self._server._probed_s = time.monotonic()
+        if not self.undisturbed:
+            self.serving = await serving(self.system, self.place.address(self.place.nodes[0]))
         if any(fault.fault == LOSE_REPLY for fault in fault_plan.faults(self._scenario)):
             doors = ClientProxies({node: self.client_address(node) for node in self.place.nodes})
             await doors.open()
@@ -119,6 +137,8 @@ class Service:
             nodes = {node: self.client_address(node) for node in self.place.nodes}
             workload = self._scenario.workload
             await self.wiretap.open(workload.clients, {**nodes, **self._others}, workload.latency_ms)
+        if self.clients.processes is not None:
+            self.clients.processes.proxies = self.wiretap.listeners()
         # Clients on their own hosts would bypass the proxies, which are on this host.
         await self.clients.start(self.place if self.doors is None and not self.wiretap.proxies else None, directory)
         await self._await_grants()

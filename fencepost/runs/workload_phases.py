@@ -68,7 +68,7 @@ class RecordedPhases:
         self._record = record
         self._provider = service.clients
         self._starvation = service.starvation
-        self._owns_nodes = service.owns_nodes
+        self._owns_nodes, self._undisturbed = service.owns_nodes, service.undisturbed
         signals = Signals(self._signal)
         # In simulated time, waiting for a lease to expire costs nothing.
         real = places.loop_factory(scenario.place) is None
@@ -123,9 +123,9 @@ class RecordedPhases:
         place = self._place
         if isinstance(place, EmitsNotices):
             place.tell_to(lambda message: self._record(NEMESIS, "info", "place", value={"says": message}))
-        watches = [asyncio.create_task(self._watch(), name="monitor")]
+        watches = [] if self._undisturbed else [asyncio.create_task(self._watch(), name="monitor")]
         watches.append(asyncio.create_task(self._provider.watch_cpu(self._busy), name="busy"))
-        if self._exits.nodes:
+        if self._exits.nodes and not self._undisturbed:  # otherwise the recovery phase looks for dead nodes
             watches.append(asyncio.create_task(self._exits.run(), name="exits"))
         # A `starve` fault must not count as a busy machine.
         if self._scenario.system != "lockd" and Capability.STARVE_CPU not in fault_plan.needs(self._scenario):
@@ -321,7 +321,8 @@ class RecordedPhases:
 
     async def _finish(self) -> None:
         try:
-            await within(self._monitor.ask_once(), COUNTERS_BUDGET_S)
+            if not self._undisturbed:  # the counters would be those of all runs
+                await within(self._monitor.ask_once(), COUNTERS_BUDGET_S)
         except Exception:
             logger.exception("the nodes' counters could not be read")
         self._monitor.record_counters()

@@ -73,6 +73,11 @@ class NodeProcess:
         """The pid of the latest process, or None before the first start."""
         return None if self._process is None else self._process.pid
 
+    @property
+    def live_pid(self) -> int | None:
+        """The pid until the event loop has seen the process exit. Unlike `state`, this reads nothing from /proc."""
+        return None if self._process is None or self._process.returncode is not None else self._process.pid
+
     async def start(
         self,
         launch: Callable[[], Launch],
@@ -191,7 +196,7 @@ class NodeProcess:
             await self.ended(SIGNAL_BUDGET_S)
         return f"{self._node} {self._describe_state()}; {self.log.tail()}"
 
-    async def ended(self, budget_s: float) -> bool:
+    async def ended(self, budget_s: float | None) -> bool:
         """Wait up to `budget_s` for the process to exit. Return whether it did."""
         if self._process is None:
             return True

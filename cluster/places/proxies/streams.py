@@ -425,10 +425,13 @@ class ProxyListener:
         if listener is None:
             listener = await self._socket()
             listener.bind((LOOPBACK, 0))
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER_BYTES)  # accepted sockets inherit it
-        loop = asyncio.get_running_loop()
-        self._server = await loop.create_server(lambda: Connection(self).front, sock=listener)
+        self._server = await self.serve(listener)
         return Address(*listener.getsockname()[:2])
+
+    async def serve(self, listener: socket.socket) -> asyncio.Server:
+        """Accept connections on a bound socket, until the caller closes the returned server."""
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER_BYTES)  # accepted sockets inherit it
+        return await asyncio.get_running_loop().create_server(lambda: Connection(self).front, sock=listener)
 
     async def dial(self, port: int | None = None) -> socket.socket:
         """Connect to the target, on `port` if given. Raises OSError."""

@@ -29,6 +29,7 @@ from cluster.redaction import redact
 from fencepost.locktest.clusters.cases import FOLLOWER, LEADER, Roles
 from fencepost.run_folder import RunFolder
 from fencepost.runs import event_loop, phases, userns_fork
+from fencepost.runs.early_end import REASON, EarlyEnd
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.service_under_test import Service
@@ -152,16 +153,19 @@ class _Cluster:
         return {}
 
     async def record(self, scenario: Scenario, folder: RunFolder) -> None:
-        """Run a case. A violation skips the final phase; too many holders or a crash, also the remaining rounds."""
+        """Run a case. On a cluster of its own, too many holders or a crash skip the remaining rounds."""
         interrupts, self._recovery_s = Interrupts(), scenario.recovery_ns / 1e9
+        end_early = EarlyEnd(folder, interrupts, expected=self.service is None)
 
         def observe(event: Event) -> None:
-            value = event.value or {}
-            steps_over = event.f == "phase" and value.get("name") == "recovery"
-            if steps_over or (self.service is None and (value.get("action") == "healed" or event.f == node_exits.EXIT)):
-                violated = StoredRun(folder).judge().violated
-                if any(steps_over or claim in (*EXCLUSION, node_exits.CLAIM) for claim in violated):
-                    interrupts.stop_early("the steps showed a violation")
+            end_early(event)
+            round_over = (event.value or {}).get("action") == "healed" or event.f == node_exits.EXIT
+            if (
+                self.service is None
+                and round_over
+                and {*EXCLUSION, node_exits.CLAIM} & {*StoredRun(folder).judge().violated}
+            ):
+                interrupts.stop_early(REASON)
 
         fork_launcher.current.set(self.launcher)
         # The lines of a library's lock can explain a confirmed failure. Those of a service's client cannot.

@@ -76,12 +76,15 @@ class Place:
 @pytest.mark.parametrize("own", [True, False])
 def test_each_line_gets_the_time_at_which_it_was_complete(tmp_path, monkeypatch, own):
     monkeypatch.setattr(log_stamps, "INTERVAL_S", 0)
+    monkeypatch.setattr(log_stamps, "PAUSE_S_MAX", 0)
     monkeypatch.setattr(redaction, "_spellings", ())
     redaction.register("correct-horse-battery")
     place, now = Place(), [0]
 
     async def record():
-        async with log_stamps.following(place, RunFolder(tmp_path), lambda: now[0] * S, own=own):
+        async with log_stamps.following(
+            log_stamps.LogFollower(place), RunFolder(tmp_path), lambda: now[0] * S, own=own
+        ):
             for output, down in (
                 (b"", False),
                 (b"one\ntw", False),
