@@ -6,6 +6,7 @@ exception, in Compose's error output.
 
 from __future__ import annotations
 
+import functools
 import html
 import json
 import logging
@@ -63,8 +64,13 @@ def register(secret: str, *, suspected: bool = False) -> None:
 
 def register_environment() -> None:
     """Register the secrets in this process's environment, which clients and local servers inherit."""
-    for secret in secret_forms.in_environment(os.environ):
+    for secret in _secrets_in(tuple(os.environ.items())):
         register(secret)
+
+
+@functools.lru_cache(maxsize=1)
+def _secrets_in(variables: tuple[tuple[str, str], ...]) -> tuple[str, ...]:
+    return tuple(secret_forms.in_environment(dict(variables)))
 
 
 def redact(text: str) -> str:

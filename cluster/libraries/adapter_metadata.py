@@ -145,6 +145,11 @@ def _read(name: str, file: Path, root: Path, module: str, class_name: str) -> Ad
         tree = _parse(file.read_bytes(), str(file))
     except (OSError, SyntaxError, ValueError) as problem:
         raise UnknownNameError(f"{file} can't be read as Python: {problem}") from problem
+    return _described(tree, name, file.absolute(), root.resolve(), module, class_name)
+
+
+@lru_cache(maxsize=32)
+def _described(tree: ast.Module, name: str, file: Path, root: Path, module: str, class_name: str) -> Adapter:
     constants = dict(_assigned(tree.body))
     functions = [node for node in _functions(tree.body) if node.name == class_name]
     makes_locks = any([one.arg for one in node.args.args[3:4]] != ["wait_s"] for node in functions)
@@ -174,7 +179,7 @@ def _read(name: str, file: Path, root: Path, module: str, class_name: str) -> Ad
     return Adapter(
         name,
         file.resolve(),
-        root.resolve(),
+        root,
         module,
         class_name,
         _server(said.get("server"), file),

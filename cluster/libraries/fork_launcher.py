@@ -36,13 +36,14 @@ async def shared_launcher(*, fork: bool = True, trace: bool = False) -> AsyncIte
     With `trace`, Python clients record which lines of the lock's code they run (`runtime.line_trace`).
     """
     launcher = Launcher(fork=fork, trace=trace)
-    await launcher.reaper.start()
-    token = current.set(launcher)
-    try:
+    async with contextlib.AsyncExitStack() as stack:
+        if (outer := current.get()) is not None and not fork:  # it has no fork servers to end
+            launcher.reaper = outer.reaper
+        else:
+            await launcher.reaper.start()
+            stack.push_async_callback(launcher.close)
+        stack.callback(current.reset, current.set(launcher))
         yield
-    finally:
-        current.reset(token)
-        await launcher.close()
 
 
 class Launcher:

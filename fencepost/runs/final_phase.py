@@ -31,8 +31,8 @@ from workloads.generators.client_state_machine import Step, names
 from workloads.generators.generator import Generator
 from workloads.interpreter import Interpreter
 
-#: The ID of a step that acquires a spare key before the faults begin.
-WARM_UP = "warm-up"
+#: The start of the ID of a step that acquires a spare key before the faults begin.
+WARM_UP = "warm-"
 #: Above this many pairs of client and key, each client takes only some keys; the first and last rounds take all.
 PAIRS_MAX = 500
 #: The same after scripted steps, which name the clients that matter to each key.
@@ -131,7 +131,7 @@ class FinalPhase:
         abandoned = set(self._spec.key_names()[self._spec.keys :])
         keys = sorted(self._last_acquire.keys() - abandoned)
         # No fault is aimed at the key with which a client only opened its connection.
-        keys = [key for key in keys if self._last_acquire[key].value.get("step") != WARM_UP] or keys
+        keys = [key for key in keys if not str(self._last_acquire[key].value.get("step")).startswith(WARM_UP)] or keys
         if self._processes is None:
             await clients.run(first)
             keys = [key for key in keys if self._last_acquire[key].outcome == "ok"]
