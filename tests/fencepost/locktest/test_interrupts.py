@@ -21,7 +21,7 @@ owner, pending = pkgutil.resolve_name(place), [signal.Signals[number]]
 original = getattr(owner, name)
 
 def interrupting(*arguments, **named):
-    if pending and (name != "close" or arguments[0].owns_nodes):
+    if pending and (name != "close" or arguments[0]._scenario.name.startswith("test")):
         os.killpg(0, pending.pop())
     return original(*arguments, **named)
 
