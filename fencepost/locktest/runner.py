@@ -26,9 +26,9 @@ from fencepost.locktest import case_directories, client_traces, failure_entries,
 from fencepost.locktest.case_executor import Executor, started
 from fencepost.locktest.clusters import worker
 from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
+from fencepost.locktest.progress import CaseProgress
 from fencepost.locktest.results import html_report, result, terminal
 from fencepost.locktest.results.merged_outcome import merged
-from fencepost.locktest.results.progress import CaseProgress
 from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.run_log import Findings, Run
 from fencepost.locktest.scheduler import Scheduler

@@ -3,7 +3,7 @@
 import math
 from types import SimpleNamespace
 
-from fencepost.locktest.results.progress import CaseProgress
+from fencepost.locktest.progress import CaseProgress
 
 
 def started():
