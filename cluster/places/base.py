@@ -326,6 +326,9 @@ class MountedDisk(Protocol):
 
     async def activity(self) -> Activity: ...
 
+    async def written_elsewhere(self) -> list[str]:
+        """Return the directories outside this disk in which the node has changed files since its set-up."""
+
     async def cut(self, keeps: Keeps) -> None:
         """Store nothing more. `Place.kill_node` then discards the unsynced data, and restores the power."""
 

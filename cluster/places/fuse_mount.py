@@ -148,6 +148,9 @@ class Mount:
     async def activity(self) -> Activity:
         return Activity(*await self._ask("activity"))
 
+    async def written_elsewhere(self) -> list[str]:
+        return []  # a system module declares that its server keeps everything in the data directory
+
     async def cut(self, keeps: Keeps) -> None:
         await self._ask("cut", keeps)
 

@@ -17,6 +17,7 @@ from cluster.faulty.control import DiskMode
 from cluster.places.base import DiskReport, Place, ProcessState, SupportsDiskFaults
 from cluster.plurals import counted
 from nemesis import step_signals
+from nemesis.faults.power_cuts import require_data_on_disks
 from nemesis.faults.processes import ProcessFaults, ProcessOwners
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import DISK_ERROR, DISK_FULL, DISK_LOSE_UNSYNCED, DISK_SLOW, DISK_STALL
@@ -64,6 +65,15 @@ class Disks(ProcessFaults):
         return replace(fault, detail={**fault.detail, "slow_ms": slow_ms}, explicit=explicit)
 
     async def apply(self, fault: Fault) -> str:
+        try:
+            evidence = await self._inject(fault)
+        except Skipped:
+            await require_data_on_disks(self._place, fault.targets)  # the more useful reason
+            raise
+        await require_data_on_disks(self._place, fault.targets)
+        return evidence
+
+    async def _inject(self, fault: Fault) -> str:
         targets = [node for node in fault.targets if node not in self._broken]
         if not targets:
             raise Skipped(f"the disk of {', '.join(fault.targets)} already has another fault")

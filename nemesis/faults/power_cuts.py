@@ -27,6 +27,20 @@ from nemesis.spec import FaultSpec
 TRAP_POLL_S = 0.02
 #: The end of the reason for a skipped cut if the node keeps its data elsewhere, or has none.
 UNUSED_DISK = "wrote nothing to the faulty disk"
+#: A part of the reason for a skipped disk fault if the node keeps some of its data elsewhere.
+OFF_DISK = "outside the faulty disk"
+
+
+async def require_data_on_disks(place: Place, nodes: Sequence[str]) -> None:
+    """Raise Skipped if one of the nodes has written files that no disk fault can touch."""
+    disks = place.disks() if isinstance(place, SupportsPowerCuts) else {}
+    mounted = [node for node in nodes if node in disks]
+    written = dict(zip(mounted, await all_of(disks[node].written_elsewhere() for node in mounted), strict=True))
+    if paths := sorted({path for paths in written.values() for path in paths}):
+        raise Skipped(
+            f"{', '.join(filter(written.get, written))} wrote to {', '.join(paths)}, {OFF_DISK}: list every directory"
+            " that a node keeps in `data`, and mount a tmpfs on the others"
+        )
 
 
 class PowerCuts(ProcessFaults):
@@ -54,7 +68,10 @@ class PowerCuts(ProcessFaults):
                 raise
         activities = dict(zip(disks, await all_of(disk.activity() for disk in disks.values()), strict=True))
         if not found and not any(activity.used for activity in activities.values()):
+            await require_data_on_disks(self._place, fault.targets)
             raise Skipped(f"{', '.join(disks)} {UNUSED_DISK}")
+        if not all(activity.receives_syncfs for activity in activities.values()):
+            found["syncfs"] = False
         calls = {node: activity.calls for node, activity in activities.items()}
         return replace(fault, detail={**fault.detail, **found, "calls": calls})
 
@@ -83,7 +100,12 @@ class PowerCuts(ProcessFaults):
         keeps = Keeps(str(options.get("keeps", Keeps.NOTHING)))
         await all_of(self._disks[node].cut(keeps) for node in fault.targets)
         await self._drive_to_state(fault, self._place.kill_node, ProcessState.DEAD)
-        return "; ".join(f"{node} lost power{when}, {_with(self._disks[node].lost)}" for node in fault.targets)
+        # Only now, because the nodes could have used the time that it takes to sync.
+        await require_data_on_disks(self._place, fault.targets)
+        evidence = [f"{node} lost power{when}, {_with(self._disks[node].lost)}" for node in fault.targets]
+        if "syncfs" in fault.detail and any(any(self._disks[node].lost) for node in fault.targets):
+            evidence.append("sync(2) and syncfs(2) were not seen: that needs root, a loop device and Linux 6.18")
+        return "; ".join(evidence)
 
     async def _heal_node(self, node: str) -> None:
         await self._place.start_node(node)

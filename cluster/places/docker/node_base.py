@@ -145,6 +145,11 @@ class ContainerNode:
         config = await self._containers.inspect(self._container, "HostConfig")
         return f"{self._name} {describe_state(state, config['Memory'])}; {self.log.tail()}"
 
+    @property
+    def container(self) -> Container:
+        assert self._container is not None
+        return self._container
+
     async def exit_code(self) -> int:
         assert self._container is not None
         return int((await self._containers.inspect(self._container))["ExitCode"])

@@ -131,8 +131,8 @@ class ClusterPlan:
             if cluster not in pool.idle:
                 await pool.discard(cluster)
         self._disks.saw(planned, run)
-        if planned.fault.untargeted and not run.causes and disk_follow_ups.is_unused(planned, run.attempt):
-            self._skip_disks(disk_follow_ups.UNUSED)
+        if planned.fault.untargeted and not run.causes and (reason := disk_follow_ups.off_disk(run.attempt)):
+            self._skip_disks(reason)
         self._add(self._disks.cases(self._pending()))
         return Done(
             job, run, job.case, list(confirmations(self._plan, planned, built, run, self._fresh_roles, self._pace))
@@ -175,8 +175,6 @@ class ClusterPlan:
         cluster.used += [planned.name] * (fault is not faults.NONE)
         cluster.skewed |= fault.shifts_clock
         cluster.lost += [round.aim.node] * fault.deposes
-        if disk_follow_ups.is_unused(planned, attempt):
-            attempt = replace(attempt, case=replace(attempt.case, optional=True))
         failover = built.failover(attempt.evidence)
         if fault is faults.RESTART_ALL:
             pace.restart_s = failovers.outage_s(round, attempt.evidence)

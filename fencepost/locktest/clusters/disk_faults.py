@@ -147,11 +147,6 @@ def unsupported(base: Scenario) -> str | None:
     return problem or f"the system {base.system} does not declare where its data is (Feature.DATA)"
 
 
-def is_unused(timeline: Timeline) -> bool:
-    """Return whether a disk fault was skipped because its nodes do not write to the faulty disk."""
-    return any(one.skipped and "wrote nothing" in one.evidence for one in timeline.logged)
-
-
 def recorded(timeline: Timeline) -> tuple[dict[str, int], int]:
     """Return the calls that the target of a case's power cut made, and the milliseconds to wait for one of them."""
     cut = next(one for one in timeline.logged if one.kind == POWER_CUT)

@@ -17,15 +17,16 @@ from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned
 from fencepost.locktest.clusters.faults import ClusterFault
 from fencepost.locktest.results.result import State
 from fencepost.locktest.run_log import Run
+from nemesis.faults.power_cuts import OFF_DISK
 
 UNUSED = "the nodes write nothing to their volumes or data directories; `data` names a container's data directory"
 FIXED_LEASE = Waiver(OF_CLIENTS, "a lease that the servers may fix", proven=False)
 
 
-def is_unused(planned: Planned, attempt: Attempt) -> bool:
-    """Return whether a run shows that the service keeps nothing on the faulty disk."""
-    history = attempt.history
-    return planned.fault.on_disk and history is not None and disk_faults.is_unused(Timeline.of(history.events))
+def off_disk(attempt: Attempt) -> str | None:
+    """Return why a run shows that the service's data is not on the faulty disk; None if it does not."""
+    reasons = [one.evidence for one in attempt.evidence.timeline.logged if one.skipped]
+    return next((one for one in reasons if OFF_DISK in one), UNUSED if "wrote nothing" in "".join(reasons) else None)
 
 
 def _overlap_s(finding: Finding) -> float:
@@ -54,6 +55,12 @@ class DiskFollowUps:
 
         Such a lock ends during the election. A stalled leader ends one only when most of the lease has passed.
         """
+        if reason := off_disk(attempt):
+            # Data elsewhere leaves the promise to survive a power failure undecided. A stall tests no such promise.
+            needed = reason != UNUSED and attempt.case.row == disk_faults.POWER_FAILURE
+            if reason != UNUSED:
+                self.untested(reason)
+            return replace(attempt, case=replace(attempt.case, optional=not needed, essential=needed))
         lease_s, usual_s = built.script.subject.lease_s, self._plan.subject.lease_s
         if lease_s <= usual_s or attempt.history is None or mutual_exclusion.CLAIM not in attempt.violated:
             return attempt

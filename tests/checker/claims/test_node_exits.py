@@ -40,6 +40,8 @@ CLEAN = {"clean": True, "restarted": True}
         (history(fault("partition", "n1"), exited(clean=True, restarted=False)), "exit"),
         (history(fault("disk-wipe", "n2"), exited()), "exit"),
         (history(fault("disk-error", "n1"), exited(60)), "restart"),
+        (history(fault("disk-stall", "n1"), exited(60)), "exit"),
+        (history(fault("disk-stall", "n2"), exited()), "exit"),
     ],
 )
 def test_an_exit_is_a_violation_whichever_claims_were_asked_for(events, kind):
@@ -56,6 +58,7 @@ def test_an_exit_is_a_violation_whichever_claims_were_asked_for(events, kind):
         history(exited(**CLEAN, earlier_faults=True)),
         history(fault("disk-wipe", "n1"), exited(60)),
         history(fault("disk-error", "n1"), exited()),
+        history(fault("disk-stall", "n1"), exited()),
     ],
 )
 def test_an_expected_exit_is_noted(events):

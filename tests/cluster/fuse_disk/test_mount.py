@@ -12,6 +12,7 @@ import sys
 import time
 from collections.abc import AsyncIterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 import psutil
@@ -22,6 +23,7 @@ from cluster.faulty.control import ControlFile, DiskMode, Order
 from cluster.faulty.power import Keeps, Trap
 from cluster.places import fuse_mount, host_maintenance_script, leftovers
 from cluster.places.fuse_mount import Mount
+from cluster.places.networks.async_process import start_piped_process
 from cluster.places.ownership_markers import Harness
 from tests.needed import needs, needs_program
 from tests.patience import PATIENCE_S, eventually
@@ -381,6 +383,17 @@ async def test_a_dead_file_system_is_found_and_removed(tmp_path: Path) -> None:
     assert found[0].remove() == []
     assert (disk.data / "old").read_text() == "was there"
     assert not [one for one in leftovers.find(tmp_path)[0] if one.folder == tmp_path]
+
+
+@needs(None if os.geteuid() == 0 else "it needs root to create a mount namespace")
+async def test_it_can_be_killed_as_the_last_process_of_its_mount_namespace(tmp_path: Path) -> None:
+    disk = Disk(tmp_path)
+    mount = Mount(disk.data, disk.home / "disk", start=partial(start_piped_process, "unshare", "--mount"))
+    await mount.start(tmp_path)
+    assert mount._process is not None
+    os.kill(mount._process.pid, signal.SIGKILL)
+    await asyncio.wait_for(mount.end(), PATIENCE_S)
+    assert (disk.data / "old").read_text() == "was there"
 
 
 @needs_program("etcd")

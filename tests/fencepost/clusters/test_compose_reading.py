@@ -104,5 +104,5 @@ def test_nested_mounts_share_one_copy(tmp_path):
     document = {"services": {name: {"volumes": [mount]} for name, mount in volumes.items()}}
     services = derived(document, {keys: mounts.Filled("volume", "/engine/volume")})
     assert services["inner"]["volumes"] == ["/engine/volume/a:/keys:ro"]
-    (copy,), (_, overlay) = services["job"]["volumes"], services["outer"]["volumes"]
-    assert (overlay["source"], overlay["target"], overlay["read_only"]) == (copy["source"], "/app/keys", True)
+    (copy,), (overlay, _) = services["job"]["volumes"], services["outer"]["volumes"]
+    assert overlay == f"{copy['source']}:/app/keys:ro,nocopy"

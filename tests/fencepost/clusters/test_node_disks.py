@@ -1,6 +1,11 @@
 """Which of a node's volumes go on the faulty disk, and a container's view of them."""
 
 import asyncio
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -10,7 +15,8 @@ from cluster.errors import PlaceError
 from cluster.faulty.power import Keeps
 from cluster.places import fuse_mount
 from cluster.places.base import Capability
-from cluster.places.docker.compose import node_disks, project
+from cluster.places.docker.compose import isolation, node_disks, other_files, project
+from cluster.places.docker.compose.mounts import Filled, set_apart
 from cluster.places.docker.compose.place import ComposePlace
 from cluster.readiness import await_ready
 from cluster.systems.redis import Redis
@@ -68,6 +74,40 @@ def test_a_node_without_a_durable_directory_is_refused(mounts, more):
         chosen(mounts, **more)
 
 
+def test_a_nodes_own_directory_inside_a_shared_one_goes_on_its_disk(tmp_path):
+    def service(own):
+        paths = {"/app": tmp_path, "/data": tmp_path / own, "/both": tmp_path / "both"}
+        return {"volumes": [{"type": "bind", "source": str(path), "target": at} for at, path in paths.items()]}
+
+    (tmp_path / "a").mkdir()
+    loaded = {"services": {name: service(name) for name in "ab"}}
+    set_apart(loaded, ["a", "b"])
+    derived, copies = isolation.derive(
+        loaded, {name: (name, "") for name in "ab"}, "", {}, {tmp_path: Filled("v", "/v")}
+    )
+    found = node_disks.choose(derived, {"n1": "a", "n2": "b"}, {"n1": (), "n2": ()}, ())
+    assert [list(volumes.values()) for volumes in found.values()] == [["/data"], ["/data"]]
+    assert copies == [("a", tmp_path / "a", "/data")]
+    assert f"{min(found['n1'])}:/app/a:rw,nocopy" in derived["services"]["b"]["volumes"]
+
+
+def test_only_changed_data_outside_the_disk_is_reported(tmp_path):
+    def write(text, *paths):
+        for path in paths:
+            (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
+            (tmp_path / path).write_text(text)
+
+    mounts = [{"Destination": f"/{at}", "Source": f"{tmp_path}/{at}", "RW": True, "Type": "volume"} for at in "ab"]
+    attrs = {"Mounts": mounts, "GraphDriver": {"Data": {"UpperDir": f"{tmp_path}/layer"}}}
+    container = SimpleNamespace(attrs=attrs, reload=lambda: None)
+    write("old", "b/wal", "layer/etc/same.conf", "layer/srv/table")
+    before = other_files.fingerprints(container, {"/a"})
+    write("old", "layer/etc/same.conf")
+    write("new", "a/wal", "b/wal", "layer/srv/table", "layer/tmp/raft.log", "layer/var/log/x.log", "layer/x.pid")
+    changed = dict(other_files.fingerprints(container, {"/a"}).items() - before.items())
+    assert sorted(changed) == ["/b/wal", "/srv/table", "/tmp/raft.log"]
+
+
 def test_an_engine_on_another_machine_is_named():
     client = SimpleNamespace(info=lambda: {"Name": "build-host"})
     with pytest.raises(PlaceError, match="build-host"):
@@ -123,3 +163,46 @@ async def test_an_unmodified_image_keeps_only_what_it_has_synced(tmp_path):
     finally:
         await place.close()
     assert not [one for one in fuse_mount.mounts() if one.run == tmp_path]
+
+
+@pytest.mark.slow
+@pytest.mark.containers
+@needs(fuse_mount.unsupported_for_volumes())
+async def test_files_outside_the_disk_are_found_without_access_to_the_engines_directory(tmp_path, monkeypatch):
+    command = ("--protected-mode", "no", "--dir", "/", "--appendonly", "yes", "--appendfsync", "always")
+    place = ComposePlace(Redis(), ["n1"], tmp_path, Deployment(image=team.redis_image(), command=command, data=("/x",)))
+    place.equip({Capability.CUT_POWER})
+    monkeypatch.setattr(other_files, "os", SimpleNamespace(access=lambda *_: False, R_OK=os.R_OK))
+    await place.start()
+    try:
+        assert (await await_ready(place, ["n1"], PATIENCE_S)).complete
+        await (disk := place.disks()["n1"]).begin_run()
+        assert await disk.written_elsewhere() == []
+        await ask(place.address("n1"), PATIENCE_S, b"SET key 1\r\n", until=b"\n")
+        await place.kill_node("n1")
+        assert await disk.written_elsewhere() in (["/appendonlydir"], ["/appendonly.aof"])
+    finally:
+        await place.close()
+
+
+@pytest.mark.slow
+@pytest.mark.containers
+@needs(fuse_mount.unsupported_for_volumes())
+@pytest.mark.parametrize(
+    ("store", "data", "app", "code"),
+    [
+        ("unsynced", "/data", "rw", 1),
+        ("queued", "/data", "ro", 0),
+        ("syncfs", "/app/data", "rw", 0),
+        ("unsynced", "/app/state", "rw", 3),
+    ],
+)
+def test_a_power_cut_decides_only_about_data_on_the_disk(tmp_path, store, data, app, code):
+    folder = shutil.copytree(Path(__file__).with_name("stored_locks"), tmp_path / "project")
+    command = [sys.executable, "-m", "fencepost", "run", folder / "power.yaml"]
+    variables = {**os.environ, "STORE": store, "DATA": data, "APP": app}
+    done = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True, check=False)
+    if store == "syncfs" and "syncfs(2)" in done.stdout:
+        pytest.skip("syncfs reaches the disk only as root, with a loop device, on Linux 6.18")
+    assert done.returncode == code, done.stdout + done.stderr
+    assert code != 3 or data in done.stdout

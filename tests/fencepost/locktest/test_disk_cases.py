@@ -141,7 +141,7 @@ async def test_only_disk_cases_make_a_cluster_use_faulty_disks(run):
 @pytest.mark.parametrize(
     ("obstacle", "reason"),
     [
-        ({"unsupported": "libfuse is missing"}, "libfuse is missing"),
+        ({"unsupported": "fusermount3 is missing"}, "fusermount3 is missing"),
         ({"mounts": False}, "n1 exited"),
         ({"histories": {"power-all": power_cut(reason="n1 wrote nothing to the faulty disk")}}, "write nothing"),
     ],
@@ -151,6 +151,13 @@ async def test_disks_that_cannot_be_tested_are_noted_with_the_reason(run, obstac
     assert "restart-all" in happened
     assert not [name for name in happened if name.startswith(("power-one", "power-catch-up"))]
     assert [note for note in findings.notes if "disks were not tested" in note and reason in note]
+    assert not findings.agenda.open
+
+
+async def test_data_outside_the_disk_is_named_and_no_other_case_makes_up_for_it(run):
+    _, findings = await run(("power",), {"*": power_cut(reason="n1 wrote to /srv, outside the faulty disk")})
+    assert any("/srv" in note for note in findings.notes)
+    assert {(one.case.essential, one.case.optional) for one in findings.attempts} == {(True, False)}
     assert not findings.agenda.open
 
 

@@ -5,6 +5,7 @@
 2. A path inside such a directory is mounted from that volume, so what one service writes there reaches the others.
 3. A read-only directory that contains such a directory gets the volume mounted at that place.
 4. Any other writable file is copied into each container that mounts it.
+5. For a faulty disk, a node's own directory inside such a directory is a volume too, mounted as in 3.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from __future__ import annotations
 import os
 import tarfile
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
@@ -24,6 +25,7 @@ from cluster.places.docker.container_settings import Containers
 
 #: Every container has these devices already. Mounting /dev/null is the usual way to blank a file of an image.
 _HARMLESS_DEVICES = frozenset(Path("/dev", name) for name in ("null", "zero", "full", "random", "urandom"))
+_APART = "x-own-volume"
 
 
 class Copy(NamedTuple):
@@ -55,8 +57,21 @@ def hazards(service: Document) -> Iterator[str]:
             yield f"{path} writable"
 
 
+def set_apart(project: Document, nodes: Collection[str]) -> None:
+    """Mark the directories that only one of the services `nodes` mounts, so that each gets a volume of its own."""
+    binds = [(name, mount) for name, service in project["services"].items() for mount in _binds(service)]
+    writable = [(name, _source(mount), mount) for name, mount in binds if not mount.get("read_only")]
+    for name, source, mount in writable:
+        users = {other for other, one in binds if other in nodes and _source(one) == source}
+        # A job may yet create a file there.
+        awaited = any(other not in nodes and outer in source.parents for other, outer, _ in writable)
+        encloses = any(source in _source(one).parents for _, one in binds)
+        if users == {name} and not encloses and (source.is_dir() or not (source.exists() or awaited)):
+            mount[_APART] = True
+
+
 def copied_directories(project: Document) -> dict[Path, str]:
-    """Map each outermost host directory that must be copied to the name of the volume that replaces it."""
+    """Map each host directory that is copied into a volume of its own to the name of that volume."""
     binds = [mount for service in project["services"].values() for mount in _binds(service)]
     missing = {_source(mount) for mount in binds if not _source(mount).exists()}
     # A read-only directory has no mount point for a directory that is missing from it.
@@ -66,7 +81,8 @@ def copied_directories(project: Document) -> dict[Path, str]:
         if (path := _source(mount)).is_dir()
         and (not mount.get("read_only") or any(path in one.parents for one in missing))
     }
-    outermost = sorted(path for path in paths if paths.isdisjoint(path.parents))
+    apart = {_source(mount) for mount in binds if _APART in mount}
+    outermost = sorted(path for path in paths if path in apart or paths.isdisjoint(path.parents))
     return {path: f"fencepost-bind-{number}" for number, path in enumerate(outermost)}
 
 
@@ -77,12 +93,16 @@ def fill_enclosing(containers: Containers, project: Document) -> dict[Path, Fill
     """
     sources = {_source(mount) for service in project["services"].values() for mount in _binds(service)}
     client, filled = containers.engine.client, {}
-    for path, name in copied_directories(project).items():
+    for path, name in (copied := copied_directories(project)).items():
         if any(path in source.parents for source in sources):
             volume = client.volumes.create(containers.name(name), labels=containers.labels())
             filled[path] = Filled(str(volume.name), volume.attrs["Mountpoint"])
+            copier = _unstarted(containers, containers.image, volumes=[f"{volume.name}:/copy"])
             if path.exists():
-                _put(_unstarted(containers, containers.image, volumes=[f"{volume.name}:/copy"]), path, "/copy")
+                _put(copier, path, "/copy")
+            for inner in (one for one in copied if path in one.parents and not one.exists()):
+                with tempfile.TemporaryDirectory() as mount_point:
+                    _put(copier, Path(mount_point), f"/copy/{inner.relative_to(path)}")
     return filled
 
 
@@ -96,7 +116,12 @@ def replaced(
             yield mount
             continue
         source, target, read_only = _source(mount), mount["target"], bool(mount.get("read_only"))
-        if outer := next((path for path in source.parents if path in filled), None):
+        for inner in (path for path in copied if source in path.parents):
+            if (place := os.path.join(target, str(inner.relative_to(source)).replace("$", "$$"))) not in targets:
+                targets.add(place)
+                # The short syntax tells `node_disks` that this is only a view of another mount's volume.
+                yield f"{copied[inner]}:{place}:{'ro' if read_only else 'rw'},nocopy"
+        if source not in copied and (outer := next((path for path in source.parents if path in filled), None)):
             # In the short syntax, every Compose lets Docker create a missing source when the container starts.
             inside = f"{filled[outer].path}/{source.relative_to(outer)}".replace("$", "$$")
             yield f"{inside}:{target}:{'ro' if read_only else 'rw'}"
@@ -108,9 +133,6 @@ def replaced(
             continue
         elif read_only or service.get("read_only"):  # no file can be copied into a read-only container
             yield mount | {"read_only": True}
-            for inner in (path for path in copied if source in path.parents):
-                if (place := os.path.join(target, str(inner.relative_to(source)).replace("$", "$$"))) not in targets:
-                    yield _volume(copied[inner], inner, place, True)
             continue
         if source.exists() and not read_only and source not in filled:
             copies.append(Copy(name, source, target.replace("$$", "$")))

@@ -5,25 +5,30 @@ directory, so the engine still fills it from the image, and a job that prepares 
 
 A node's volumes are those of its service and its image, or the ones that hold the directories in `data`. A directory in
 `data` that is in no volume becomes one. Left out are volumes in memory, read-only ones, and those that nodes share.
+A disk reports the directories outside it that its node has written to (`other_files`).
 """
 
 from __future__ import annotations
 
 import contextlib
+import posixpath
 import socket
 import urllib.parse
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path, PurePosixPath
 
 import docker
+from docker.models.containers import Container
 
 from cluster.concurrency import all_of
 from cluster.container_spec import Deployment
 from cluster.errors import PlaceError
 from cluster.places import fuse_mount
 from cluster.places.docker import engine
-from cluster.places.docker.compose import images, isolation, project
+from cluster.places.docker.compose import images, isolation, other_files, project
 from cluster.places.docker.compose.compose_cli import Document
+from cluster.places.docker.compose.mounts import set_apart
 from cluster.places.fuse_mount import Mount
 from cluster.places.processes.control_files import DISK_NAME, ControlFiles
 
@@ -47,6 +52,7 @@ def unsupported(deployment: Deployment, system: str) -> str | None:
             nodes = {entry.partition(":")[0]: (entry.partition(":")[0], "") for entry in entries}
             for name in nodes:
                 loaded["services"][name]["image"] = images.reference(loaded["services"][name])
+            set_apart(loaded, nodes)
             derived = isolation.derive(loaded, nodes, "", {})[0]
             _volumes(client, derived, {name: name for name in nodes}, deployment.data)
     except PlaceError as failure:
@@ -54,13 +60,35 @@ def unsupported(deployment: Deployment, system: str) -> str | None:
     return None
 
 
+class _Disk(Mount):
+    """A container's disk. `list_others` returns the fingerprints of the files outside it."""
+
+    def __init__(self, home: Path, list_others: Callable[[], Awaitable[dict[str, object]]]) -> None:
+        super().__init__(home / "data", home / DISK_NAME, volumes=True)
+        self._list_others = list_others
+        self._installed: dict[str, object] = {}
+        self._elsewhere: set[str] = set()
+
+    async def begin_run(self) -> None:
+        if not self._begun:
+            self._installed = await self._list_others()
+        await super().begin_run()
+
+    async def written_elsewhere(self) -> list[str]:
+        changed = (await self._list_others()).items() - self._installed.items()
+        self._elsewhere |= {posixpath.dirname(path).rstrip("/") or path for path, _ in changed}
+        return sorted(
+            one for one in self._elsewhere if self._elsewhere.isdisjoint(map(str, PurePosixPath(one).parents))
+        )
+
+
 class NodeDisks:
     """The faulty disks of one run's nodes. Its methods raise PlaceError."""
 
-    def __init__(self, run: Path, data: Sequence[str]) -> None:
+    def __init__(self, run: Path, data: Sequence[str], container_of: Callable[[str], Container]) -> None:
         self.controls = ControlFiles()
         self.mounts: dict[str, Mount] = {}
-        self._run, self._data = run, data
+        self._run, self._data, self._container_of = run, data, container_of
 
     async def attach(self, docker_engine: engine.Engine, derived: Document, services: Mapping[str, str]) -> None:
         """Mount the disks, and bind the volumes of `derived` to them. `services` maps each node to its service."""
@@ -77,8 +105,14 @@ class NodeDisks:
                 device = str(folder).replace("$", "$$")
                 derived["volumes"][name]["driver_opts"] = {"type": "none", "o": "bind", "device": device}
             self.controls.lay_out_files(node, home, [DISK_NAME])
-            self.mounts[node] = Mount(home / "data", home / DISK_NAME, volumes=True)
+        for node, name in services.items():
+            covered = set(_covered(derived["services"][name], derived["volumes"]))
+            self.mounts[node] = _Disk(self._run / "nodes" / node, partial(self._others, docker_engine, node, covered))
         await all_of(mount.start(self._run) for mount in self.mounts.values())
+
+    async def _others(self, docker_engine: engine.Engine, node: str, covered: Collection[str]) -> dict[str, object]:
+        problem = f"the files of {node} could not be listed"
+        return await docker_engine.call(problem, other_files.fingerprints, self._container_of(node), covered)
 
     async def settle(self) -> None:
         """Make durable what the engine and the testbed have copied into the volumes."""
@@ -93,6 +127,14 @@ class NodeDisks:
         mounts, self.mounts = self.mounts, {}
         self.controls.close()
         await all_of(mount.end() for mount in mounts.values())
+
+
+def _covered(service: Document, volumes: Document) -> Iterator[str]:
+    """Yield the paths of a service's volumes that are on a faulty disk or in memory. No others have options."""
+    for mount in service["volumes"]:
+        source, target = mount.split(":")[-3:-1] if isinstance(mount, str) else (mount.get("source"), mount["target"])
+        if volumes.get(source, {}).get("driver_opts"):
+            yield posixpath.normpath(target.replace("$$", "$"))
 
 
 def _volumes(

@@ -67,7 +67,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         super().__init__(system, nodes, folder)
         self._project = project.load(deployment, nodes, reuse=True)
         self._masked = masking.masked(self._project)
-        self._disks = NodeDisks(self._folder, deployment.data)
+        self._disks = NodeDisks(self._folder, deployment.data, lambda node: self._node(node).container)
         self._commands = dict(deployment.commands)
         self._upgrades: upgrades.Upgrades | None = None
         #: The container with the new release, for each node that has yet to get it.
@@ -168,6 +168,8 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         for node in self.nodes if Capability.CUT_CLIENTS in self._equipment else ():
             self._status_addresses[node] = await self._relays.enter_async_context(self._agents.route_from_inside(node))
         agents = {self._services[node]: (node, str(one.container.id)) for node, one in self._networks.by_node.items()}
+        if self._equipment & DISK_FAULTS:
+            mounts.set_apart(self._project, self._node_services)
         filled = await containers.engine.call(
             "a mount was not copied", mounts.fill_enclosing, containers, self._project
         )
