@@ -94,6 +94,8 @@ def next_cases(
         turn = turns[job.kind]
         turns[job.kind] += job.question is None
         value = Value.NEW_FAULT if job.value is Value.USUAL and not turn else job.value
+        # The reruns of one cause follow one another, so they would be the last to end.
+        value = Value.LAST if job.quiet else Value.URGENT if job.confirms and not limited else value
         ranked.append(((value, turn * limited), replace(job, value=value)))
     return [job for _, job in sorted(ranked, key=lambda one: one[0])]
 

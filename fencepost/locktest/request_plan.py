@@ -132,6 +132,10 @@ class RequestPlan:
                 protocol = {one: traced_cases.marked(one, self._findings.protocol) for one in group}
                 self._add_all(combined_cases.cases(self._subject, protocol))
         self._findings.agenda.complete = True
+        if claims := ", ".join(sorted(set().union(*self._broken.values()) - set(EXCLUSION))):
+            self._findings.notes.append(
+                f"{claims} failed without a fault, and was not checked with faults in that call"
+            )
 
     def _add_all(self, cases: Iterable[Case]) -> None:
         spec, findings = self._subject.spec, self._findings

@@ -21,7 +21,7 @@ from fencepost.locktest.case_executor import Executor, logged
 from fencepost.locktest.clusters.cases import Plan, cluster_of
 from fencepost.locktest.clusters.cluster_plan import ClusterPlan
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
-from fencepost.locktest.next_cases import STARVED, Done, Job, next_cases
+from fencepost.locktest.next_cases import STARVED, Done, Job, Value, next_cases
 from fencepost.locktest.request_plan import RequestPlan
 from fencepost.locktest.run_log import BasicRound, Findings
 from fencepost.runs.results.outcome import Outcome
@@ -36,9 +36,8 @@ class Scheduler:
         self._clusters = base and ClusterPlan(Plan(subject, base), executor, findings)
         # A local server's namespaces end with it, and would take the processes of other clusters along.
         self._overlap = jobs != 1 and (subject.base.deployment is not None or not needs_namespaces(subject.base))
-        later = self._clusters and self._clusters.jobs() and not self._overlap and subject.spec.budget_ns
         #: The time that is kept for the cluster cases if they have to run after the others.
-        self._reserved_s = self._agenda.spare_s / 2 if later else 0
+        self._reserved_s = self._agenda.spare_s / 2 if subject.spec.budget_ns else 0
         self._began_s: dict[str, float] = {}
         self._done: list[Done] = []
         self._running: dict[asyncio.Task[None], Job] = {}
@@ -112,7 +111,9 @@ class Scheduler:
             waiting = next_cases(planned, self._done, running, self._findings, spare_s)
             requests.advance({job.name for job in (*waiting, *running) if job.question != STARVED})
         self._forecast(planned, waiting)
-        requests_s = spare_s - self._reserved_s if self._server_runs else 0
+        later = self._clusters and not (self._overlap and self._clusters.limits[True])
+        reserved_s = self._reserved_s if later and any(job.on_cluster for job in waiting) else 0
+        requests_s = spare_s - reserved_s if self._server_runs else 0
         return [job for job in waiting if (job.seconds < spare_s if job.on_cluster else requests_s > 0)]
 
     def _forecast(self, planned: Sequence[Job], waiting: Sequence[Job]) -> None:
@@ -121,7 +122,8 @@ class Scheduler:
         agenda.needed_s, agenda.beyond_limit = None, []
         for on_cluster in sorted({job.on_cluster for job in (*waiting, *self._running.values())}):
             begun = [job for job in planned if job.on_cluster is on_cluster and job.name in began_s]
-            if not agenda.complete or all(job.name in agenda.open for job in begun):
+            measuring = any(job.value is Value.URGENT and job.name in agenda.open for job in begun)
+            if measuring or not agenda.complete or all(job.name in agenda.open for job in begun):
                 return
             left_s = [max(0, job.seconds - (now_s - began_s[job.name])) * (job.name in agenda.open) for job in begun]
             rate = (sum(job.seconds for job in begun) - sum(left_s)) / (now_s - min(began_s[job.name] for job in begun))

@@ -38,10 +38,14 @@ class ClusterPlan:
         self._cases: dict[str, tuple[Planned, Case]] = {}
         #: The latest run of each case, as it was built, and what it showed about the loss of its target.
         self._latest: dict[str, tuple[ClusterCase, Attempt, Failover | None]] = {}
+        #: The faults that have interrupted the other nodes, as the loss of a leader does.
+        self._hit: set[str] = set()
         #: The roles with which a cluster has started.
         self._fresh_roles: Roles = {}
+        #: Why a cluster did not start.
+        self._refusal: str | None = None
         #: How many clusters would start beside the shared server, which may have their addresses, and without it.
-        self._limits = {True: math.inf, False: math.inf}
+        self.limits = {True: math.inf, False: math.inf}
         self._beside_server = True
         self._add(filter(plan.selects, plan.planned()))
         if any(map(plan.selects, plan.on_disks())) and plan.no_disks is not None:
@@ -93,25 +97,28 @@ class ClusterPlan:
         pool, self._beside_server = self.pool, beside_server
         measured = any(failover for *_, failover in self._latest.values())
 
-        def cost(job: Job) -> tuple[bool, ...]:
-            fault = self._cases[job.name][0].fault
+        def cost(job: Job) -> tuple[int, ...]:
+            fault = (planned := self._cases[job.name][0]).fault
             # It would have to be repeated once the failover is known.
             unsized = fault.deposes and not (measured or fault.min_s or job.value is Value.URGENT)
             if (cluster := pool.find(fault)) is None:  # faulty disks would distort the first measurements
-                return job.quiet, unsized, True, fault.shifts_clock, fault.on_disk != measured
-            return job.quiet, unsized, False, fault.shifts_clock != cluster.skewed, fault.on_disk != cluster.on_disk
+                return unsized, True, fault.shifts_clock, fault.on_disk != measured
+            seeks = fault.deposes and job.value is Value.USUAL and fault.name not in self._hit and not self._plan.roles
+            aim = seeks and (
+                -1 if cluster.lost_at(planned.target) == min(map(cluster.lost_at, self._plan.nodes)) else 1
+            )
+            return unsized, False, fault.shifts_clock != cluster.skewed, aim, fault.on_disk != cluster.on_disk
 
         waiting = [one for one in waiting if one.name in self._cases]
-        if not waiting or running >= self._limits[beside_server]:
+        if not waiting or running >= self.limits[beside_server]:
             return None
         job = min((one for one in waiting if one.value is waiting[0].value), key=cost)
         cluster = None if job.confirms else pool.find(self._cases[job.name][0].fault)
         if cluster is None and not pool.idle and sum(one.seconds for one in waiting) < pool.boot_s * running:
             return None  # the running clusters would have done its work before it has started
         if cluster is not None and not self._plan.roles and not job.question:
-            lost: dict[str | None, int] = {node: place for place, node in enumerate(cluster.lost)}
             targets = (one for one in waiting if one.kind == job.kind and not one.question)
-            job = min(targets, key=lambda one: lost.get(self._cases[one.name][0].target, -1))
+            job = min(targets, key=lambda one: cluster.lost_at(self._cases[one.name][0].target))
         booting = 0 if cluster else pool.booting + 1
         return job if self._executor.load.has_room_for_cluster(running, booting, quiet=job.quiet) else None
 
@@ -151,18 +158,20 @@ class ClusterPlan:
         try:
             return await pool.take(fault, [spec for case in alike for spec in case.scenario.nemesis])
         except PlaceError as problem:
-            reason = str(problem).partition("\n")[0]
+            again, self._refusal = self._refusal is not None, str(problem).partition("\n")[0]
             if crowded or len(pool):
-                self._limits[beside] = limit = max(not beside, min(len(pool), self._limits[beside] - 1))
+                self.limits[beside] = max(not beside, min(len(pool), self.limits[beside] - 1))
                 await pool.discard(*[pool.idle.pop() for _ in pool.idle[1:]])
-                self._findings.notes += [f"no more than {counted(int(limit), 'cluster')} would start: {reason}"] * (
-                    not beside
-                )
             elif fault.on_disk and pool.boot_s and not self._disks.work:
                 self._skip_disks(f"the cluster did not start on the faulty disk: {problem}")
-                self._limits[beside] = math.inf
+                self.limits[beside] = math.inf
             else:
-                self._skip("no cluster started", lambda _: not pool.boot_s, blocks=True)
+                if again or not pool.boot_s:
+                    self._skip(
+                        "their cluster did not start",
+                        lambda one: one.on_disk >= fault.on_disk and one.upgrades >= fault.upgrades,
+                        blocks=True,
+                    )
                 raise PlaceError(f"the cluster did not start: {problem}") from problem
         return None
 
@@ -182,17 +191,20 @@ class ClusterPlan:
         if failover and math.isinf(failover.seconds) and planned.target and self._plan.must_fail_over(fault):
             # Whatever its role, the other nodes depend on the target.
             attempt = replace(attempt, case=replace(attempt.case, essential=True))
+        self._hit |= {fault.name} if failover and failover.interrupted else set()
         pace.saw(fault, attempt.seconds, failover)
         self._latest[planned.name] = built, attempt, failover
         return built, self._findings.add(attempt, earlier=earlier)
 
     async def close(self) -> None:
+        self._findings.agenda.reserved = 0
+        if math.isfinite(limit := self.limits[False]):
+            self._findings.notes.append(f"no more than {counted(int(limit), 'cluster')} would start: {self._refusal}")
         self._findings.notes.extend(self._pace.notes(self._plan.subject))
-        seen = [(built.script.rounds[0].fault, failover) for built, _, failover in self._latest.values() if failover]
-        hit = {fault.name for fault, failover in seen if failover.interrupted}
-        missed = ", ".join(sorted({fault.name for fault, _ in seen if self._plan.must_fail_over(fault)} - hit))
+        seen = (built.script.rounds[0].fault for built, _, failover in self._latest.values() if failover)
+        missed = ", ".join(sorted({fault.name for fault in seen if fault.fails_over} - self._hit))
         # A lagging node interrupts even a service without a leader, because it must catch up.
-        if missed and hit - {faults.LAGGING.name} and not self._plan.roles:
+        if missed and self._hit - {faults.LAGGING.name} and not self._plan.roles:
             self._findings.notes.append(
                 f"these faults may have missed the leader; a `leader` probe aims them: {missed}"
             )
@@ -213,5 +225,5 @@ def _may_have_damaged(fault: ClusterFault, attempt: Attempt, failover: Failover 
     # A lock that is kept alive rightly ends in most faults. Nodes give up on one another only in a long one.
     long = failover is not None and failover.lasted_s > faults.LONG_S / 2
     excused = state is State.NOT_PROMISED and (fault.shifts_clock or long)
-    stuck = state is State.NOT_EXERCISED and (failover is None or math.isinf(failover.seconds))
+    stuck = state is State.NOT_EXERCISED and not (fault.optional and failover and math.isfinite(failover.seconds))
     return fault.upgrades or excused or stuck or bool(attempt.violated) or state in (State.UNKNOWN, State.ERROR)

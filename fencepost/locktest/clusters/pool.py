@@ -27,6 +27,9 @@ class Cluster:
     used: list[str] = field(default_factory=list)
     lost: list[str] = field(default_factory=list)
 
+    def lost_at(self, node: str | None) -> int:
+        return max((place for place, one in enumerate(self.lost) if one == node), default=-1)
+
     def suits(self, fault: ClusterFault) -> bool:
         fresh = fault.upgrades or (fault is faults.NONE and self.used)
         return not fresh and self.on_disk >= fault.on_disk and self.skewed <= fault.shifts_clock

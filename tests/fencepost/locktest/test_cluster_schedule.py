@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import itertools
 import json
+import random
 import time
 from dataclasses import replace
 from fnmatch import fnmatchcase
@@ -65,7 +66,7 @@ def run(tmp_path, monkeypatch):
             await asyncio.sleep(0.1 * (jobs > 1))
             happened.append(case.name.removeprefix("cluster."))
             text = next((text for name, text in histories.items() if fnmatchcase(happened[-1], name)), SPARED)
-            return attempt(case, text, tmp_path / str(next(numbers)))
+            return attempt(case, text(happened[-1]) if callable(text) else text, tmp_path / str(next(numbers)))
 
         subject, findings = (
             subject_of(for_test("pottery", LockTestSpec(thorough=thorough, only=only))),
@@ -196,6 +197,23 @@ async def test_a_fault_that_an_unknown_leader_evaded_is_named_and_not_repeated(r
     only = "cluster.kill.n", "cluster.isolate.n"
     _, findings = await run(only, dict.fromkeys(hit, INTERRUPTED), survives=("failover",))
     assert (len(findings.runs), any("isolate" in note for note in findings.notes)) == (6, noted)
+
+
+@pytest.mark.parametrize("seed", range(3))
+async def test_nearly_every_fault_hits_an_unknown_leader_that_moves_away_from_it(run, seed):
+    draw, leaders, hit = random.Random(seed), ["n2"], set()
+    kinds = "kill", "isolate", "lagging", "pause", "split", "cut-inbound", "cut-outbound"
+
+    def history(name):
+        fault, node = name.split(".")
+        if node != leaders[-1]:
+            return SPARED
+        hit.add(fault)
+        leaders.append(draw.choice(sorted({"n1", "n2", "n3"} - {node})))
+        return INTERRUPTED
+
+    await run(tuple(f"cluster.{kind}.n" for kind in kinds), {"*": history})
+    assert len(hit) >= len(kinds) - 1
 
 
 async def test_a_slow_service_with_a_failure_still_gets_every_case(run, monkeypatch):

@@ -24,7 +24,7 @@ CLUSTER_ROWS = ("failover", "clients split")
             "etcd-lock",
             (*CLUSTER_ROWS, "power failure", "disk stalled", "graceful restart", "links fail", "node isolated"),
         ),
-        ("consul", ()),
+        ("consul", ("clients split", "server restart")),
         ("kubernetes", ()),
         pytest.param("lockd-in-compose", (*CLUSTER_ROWS, "power failure", "disk stalled"), marks=pytest.mark.slow),
     ],
