@@ -1,7 +1,7 @@
 """Chooses what a test runs next, from its planned cases and its runs so far. It starts nothing, and keeps no state.
 
 1. Every planned case runs once. Only the time limit leaves one out.
-2. A violation is rerun alone until it recurs, which gives a small example. A case without a clear result is repeated
+2. A violation is rerun alone until it recurs, in its shortest case first. A case without a clear result is repeated
    once, and once more if it lacked CPU or turned out too short for the service.
 3. Each rerun asks a *question*: whether a cause recurs, or whether a kind of fault can give a result. A question is
    dropped once `RERUNS_MAX` reruns have left it open. That is the only budget.
@@ -90,7 +90,7 @@ def next_cases(
     limited = math.isfinite(spare_s)
     turns = Counter(job.kind for job in planned if job.name in busy or job.name in history)
     ranked = []
-    for job in wanted if limited else sorted(wanted, key=lambda one: -one.seconds):
+    for job in wanted if limited else sorted(wanted, key=lambda one: one.seconds if one.confirms else -one.seconds):
         turn = turns[job.kind]
         turns[job.kind] += job.question is None
         value = Value.NEW_FAULT if job.value is Value.USUAL and not turn else job.value

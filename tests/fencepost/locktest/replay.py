@@ -205,7 +205,7 @@ class Replay:
         self.asked[case.name] += 1
         number, runs = self.asked[case.name], self.recorded.get(case.name, ())
         # The first case that shows a violation is the one to confirm it, so those that did so end first.
-        for _ in range(1 if any(one.get("lines") for one in runs) else 2):
+        for _ in range(1 if any(one.get("lines") for one in runs) else 20):
             await asyncio.sleep(0)
         folder = RunFolder(self.folder.cases / f"{case.name}.{number}")
         folder.path.mkdir(parents=True)
