@@ -16,6 +16,7 @@ import checker
 from checker.history import Event
 from checker.severity import is_safety
 from cluster.errors import PlaceError
+from cluster.redaction import redact
 from cluster.systems.base import redirects_clients
 from fencepost.atomic_files import write_json
 from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, AdapterChecks, CheckResult, first_lease_s
@@ -91,9 +92,12 @@ class Executor:
 
     def _judged(self, case: Case, outcome: Outcome, seconds: float) -> Attempt:
         folder = outcome.folder
-        history = checker.read(folder.history) if folder.history.exists() else None
-        self._servers_used.learn(outcome.scenario, folder, history)
-        outcome = replace(outcome, results=None if history is None else StoredRun(folder).judge(history))
+        try:
+            history = checker.read(folder.history) if folder.history.exists() else None
+            self._servers_used.learn(outcome.scenario, folder, history)
+            outcome = replace(outcome, results=None if history is None else StoredRun(folder).judge(history))
+        except Exception as problem:
+            history, outcome = None, replace(outcome, failure=outcome.failure or logged(problem, case.name))
         write_json(folder.results, outcome.to_dict())
         logger.info("case %s: %s after %.1f s", folder.path.name, outcome.failure or outcome.status, seconds)
         return Attempt(case, outcome, history, seconds)
@@ -179,11 +183,12 @@ class Executor:
 
 
 def logged(problem: Exception, case: str) -> str:
-    """Log the traceback of an exception that ended a case, and return a description of its cause."""
-    logger.error("case %s ended with an exception", case, exc_info=problem)
+    """Log the traceback of an exception that ended a case or the test, and return a description of its cause."""
+    logger.error("%s ended with an exception", case, exc_info=problem)
     while isinstance(problem, ExceptionGroup):
         problem = problem.exceptions[0]
-    return str(problem) if isinstance(problem, PhaseError | PlaceError) else f"{problem!r}; see harness.log"
+    expected = isinstance(problem, PhaseError | PlaceError | OSError)
+    return redact(str(problem) if expected else f"{type(problem).__name__}: {problem}; see harness.log")
 
 
 @contextlib.asynccontextmanager

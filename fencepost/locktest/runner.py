@@ -16,14 +16,13 @@ from rich.console import Console
 from rich.text import Text
 
 from cluster import systems, venvs
-from cluster.errors import PlaceError
 from cluster.libraries.fork_launcher import shared_launcher
 from cluster.systems.server import missing
 from fencepost.atomic_files import unwritable, write_json, write_text
 from fencepost.console.progress import Status, shown
 from fencepost.exits import Exit, UserError
 from fencepost.locktest import case_directories, client_traces, failure_entries, result_aggregation
-from fencepost.locktest.case_executor import Executor, started
+from fencepost.locktest.case_executor import Executor, logged, started
 from fencepost.locktest.clusters import worker
 from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
 from fencepost.locktest.progress import CaseProgress
@@ -41,7 +40,7 @@ from fencepost.runs.provenance.tested_code import withheld
 from fencepost.runs.results import record, tables
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.service_under_test import Service
-from fencepost.runs.time_budgets import PhaseError, first_grant_budget_s
+from fencepost.runs.time_budgets import first_grant_budget_s
 from fencepost.scenario import Scenario, adapters, container_fields, dump
 from fencepost.scenario.writer import dump_repro
 from fencepost.store import layout
@@ -166,8 +165,8 @@ class _Test:
             await interrupts.over(asyncio.wait_for(work, None))
         except* asyncio.CancelledError:
             self._ended += [] if interrupts.first else [(Exit.UNKNOWN, "-x ended the test early")]
-        except* (PhaseError, PlaceError, OSError) as problems:
-            self._ended.append((Exit.HARNESS, f"Fencepost failed: {problems.exceptions[0]}"))
+        except* Exception as problems:
+            self._ended.append((Exit.HARNESS, f"Fencepost failed: {logged(problems, 'the test')}"))
         finally:
             for task in (failures, stop):
                 task.cancel()

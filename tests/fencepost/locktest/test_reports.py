@@ -35,11 +35,11 @@ def test_fail_on_safety(histories, code, verdict, tmp_path):
     assert (result.exit_code, result.verdict) == (code, verdict)
 
 
-def test_a_tolerated_promise_leaves_the_test_incomplete(tmp_path):
+def test_a_tolerated_promise_passes_once_the_cases_have_run(tmp_path):
     promise = CheckResult("a lock", "stays", CheckStatus.WRONG, "available", "lease")
     result = run(tmp_path, {}, Tolerance(safety_only=True), [promise])
-    assert result.exit_code == 3
-    assert result.summary.startswith("no verdict on safety")
+    assert (result.exit_code, result.left_out) == (0, {})
+    assert result.parts[0].id in result.summary
 
 
 def test_the_printed_line_accepts_its_failure_and_no_other(tmp_path):
