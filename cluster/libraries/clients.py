@@ -38,7 +38,7 @@ from cluster.libraries.message_formats import ClientProtocol, JsonProtocol, Line
 from cluster.libraries.program_adapter import Program, prepare
 from cluster.libraries.runtime import line_trace
 from cluster.places import ownership_markers
-from cluster.places.base import Directory, HostsClients, Place
+from cluster.places.base import Directory, HostsClients, Place, Process, SupportsClientAdoption
 from cluster.places.processes.reaper import MARK_VARIABLE, Reaper
 from cluster.places.proxies.streams import ProxyListener
 from cluster.proxy_bypass import bypassing
@@ -187,11 +187,20 @@ class LibraryClients:
         process.opened = True
 
     def _spawn(self, name: str) -> Spawn:
-        if self._hosts is not None:
-            return partial(self._hosts.start_client, name)
-        if self._launcher is not None and self._launcher.forks and self.adapter.program is None:
-            return self._launcher.spawn
-        return asyncio.create_subprocess_exec
+        launcher, hosts = self._launcher, self._hosts
+        forks = launcher is not None and launcher.forks and self.adapter.program is None
+        spawn: Spawn = launcher.spawn if launcher and forks else asyncio.create_subprocess_exec
+        if hosts is None:
+            return spawn
+        if not (forks and isinstance(hosts, SupportsClientAdoption) and (adopt := hosts.client_adopter())):
+            return partial(hosts.start_client, name)
+
+        async def adopted(*argv: str, **options: Any) -> Process:
+            process = await spawn(*argv, **options)
+            adopt(name, process.pid)
+            return process
+
+        return adopted
 
     def _protocol(self) -> ClientProtocol:
         if (program := self.adapter.program) is None:

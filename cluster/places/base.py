@@ -199,6 +199,14 @@ class Process(Protocol):
 
 
 @runtime_checkable
+class SupportsClientAdoption(Protocol):
+    """A place whose clients may be ordinary processes of this machine, which the caller can fork instead."""
+
+    def client_adopter(self) -> Callable[[str, int], None] | None:
+        """Return a function that registers a client's name and PID; None if clients need `start_client`."""
+
+
+@runtime_checkable
 class HostsClients(Protocol):
     """A place that gives each client process its own host, or its own proxies. After `add_client`, a `Link` may name
     the client, so `set_cuts`, `shape_links` and `reset_links` apply to it as to a node."""

@@ -38,6 +38,7 @@ from cluster.places.base import (
 from cluster.places.fuse_mount import Mount
 from cluster.places.link_interface import LinkDelegation, Links
 from cluster.places.networks.base import Network
+from cluster.places.networks.proxied import ProxiedNetwork
 from cluster.places.networks.selection import PROXIES, choose
 from cluster.places.processes import data_folder, faketime, vdso_clock
 from cluster.places.processes.control_files import ControlFiles
@@ -254,6 +255,9 @@ class LocalPlace(LinkDelegation):
 
     async def start_client(self, client: str, *argv: str, **options: Any) -> Process:
         return await self.network.start(client, *argv, **options)
+
+    def client_adopter(self) -> Callable[[str, int], None] | None:
+        return self.network.watch if isinstance(self.network, ProxiedNetwork) else None
 
     async def skew_clock(self, node: str, clock: Clock, setting: ClockSetting) -> None:
         if clock is Clock.LEASE:

@@ -12,6 +12,7 @@ from checker.history import Event
 from fencepost.run_folder import RunFolder
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results.stored_run import StoredRun
+from workloads.interpreter import KILLED
 
 REASON = "the steps showed a violation"
 
@@ -25,7 +26,8 @@ class EarlyEnd:
         self._steps_over, self._troubled = False, expected
 
     def __call__(self, event: Event) -> None:
-        failed = isinstance(event.process, int) and event.type in ("fail", "info")
+        # The final phase itself kills a client, to try a fresh one.
+        failed = isinstance(event.process, int) and event.type in ("fail", "info") and event.error != KILLED
         self._troubled |= event.f == EXIT or (failed and self._steps_over)
         if not self._steps_over:
             self._steps.append(event)

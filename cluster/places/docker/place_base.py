@@ -18,7 +18,7 @@ import contextlib
 import logging
 import secrets
 from abc import ABC, abstractmethod
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
@@ -171,10 +171,16 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
 
     async def start_client(self, client: str, *argv: str, **options: Any) -> Process:
         process = await asyncio.create_subprocess_exec(*argv, **options)
+        self._adopt_client(client, process.pid)
+        return process
+
+    def client_adopter(self) -> Callable[[str, int], None]:
+        return self._adopt_client
+
+    def _adopt_client(self, client: str, pid: int) -> None:
         if self._client_links is not None:
             with contextlib.suppress(psutil.NoSuchProcess):
-                self._client_links.processes[client] = psutil.Process(process.pid)
-        return process
+                self._client_links.processes[client] = psutil.Process(pid)
 
     async def ways_around(self, links: Iterable[Link]) -> Collection[Link]:
         return () if self._client_links is None else await self._client_links.ways_around(links)

@@ -100,7 +100,7 @@ class ProxiedNetwork:
         environment = {**(options.pop("env", None) or os.environ), MARK_VARIABLE: self._reaper.mark}
         process = await asyncio.create_subprocess_exec(*argv, env=environment, **options)
         try:
-            self._watch(host, process.pid)
+            self.watch(host, process.pid)
         except PlaceError:
             process.kill()  # nothing else would clean it up
             await process.wait()
@@ -113,7 +113,7 @@ class ProxiedNetwork:
     async def do(self, host: str, work: Callable[P, T], *arguments: P.args, **options: P.kwargs) -> T:
         return await asyncio.to_thread(work, *arguments, **options)
 
-    def _watch(self, host: str, pid: int) -> None:
+    def watch(self, host: str, pid: int) -> None:
         # An unreaped child keeps its pid, so this is the right process even if it has already exited.
         with contextlib.suppress(psutil.NoSuchProcess):
             process = psutil.Process(pid)

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import subprocess
 import time
 from pathlib import Path
 
@@ -43,3 +44,14 @@ async def test_a_testbed_that_stood_still_says_so() -> None:
         assert await asyncio.wait_for(said.get(), PATIENCE_S) >= 0.8
     finally:
         watch.cancel()
+
+
+def test_a_child_of_a_process_that_was_idle_is_sampled_too():
+    trees, command = cpu_contention.TreeWaits(), ["sh", "-c", "echo; read line; sh -c 'echo $$; read line'; true"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as shell:
+        shell.stdout.readline()
+        assert [set(trees.seconds([shell.pid])) for _ in range(3)] == [{shell.pid}] * 3
+        shell.stdin.write(b"\n")
+        child = int(shell.stdout.readline())
+        assert set(trees.seconds([shell.pid])) == {shell.pid, child}
+    assert trees.seconds([shell.pid]) == {}

@@ -186,3 +186,15 @@ def test_a_finding_keeps_the_same_excerpt_of_a_long_log(run, tmp_path, monkeypat
     node_logs.copy(run, kept, told.moments)
     assert explanation.with_logs(told, kept).logs == explanation.with_logs(told, run).logs
     assert "line 50" not in kept.timed_log("a").read_text()
+
+
+async def test_runs_that_share_nodes_each_get_the_lines_of_their_own_time(tmp_path):
+    place, first, second = Place(), RunFolder(tmp_path / "first"), RunFolder(tmp_path / "second")
+    logs = log_stamps.LogFollower(place)
+    async with log_stamps.following(logs, first, lambda: S, own=False):
+        await logs.nodes["a"].read()
+        async with log_stamps.following(logs, second, lambda: 2 * S, own=False):
+            place.output += b"both\n"
+        place.output += b"later\n"
+    assert first.timed_log("a").read_text().split() == ["1.000", "both", "1.000", "later"]
+    assert second.timed_log("a").read_text().split() == ["2.000", "both"]

@@ -19,7 +19,7 @@ class Place:
 async def test_each_run_learns_of_a_starved_node_also_after_another_has_ended(monkeypatch):
     waited_s = itertools.count()
     monkeypatch.setattr(node_starvation, "SAMPLE_INTERVAL_S", 0.001)
-    monkeypatch.setattr(node_starvation, "run_queue_seconds", lambda pids: {1: next(waited_s)} if pids else {})
+    monkeypatch.setattr(node_starvation.TreeWaits, "seconds", lambda _, pids: {1: next(waited_s)} if pids else {})
     starvation, queues = NodeStarvation(Place()), [asyncio.Queue(), asyncio.Queue()]
     runs = [asyncio.create_task(starvation.watch(lambda node, _, to=one: to.put_nowait(node))) for one in queues]
     async with asyncio.timeout(PATIENCE_S):
