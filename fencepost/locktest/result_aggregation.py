@@ -41,11 +41,12 @@ def summarize(
 
     `ended` has an exit code and a message for each interrupt or harness failure that ended the test early.
     """
-    standing, disturbed = findings.latest, findings.disturbed_runs()
+    standing, disturbed = findings.standing, findings.disturbed_runs()
     runs = {run: _case(run, subject, findings, folder, disturbed=run in disturbed) for run in findings.runs}
     cases = sorted(map(runs.pop, standing), key=lambda case: case.name)
     cases += (_check(one, findings) for one in findings.basics)
     failures, unconfirmed = failure_entries.entries(findings, folder, subject.adapter.root)
+    failed = (one for one in runs.values() if one.state is State.BROKEN and not one.disturbed)
     missing = dict(_unexercised_rows(findings))
     problems = list(ended) or [(Exit.COVERAGE, gap) for gap in _gaps(subject, findings, cases, missing)]
     result = LockTestResult(
@@ -55,7 +56,7 @@ def summarize(
         exit_code=0,
         seconds=round(seconds, 1),
         folder=str(folder),
-        guarantees=_table(subject, cases, missing),
+        guarantees=_table(subject, [*cases, *failed], missing),
         failures=failures,
         problems=[message for _, message in problems],
         notes=list(_notes(findings)),
@@ -110,7 +111,9 @@ def _limit(reason: str, case: Case, subject: LockUnderTest) -> KnownLimit:
     promise, usual = (case.waiver.promise, case.waiver.usual) if own else (WITHDRAWN_BY.get(reason), is_usual(reason))
     if promise in subject.adapter.unpromised:
         declared, remedy = f"the adapter lists {promise} as unpromised", "remove it"
-    elif own and promise and reason not in WITHDRAWN_BY:
+    elif own and promise in ("", CLOCKS):
+        return KnownLimit(reason, "Fencepost requires no more in this case", "", usual)
+    elif own and reason not in WITHDRAWN_BY:
         declared, remedy = f"the lock does not declare {promise}", "declare it"
     else:
         declared, remedy = declaration(reason, subject.promises), f"declare {promise}"

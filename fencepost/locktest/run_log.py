@@ -135,7 +135,7 @@ class Findings:
         return self._failed_forks(name) == 1 or all(run.attempt.gap and not run.causes for run in runs)
 
     @property
-    def latest(self) -> list[Run]:
+    def standing(self) -> list[Run]:
         """The run that stands for each case: its worst or, of equals, its last. A confirming run needs a new cause."""
 
         def rank(run: Run) -> tuple[object, ...]:
@@ -152,7 +152,7 @@ class Findings:
 
     @property
     def attempts(self) -> list[Attempt]:
-        return [run.attempt for run in self.latest]
+        return [run.attempt for run in self.standing]
 
     @property
     def basics(self) -> list[BasicCheck]:

@@ -22,7 +22,7 @@ def merged(test: LockTestResult, runs: Sequence[Results]) -> Results:
     Each claim's `judged` and `exempted` figures count test cases.
     """
     decision = decide(test)
-    stated = (*test.claims, *(claim for case in test.cases for claim in case.claims_in(State.BROKEN)), BASICS)
+    stated = (*test.claims, *(claim for case in test.runs for claim in case.claims_in(State.BROKEN)), BASICS)
     claims = {claim: _claim(test, claim) for claim in stated} | {COVERAGE: _coverage(decision)}
     operations: Counter[str] = Counter(ok=0, fail=0, info=0)
     coverage: Counter[str] = Counter()
@@ -45,6 +45,10 @@ def _coverage(decision: Decision) -> ClaimResult:
 def _claim(test: LockTestResult, claim: str) -> ClaimResult:
     states = [(case, case.state if case.fault == claim else case.guarantees.get(claim)) for case in test.cases]
     states += [(case, State.UNKNOWN) for case in test.reruns if claim in case.doubts]
+    if all(state is not State.BROKEN for _, state in states):  # a rerun can show a second, lesser violation
+        states += [
+            (one, State.BROKEN) for one in test.reruns if claim in one.claims_in(State.BROKEN) and not one.disturbed
+        ]
     judged = [(case, _VERDICTS[state]) for case, state in states if state is not None and state in _VERDICTS]
     findings = [
         Finding(claim, verdict, f"{case.title}: {case.reason}")

@@ -149,7 +149,7 @@ async def test_an_exempted_overlap_costs_a_cluster_only_after_a_long_fault(run, 
 async def test_cases_are_spread_over_several_clusters_and_each_runs_once(run):
     happened, findings = await run(("cluster.kill.n", "cluster.pause.n", "cluster.slow.n"), {}, jobs=3)
     assert 1 < happened.count("start") <= 3
-    assert len(findings.runs) == len(findings.latest) == 9
+    assert len(findings.runs) == len(findings.standing) == 9
 
 
 @pytest.mark.parametrize(("lost_s", "failures"), [(2, 0), (9, 1)])

@@ -102,7 +102,7 @@ async def test_the_total_does_not_grow_when_recorded_calls_get_their_cases(run):
     happened, findings = await run(("power",))
     assert any(".before-" in name for name in happened)
     assert run.totals == sorted(run.totals, reverse=True)
-    assert findings.agenda.total == len(findings.latest)
+    assert findings.agenda.total == len(findings.standing)
 
 
 async def test_one_cut_can_be_selected_by_its_name(run):
