@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
+from checker.claims import node_exits
 from checker.claims.catalog import EXCLUSION
 from checker.promises import missing
 from cluster.libraries.fork_launcher import shared_launcher
@@ -56,11 +57,10 @@ class Scheduler:
                 await self._clusters.close()
         if (observed := self._observed()) is not self._subject:
             findings, self._executor.promises = self._findings, observed.promises
-            # A lock that outlasts its promise explains no second holder.
+            # A lock that outlasts its promise explains no second holder, and no promise explains a node's exit.
             explains = any(one.answer.promise and one.answer.claim in EXCLUSION for one in findings.basics)
-            findings.misjudged |= {
-                run for run in findings.runs if explains or set(EXCLUSION).isdisjoint(run.attempt.violated)
-            }
+            kept = {node_exits.CLAIM, *(() if explains else EXCLUSION)}
+            findings.misjudged |= {run for run in findings.runs if kept.isdisjoint(run.attempt.violated)}
             findings.not_run, findings.skipped = [], 0
             self._agenda.clear()
             await Scheduler(observed, self._executor, findings, self._jobs).run(stop_server)

@@ -129,7 +129,7 @@ async def test_deferred_syncs_are_not_suggested_for_a_lock_that_is_only_unavaila
 
 
 async def test_a_lock_that_declares_deferred_syncs_may_be_lost(run):
-    happened, findings = await run(("power",), {"*": power_cut(TWO_HOLDERS)}, fsync="deferred")
+    happened, findings = await run(("power",), {"*": f"{power_cut()}\n{TWO_HOLDERS}"}, fsync="deferred")
     assert (happened, findings.by_cause()) == (["mount", "power-all"], {})
 
 

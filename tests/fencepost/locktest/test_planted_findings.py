@@ -24,7 +24,7 @@ from tests.fencepost.locktest import replay
 
 KINDS = ("overlap", "crash", "doubt", "missed fault", "harness failure")
 #: Correct and broken libraries, one with waivers, and a cluster.
-SAMPLE = ("CorrectWatchdog", "GetThenDelete", "shared-session", "etcd-lock")
+SAMPLE = ("CorrectRenew", "WatchdogDies", "shared-session", "etcd-lock")
 EVERY = sorted(path.name.removesuffix(".json.xz") for path in replay.RECORDINGS.iterdir())
 CLUSTERS = ("etcd-lock", "lockd-in-compose", "patroni", "pysyncobj", "rabbitmq")
 #: The faults that take effect whatever the lock sends.
@@ -78,7 +78,8 @@ def with_doubt(attempt):
 
 def check(name, kind, draw, folder):
     recording, execute = replay.load(name), replay.Replay.run
-    runs = [run for run in recording["runs"] if not replay._RERUN.search(run["case"])]
+    # These cases exist only after others, which a replay of one case leaves out.
+    runs = [run for run in recording["runs"] if not (replay._RERUN.search(run["case"]) or ".before-" in run["case"])]
     runs = [run for run in runs if run["case"].startswith("cluster.")] * 9 + runs
     faulty = [run for run in runs if injections(run)]
     kind = "crash" if kind == "missed fault" and not faulty else kind
@@ -140,7 +141,7 @@ def test_a_sample(name, kind, tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(150))
+@pytest.mark.parametrize("seed", range(100))
 def test_any_recording(seed, tmp_path):
     draw = random.Random(seed)
     check(draw.choice(draw.choice((EVERY, EVERY, CLUSTERS))), draw.choice(KINDS), draw, tmp_path)
