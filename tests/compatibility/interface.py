@@ -87,3 +87,12 @@ def keys(document: Any, path: str = "") -> set[str]:
     if isinstance(document, dict):
         return {key for name, item in document.items() for key in {f"{path}/{name}", *keys(item, f"{path}/{name}")}}
     return set()
+
+
+def contains(now, then):
+    """Return whether a JSON value has all of another, and at most further keys."""
+    if isinstance(then, dict):
+        return isinstance(now, dict) and all(key in now and contains(now[key], then[key]) for key in then)
+    if isinstance(then, list):
+        return isinstance(now, list) and len(now) == len(then) and all(map(contains, now, then))
+    return now == then

@@ -13,7 +13,7 @@ from fencepost.locktest.results.verdict import decide
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.run_folder import RunFolder
 from tests.compatibility.commands import STORED, unpack
-from tests.compatibility.test_cluster_tests_and_records import contains
+from tests.compatibility.interface import contains
 from tests.fencepost.locktest.replay import RECORDINGS, replayed
 
 IDS = json.loads((STORED / "0093b24f/ids.json").read_text())

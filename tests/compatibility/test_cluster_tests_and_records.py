@@ -11,6 +11,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.results import record
 from tests.compatibility import interface
 from tests.compatibility.commands import fencepost, unpack
+from tests.compatibility.interface import contains
 from tests.needed import needs, needs_program
 
 CLUSTER_TEST = "store/forgetful/2026-12-26T16-16-08Z"
@@ -20,15 +21,6 @@ FINDINGS = {"fe9da992", "f8670454", "f5b2b06b"}
 @pytest.fixture
 def project(tmp_path):
     return unpack("7190d06d", tmp_path)
-
-
-def contains(now, then):
-    """Return whether a JSON value has all of another, and at most further keys."""
-    if isinstance(then, dict):
-        return isinstance(now, dict) and all(key in now and contains(now[key], then[key]) for key in then)
-    if isinstance(then, list):
-        return isinstance(now, list) and len(now) == len(then) and all(map(contains, now, then))
-    return now == then
 
 
 def test_every_stored_record_is_read_whole(project):

@@ -119,6 +119,7 @@ def test_scenarios_are_tests(project: pytest.Pytester) -> None:
     said = project.runpytest_inprocess("-v").stdout.str()
     assert outcomes(said) == {"scenarios/broken.yaml::broken": "FAILED", "scenarios/calm.yaml::calm": "PASSED"}
     assert "held it" in said
+    assert ("calm: VALID: no safety violation" in said, "broken: INVALID: unsafe" in said) == (True, True)
     assert "Traceback" not in said
     assert (project.path / "build" / "runs" / "latest").exists()
     assert collected(project, "--lf") == ["scenarios/broken.yaml::broken"]

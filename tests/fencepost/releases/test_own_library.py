@@ -175,4 +175,5 @@ def test_an_audit_of_a_lock_test_verifies(broken, tmp_path, version, code):
     out = tmp_path / "a"
     run(code, "audit", "chaos/test.yaml", "--subject", wheel_of(tmp_path, version), "--out", out, cwd=broken)
     done = fencepost("audit", "verify", out)
-    assert (done.returncode, ["PASSED", "FAILED"][code] in done.stdout) == (0, True), done.stdout
+    assert (done.returncode, "FAILED" in done.stdout) == (0, bool(code)), done.stdout
+    assert ("WARNED" in done.stdout) == (not code and "lacked CPU" in done.stdout), done.stdout
