@@ -1,7 +1,4 @@
-"""Test cases that kill a server or shift its clock. Each case starts its own servers.
-
-`fencepost.locktest.clusters` has the cases of a replicated service.
-"""
+"""Test cases that kill a server or shift its clock. Each case starts its own servers."""
 
 from __future__ import annotations
 

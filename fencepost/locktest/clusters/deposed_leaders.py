@@ -2,7 +2,7 @@
 
 It must then discard them. It learns that from the new leader's log or, after many writes, from a snapshot. The harder
 case is a snapshot that ends among the stale entries, so there are more of those than of the new leader's. If it returns
-to an election instead, its longer log must lose against a newer one.
+to an election instead, its longer log must lose against a newer one. A case counts only if a write went unanswered.
 """
 
 from __future__ import annotations

@@ -3,6 +3,9 @@
 A crash bug usually needs the crash between two particular disk calls. So two of the cases also record their target's
 calls: `power-catch-up` while it restarts and receives what it has missed, and `power-one` while it leads or follows and
 takes a snapshot. If such a case holds, it is repeated with the cut just before each kind of call on each kind of file.
+
+`--thorough` also tries later occurrences of a call, and an I/O error in its place. In `disk-stall`, a lock that renews
+itself needs a lease that outlasts an election: if the servers fix it, configure 24 s and pass `--lease 24s`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The cluster faults that break a node's links again and again, while clients contend for locks.
 
 A single cut mostly finds a link idle. Repeated ones also meet a write that is half replicated, a node that is catching
-up after the previous cut, and an election.
+up after the previous cut, and an election. A case counts only if a client of the node was writing.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 A follower that answers a renewal or a heartbeat by itself must tell the leader, which ends the leases. Each way to keep
 a lock has its own keys: the library's background renewals or session, `renew`, and `held`.
+
+`held` need not extend a lease, but if it does so through one node, it must through the other.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 A node that gets SIGTERM runs code that a kill never reaches. It hands over its leadership, closes sessions, and saves
 state that it trusts at its next start. That is hardest during writes, when some are stored but not yet applied.
+
+A case counts only if the other nodes served meanwhile, and a stop only if the node exited before SIGKILL.
 """
 
 from __future__ import annotations
