@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -26,6 +27,17 @@ class RunFolder(msgspec.Struct, frozen=True):
         parent = RunFolder(path.parent)
         kept = path == parent.history and (path.parent / "finding.json").is_file() and parent.versions.is_file()
         return parent if kept else RunFolder(path)
+
+    def read_files(self, *parts: Path, without: Callable[[str], bool] = lambda _: False) -> dict[str, bytes]:
+        """Return the regular files below the directories `parts`, by their path in this one, for another machine."""
+        found = (path for part in parts for path in sorted(part.rglob("*")) if path.is_file() and not path.is_symlink())
+        named = ((path.relative_to(self.path).as_posix(), path) for path in found)
+        return {name: path.read_bytes() for name, path in named if not without(name)}
+
+    def write_files(self, files: Mapping[str, bytes]) -> None:
+        for name, content in files.items():
+            (path := self.path / name).parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(content)
 
     @property
     def history(self) -> Path:

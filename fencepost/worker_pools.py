@@ -114,7 +114,7 @@ class Dask:
 
     address: str
 
-    def open(self) -> Executor:
+    def open(self) -> DaskPool:
         try:
             distributed: Any = importlib.import_module("distributed")
         except ModuleNotFoundError as missing:
@@ -139,7 +139,7 @@ class Dask:
         except EngineError:
             client.close()
             raise
-        return _DaskPool(client)
+        return DaskPool(client)
 
     @staticmethod
     def _compare(versions: dict[str, str | BaseException]) -> None:
@@ -151,7 +151,7 @@ class Dask:
                 raise EngineError(f"the Dask worker {worker} has fencepost {version}; this machine has {here}")
 
     def width(self, pool: Executor) -> int:
-        assert isinstance(pool, _DaskPool)
+        assert isinstance(pool, DaskPool)
         return pool.threads()
 
 
@@ -159,19 +159,19 @@ def _first_line(problem: BaseException | None) -> str:
     return next(iter(str(problem).splitlines()), type(problem).__name__)
 
 
-class _DaskPool(Executor):
+class DaskPool(Executor):
     """Wraps Dask's executor: closes the client on shutdown, and raises WorkerCrashError for a KilledWorker."""
 
     def __init__(self, client: Any) -> None:
-        self._client = client
+        self.client = client
         self._executor = client.get_executor(pure=False)
-        self._threads, self._counted_at = 1, -WIDTH_S
+        self.latest_threads, self._counted_at = 1, -WIDTH_S
 
     def threads(self) -> int:
         if time.monotonic() - self._counted_at >= WIDTH_S:
-            self._threads = max(1, sum(self._client.nthreads().values()))
+            self.latest_threads = max(1, sum(self.client.nthreads().values()))
             self._counted_at = time.monotonic()
-        return self._threads
+        return self.latest_threads
 
     def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         ours: Future[Any] = Future()
@@ -182,7 +182,7 @@ class _DaskPool(Executor):
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         self._executor.shutdown(wait=wait and not cancel_futures)
-        self._client.close()
+        self.client.close()
 
 
 def _copy_outcome(theirs: Future[Any], ours: Future[Any]) -> None:

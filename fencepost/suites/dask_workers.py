@@ -87,10 +87,7 @@ def _receive(job: Job, future: Future[RunResult], store: Path) -> Entry:
 def _store(entry: Entry, there: Path, files: Mapping[str, bytes], store: Path) -> Entry:
     began = datetime.strptime(there.name[:20], layout.STAMP).replace(tzinfo=UTC)
     folder = layout.create(store, entry.name, began)
-    for name, content in files.items():
-        path = folder.path / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(content)
+    folder.write_files(files)
     if folder.report.exists():  # the report's commands contain the directory's path
         page = folder.report.read_text("utf-8").replace(str(there), str(escape(quoted(str(folder.path)))))
         folder.report.write_text(page, "utf-8")
@@ -118,12 +115,7 @@ def _run_on_worker(one: SuiteEntry, scenario: Scenario) -> RunResult:
         if not (folder / _ENTRY).exists():
             raise RuntimeError(f"the run's process exited unexpectedly with code {process.returncode}")
         entry: Entry = pickle.loads((folder / _ENTRY).read_bytes())
-        return entry, {} if entry.folder is None else _files(RunFolder(entry.folder))
-
-
-def _files(folder: RunFolder) -> Mapping[str, bytes]:
-    found = (path for path in sorted(folder.path.rglob("*")) if path.is_file() and not path.is_symlink())
-    return {path.relative_to(folder.path).as_posix(): path.read_bytes() for path in found}
+        return entry, {} if entry.folder is None else RunFolder(entry.folder).read_files(entry.folder)
 
 
 def _run_in_child(one: SuiteEntry, folder: Path, scenario: Scenario) -> None:

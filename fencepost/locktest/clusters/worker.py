@@ -12,7 +12,7 @@ import logging
 import pickle
 import socket
 import sys
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextvars import ContextVar
 from dataclasses import replace
 from functools import partial
@@ -26,16 +26,18 @@ from cluster.errors import PlaceError
 from cluster.libraries import fork_launcher
 from cluster.libraries.fork_launcher import Launcher, shared_launcher
 from cluster.redaction import redact
+from fencepost.locktest import case_directories
 from fencepost.locktest.clusters.cases import FOLLOWER, LEADER, Roles
 from fencepost.run_folder import RunFolder
 from fencepost.runs import event_loop, phases, userns_fork
 from fencepost.runs.early_end import REASON, EarlyEnd
 from fencepost.runs.interrupts import Interrupts
+from fencepost.runs.provenance.tested_code import fingerprint
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError, ready_budget_s
 from fencepost.runs.warm_process import WarmProcess
-from fencepost.scenario import Scenario, fault_plan
+from fencepost.scenario import Scenario, container_fields, fault_plan
 from fencepost.store import layout
 from nemesis import targets
 
@@ -134,6 +136,12 @@ class _Cluster:
         self.service: Service | None = None
         self.launcher: Launcher | None = None
 
+    async def prepare(self, folder: RunFolder) -> set[tuple[str, str]]:
+        """Install what another machine's test needs here, and return the fingerprint of this machine's copy."""
+        container_fields.prepare(self._base, logger.info)
+        case_directories.record_subject(self._base, folder, Service(self._base, folder))
+        return fingerprint(folder)
+
     async def start(self, scenario: Scenario, folder: RunFolder, forks: bool) -> None:
         self.service = Service(_patient(scenario), folder)
         await self.service.start_nodes()
@@ -183,6 +191,16 @@ def _patient(scenario: Scenario) -> Scenario:
     return replace(scenario, ready_timeout_ns=round(START_PATIENCE * ready_budget_s(scenario) * 1e9))
 
 
+async def answer_each(receive: Callable[[], Awaitable[Any]], answer: Callable[..., Coroutine[Any, Any, None]]) -> None:
+    """Answer requests until `receive` returns None, which cancels the latest."""
+    async with asyncio.TaskGroup() as group:
+        work = None
+        while (request := await receive()) is not None:
+            work = group.create_task(answer(*request))
+        if work is not None:
+            work.cancel()
+
+
 async def _serve(base: Scenario, channel: socket.socket) -> None:
     reader, writer = await asyncio.open_connection(sock=channel)
     cluster = _Cluster(base)
@@ -197,12 +215,7 @@ async def _serve(base: Scenario, channel: socket.socket) -> None:
             _send(writer, (redact(f"{type(problem).__name__}: {problem}"), None))
 
     try:
-        async with asyncio.TaskGroup() as group:
-            work = None
-            while (request := await _receive(reader)) is not None:
-                work = group.create_task(answer(*request))
-            if work is not None:
-                work.cancel()
+        await answer_each(partial(_receive, reader), answer)
     finally:
         writer.close()
         if cluster.launcher is not None:

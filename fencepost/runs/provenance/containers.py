@@ -110,6 +110,14 @@ def differences(scenario: Scenario, earlier: RunFolder, now: RunFolder) -> Itera
         yield f"for more differences, compare {stored_compose_file(earlier)} and {stored_compose_file(now)}"
 
 
+def fingerprint(run: RunFolder) -> Iterator[tuple[str, str]]:
+    """Yield each service's COMPARED settings. An image that Compose builds has another ID on every machine."""
+    if (file := stored_compose_file(run)).exists():
+        for name, service in yaml.safe_load(file.read_bytes())["services"].items():
+            settings = service | {IMAGE_ID: None} if "build" in service else service
+            yield from ((f"{name}.{key}", value) for key, value in _flattened(settings))
+
+
 def _settings(run: RunFolder) -> dict[str, dict[str, str]]:
     """Return the COMPARED settings of each service, flattened; {} if the run stored none that can be read."""
     try:

@@ -14,7 +14,7 @@ from urllib.parse import quote
 from cluster.places.docker.compose import compose_cli
 from cluster.places.docker.engine import has_image
 from cluster.systems import conda
-from tests.docker_engine import engine
+from tests.docker_engine import compose_engine
 from tests.fencepost.started import ROOT, finish, start
 
 PASSWORD = "s3cr3t/p@ss$word"
@@ -34,7 +34,7 @@ def use_current_compose(monkeypatch):
 def scratch_image(program, *others):
     """Return an image with only these programs and their libraries. The first is the entrypoint."""
     repository = f"fencepost-test/{program}"
-    if not has_image(engine(), f"{repository}:scratch"):
+    if not has_image(compose_engine(), f"{repository}:scratch"):
         programs = [shutil.which(name) for name in (program, *others)]
         libraries = re.findall(r"(/\S+) \(", subprocess.check_output(["ldd", *programs], text=True))
         content = io.BytesIO()
@@ -42,7 +42,7 @@ def scratch_image(program, *others):
             for path in sorted({*programs, *libraries}):
                 archive.add(path)
         changes = [f'ENTRYPOINT ["{programs[0]}"]', "USER 4321"]
-        engine().api.import_image_from_data(content.getvalue(), repository, "scratch", changes)
+        compose_engine().api.import_image_from_data(content.getvalue(), repository, "scratch", changes)
     return f"{repository}:scratch"
 
 

@@ -16,7 +16,7 @@ from fencepost.locktest.lock_under_test import subject_of
 from fencepost.scenario import dump
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
-from tests.docker_engine import engine
+from tests.docker_engine import compose_engine
 
 pytestmark = [pytest.mark.containers, pytest.mark.timeout(900)]
 
@@ -29,7 +29,7 @@ def on_both_images(folder, *words):
     with contextlib.ExitStack() as stack:
         started = []
         for mutant in (black_box.CORRECT, BROKEN):
-            variables = {**os.environ, "LOCKD_IMAGE": stack.enter_context(black_box.image(engine(), mutant))}
+            variables = {**os.environ, "LOCKD_IMAGE": stack.enter_context(black_box.image(compose_engine(), mutant))}
             command = [sys.executable, "-m", "fencepost", *words, "--json", "--quiet", f"--store={folder / mutant}"]
             process = subprocess.Popen(command, cwd=black_box.PROJECT, env=variables, stdout=subprocess.PIPE)
             started.append(stack.enter_context(process))

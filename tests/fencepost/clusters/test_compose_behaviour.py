@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.docker_engine import engine
+from tests.docker_engine import compose_engine
 from tests.fencepost.clusters import team
 from tests.fencepost.places.killed_runs import left
 
@@ -76,7 +76,9 @@ def test_a_failed_hook_is_reported_and_leaves_nothing(shop, monkeypatch):
     (shop / "s.yaml").write_text((shop / "s.yaml").read_text().partition("nemesis:")[0])
     code, output = team.fencepost(shop, "run", "s.yaml")
     assert (code, "the migration failed" in output) == (255, True)
-    assert engine().containers.list(all=True, filters={"id": re.search(r"hook container (\w+)", output)[1]}) == []
+    assert (
+        compose_engine().containers.list(all=True, filters={"id": re.search(r"hook container (\w+)", output)[1]}) == []
+    )
     assert left(shop) == []
 
 

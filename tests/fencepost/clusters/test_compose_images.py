@@ -14,7 +14,7 @@ from cluster.places.docker.compose import compose_cli, images, project
 from cluster.places.docker.node_base import ContainerNode
 from fencepost.audit.report import statement_subjects
 from fencepost.audit.verification import unsupported_subjects
-from tests.docker_engine import engine
+from tests.docker_engine import compose_engine
 from tests.fencepost.clusters import team
 
 PROJECT = """
@@ -43,20 +43,20 @@ def load(folder, text):
 def test_no_service_runs_the_image_of_an_earlier_build(tmp_path):
     tag, base = f"fencepost-test/{uuid.uuid4().hex}", team.redis_image()
     (tmp_path / "Dockerfile").write_text(f"FROM {base}\nLABEL revision=old\n")
-    old, _ = engine().images.build(path=str(tmp_path), tag=tag, rm=True)
+    old, _ = compose_engine().images.build(path=str(tmp_path), tag=tag, rm=True)
     (tmp_path / "Dockerfile").write_text(f"FROM {base}\nLABEL revision=new\n")
     (tmp_path / "derived").write_bytes(f"from {tag} AS last\r\nLABEL derived=yes\r\n".encode())
     (tmp_path / "by-argument").write_text("ARG BASE\nFROM $BASE\nLABEL argument=yes\n")
     loaded = load(tmp_path, PROJECT.format(tag=tag))
     built = {name: images.reference(service) for name, service in loaded["services"].items()}
     try:
-        images.ensure(engine(), loaded, print)
-        assert {engine().images.get(image).labels["revision"] for image in built.values()} == {"new"}
-        assert engine().images.get(tag).id == old.id
+        images.ensure(compose_engine(), loaded, print)
+        assert {compose_engine().images.get(image).labels["revision"] for image in built.values()} == {"new"}
+        assert compose_engine().images.get(tag).id == old.id
     finally:
         for image in {tag, *built.values()}:
-            if engine().images.list(image):
-                engine().images.remove(image, force=True)
+            if compose_engine().images.list(image):
+                compose_engine().images.remove(image, force=True)
 
 
 @pytest.mark.slow

@@ -19,7 +19,7 @@ from cluster.systems.base import Address
 from cluster.systems.redis import Redis
 from cluster.systems.server import ask
 from tests.cluster.systems import server_clocks
-from tests.docker_engine import containers, engine, left
+from tests.docker_engine import compose_engine, containers, left
 from tests.fencepost.clusters import team
 from tests.patience import PATIENCE_S
 
@@ -74,7 +74,7 @@ async def test_a_project_keeps_its_settings_and_its_faults(tmp_path, monkeypatch
         await clock_shifts_and_heals(place, "n2")
     finally:
         await place.close()
-    assert left(place.run) == engine().volumes.list(filters={"name": place.run}) == []
+    assert left(place.run) == compose_engine().volumes.list(filters={"name": place.run}) == []
     assert not any((tmp_path / "data").iterdir())
     assert not (tmp_path / "absent").exists()
     assert "Redis server v=" in (tmp_path / "run/services/setup/node.log").read_text()

@@ -12,7 +12,7 @@ import psutil
 import pytest
 
 from fencepost import scenario as scenarios
-from tests.docker_engine import engine
+from tests.docker_engine import compose_engine
 from tests.fencepost.clusters import team
 from tests.fencepost.places.killed_runs import MOMENT_S_MAX, STAGES, left
 from tests.fencepost.started import start
@@ -30,7 +30,9 @@ def test_three_etcd_nodes_with_mutual_tls_meet_every_fault(tmp_path):
     code, output = team.fencepost(tmp_path, "run", "s.yaml")
     assert code == 0
     assert "fault kinds 5" in " ".join(output.split())
-    assert engine().images.get(image).id == f"sha256:{team.stored(tmp_path, 'versions.json')['subject']['sha256']}"
+    assert (
+        compose_engine().images.get(image).id == f"sha256:{team.stored(tmp_path, 'versions.json')['subject']['sha256']}"
+    )
     assert not any((tmp_path / "data").iterdir())
     assert left(tmp_path) == []
 
@@ -41,7 +43,7 @@ def test_an_audit_is_tied_to_the_image(tmp_path):
     code, output = team.fencepost(tmp_path, "audit", "run", "suite.yaml", "--subject", image, "--out", "audit")
     assert code == 0
     assert "not tied" not in output
-    digest = engine().images.get(image).id.removeprefix("sha256:")
+    digest = compose_engine().images.get(image).id.removeprefix("sha256:")
     assert any(digest in file.read_text() for file in (tmp_path / "audit").glob("*.json"))
 
 

@@ -25,7 +25,7 @@ from fencepost.scenario import ScenarioError, container_fields, dump, load
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from fencepost.scenario.rules.validation import rule_violations
-from tests.docker_engine import engine
+from tests.docker_engine import compose_engine
 from tests.fencepost.clusters import team
 from tests.patience import PATIENCE_S
 
@@ -136,7 +136,7 @@ def test_an_upgrade_that_is_none_or_is_ambiguous_is_refused(images):
 @pytest.mark.containers
 async def test_an_upgraded_node_runs_the_new_image_on_its_anonymous_volume(tmp_path):
     image, program = team.redis_image(), shutil.which("redis-server")
-    draft = engine().containers.create(image, network_mode="none")
+    draft = compose_engine().containers.create(image, network_mode="none")
     old = draft.commit(changes=[f'ENTRYPOINT ["{program}", "--databases", "7"]'])
     draft.remove()
     service = {"image": image, "user": "0", "volumes": ["/data"], "expose": [6379]}

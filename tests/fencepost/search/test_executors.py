@@ -5,13 +5,10 @@ from __future__ import annotations
 import json
 import os
 import signal
-import subprocess
-import sys
 import sysconfig
 import time
 from collections import Counter
-from collections.abc import Iterator
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 
@@ -22,54 +19,14 @@ from fencepost import worker_pools
 from fencepost.exits import Exit
 from fencepost.search import fuzz
 from fencepost.search.fuzz import JobResult, Tally
+from tests.fencepost import dask_cluster
+from tests.fencepost.dask_cluster import worker
 from tests.fencepost.typed import fencepost
 from tests.patience import PATIENCE_S
 
+scheduler = dask_cluster.scheduler
+
 FOLDER = Path(__file__).parents[3] / "workloads" / "scenarios"
-
-
-@contextmanager
-def process(*arguments: str, packages: Path | None = None) -> Iterator[subprocess.Popen[bytes]]:
-    """`python -m ARGUMENTS`, killed at the end if it still runs. `packages`: where it finds all but the standard
-    library."""
-    path = os.pathsep.join(filter(None, sys.path)) if packages is None else str(packages)
-    with subprocess.Popen(
-        [sys.executable, *([] if packages is None else ["-S", "-P"]), "-m", *arguments],
-        env={**os.environ, "PYTHONPATH": path},
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.DEVNULL,
-    ) as running:
-        try:
-            yield running
-        finally:
-            running.kill()
-
-
-@pytest.fixture
-def scheduler(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
-    """The address of a scheduler without workers."""
-    monkeypatch.setattr(worker_pools, "CONNECT_S", PATIENCE_S)
-    told = tmp_path / "scheduler.json"
-    with process(
-        "distributed.cli.dask_scheduler", "--host", "127.0.0.1", "--port", "0", "--no-dashboard",
-        "--scheduler-file", str(told),
-    ) as running:  # fmt: skip
-        deadline = time.monotonic() + PATIENCE_S
-        while not (told.exists() and told.stat().st_size):
-            assert running.poll() is None, "the scheduler ended"
-            assert time.monotonic() < deadline
-            time.sleep(0.05)
-        yield json.loads(told.read_text())["address"].replace("tcp://", worker_pools.DASK)
-
-
-def worker(
-    scheduler: str, folder: Path, packages: Path | None = None
-) -> AbstractContextManager[subprocess.Popen[bytes]]:
-    address = scheduler.replace(worker_pools.DASK, "tcp://")
-    return process(
-        "distributed.cli.dask_worker", address, "--host", "127.0.0.1", "--nthreads", "1", "--no-nanny",
-        "--no-dashboard", "--local-directory", str(folder), packages=packages,
-    )  # fmt: skip
 
 
 @pytest.mark.slow
