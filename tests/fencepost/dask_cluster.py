@@ -59,3 +59,15 @@ def worker(
         "distributed.cli.dask_worker", address, "--host", "127.0.0.1", "--nthreads", "1", "--no-nanny",
         "--no-dashboard", "--local-directory", str(folder), packages=packages,
     )  # fmt: skip
+
+
+def await_workers(scheduler: str, count: int) -> None:
+    with worker_pools.named(scheduler).open() as pool:
+        pool.client.wait_for_workers(count, timeout=PATIENCE_S)
+
+
+async def count_up(channel) -> None:
+    """Serve a session that has state: answer each number with the process ID and the sum so far."""
+    total = 0
+    while (number := await channel.receive()) is not None:
+        await channel.send((os.getpid(), total := total + number))
