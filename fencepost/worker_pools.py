@@ -166,6 +166,7 @@ class DaskPool(Executor):
         self.client = client
         self._executor = client.get_executor(pure=False)
         self.latest_threads, self._counted_at = 1, -WIDTH_S
+        self.threads()
 
     def threads(self) -> int:
         if time.monotonic() - self._counted_at >= WIDTH_S:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Annotated
 
@@ -11,6 +12,7 @@ import typer
 
 from cluster.pip_requirements import INSTALLED
 from cluster.quantities import NS_PER_MS, parse_duration_ns
+from fencepost import worker_pools
 from fencepost.atomic_files import has_earlier_output, write_text
 from fencepost.commands import fail_on
 from fencepost.commands.adapter_options import adapter_scenario
@@ -72,6 +74,10 @@ def run_test(
         int | None,
         typer.Option("--jobs", "-j", min=1, help="Concurrent cases. Default: 20 per core, or 5 without forking."),
     ] = None,
+    engine: Annotated[
+        str | None,
+        typer.Option(metavar="ADDRESS", help="Run the cluster cases on Dask: dask://HOST:PORT of its scheduler."),
+    ] = None,
     no_fork: Annotated[
         bool, typer.Option("--no-fork", help="Start each Python client as a new process instead of a fork. Slower.")
     ] = False,
@@ -132,16 +138,18 @@ def run_test(
     if previous is not None and not upgrades.is_tested(scenario):
         raise UserError(f"--from needs {upgrades.NEEDS}, and -k must not exclude {upgrades.CASE}")
     console = make_console(as_json, quiet=quiet, verbose=verbose)
-    result, _ = runner.run(
-        scenario,
-        store,
-        console,
-        jobs,
-        keep_going=keep_going,
-        tolerance=tolerance,
-        exit_first=exit_first,
-        verbose=verbose,
-    )
+    with _connected(engine) as dask:
+        result, _ = runner.run(
+            scenario,
+            store,
+            console,
+            jobs,
+            keep_going=keep_going,
+            tolerance=tolerance,
+            exit_first=exit_first,
+            verbose=verbose,
+            dask=dask,
+        )
     if as_json:
         print_json(msgspec.to_builtins(result))
     elif quiet:
@@ -153,6 +161,17 @@ def run_test(
     if markdown_file is not None:
         write_file(markdown_file, lambda path: write_text(path, markdown.page(result)))
     raise Finished(result.exit_code)
+
+
+@contextlib.contextmanager
+def _connected(address: str | None) -> Iterator[worker_pools.DaskPool | None]:
+    try:
+        engine = worker_pools.named(address)
+        pool = engine.open() if isinstance(engine, worker_pools.Dask) else None
+    except worker_pools.EngineError as problem:
+        raise UserError(f"--engine: {problem}") from None
+    with pool or contextlib.nullcontext():
+        yield pool
 
 
 def _budget_ns(text: str | None) -> int | None:

@@ -17,6 +17,7 @@ import psutil
 
 from checker.events import NEMESIS, Event
 from checker.timeline import BUSY, NANOSECONDS
+from fencepost.worker_pools import DaskPool
 
 #: The machine is busy while a timer of TICK_S takes twice as long, and for CALM_S after a process has waited for a CPU.
 TICK_S, CALM_S = 0.04, 1.5
@@ -38,6 +39,8 @@ class Load:
         usual = min(CASES_MAX, cores * (CASES_PER_CORE if forks else UNFORKED_CASES_PER_CORE))
         self._cases_max, self._share = jobs or usual, usual // 4
         self._clusters_max = min(jobs or CLUSTERS_MAX, CLUSTERS_MAX, cores * CLUSTERS_PER_CORE)
+        #: If set, each thread of its workers has room for one cluster.
+        self.dask: DaskPool | None = None
         #: How many cases run even on a busy machine.
         self._minimum = self._share
         self._calm, self._starved_s = True, -math.inf
@@ -58,11 +61,15 @@ class Load:
 
     def has_room(self, cases: int, clusters: int, *, quiet: bool = False) -> bool:
         """Return whether a case without a cluster of its own may join those that run."""
-        most = self._cores + 1 if quiet else math.inf if self._calm else self._minimum // (1 + clusters)
+        most = (
+            self._cores + 1 if quiet else math.inf if self._calm else self._minimum // (1 + clusters * (not self.dask))
+        )
         return len(self.starting) <= self._cores and cases < min(self._cases_max, max(self._cores, most))
 
     def has_room_for_cluster(self, running: int, booting: int, *, quiet: bool = False) -> bool:
         """Return whether a cluster case may join the `running` ones. `booting` includes its own cluster, if new."""
+        if self.dask is not None:
+            return running < self.dask.latest_threads
         if not running:
             return True
         # Boots that starve one another may never finish.

@@ -23,7 +23,7 @@ from fencepost.console.progress import Status, shown
 from fencepost.exits import Exit, UserError
 from fencepost.locktest import case_directories, client_traces, failure_entries, result_aggregation
 from fencepost.locktest.case_executor import Executor, logged, started
-from fencepost.locktest.clusters import worker
+from fencepost.locktest.clusters import dask_batches, worker
 from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
 from fencepost.locktest.progress import CaseProgress
 from fencepost.locktest.results import html_report, result, terminal
@@ -44,6 +44,7 @@ from fencepost.runs.time_budgets import first_grant_budget_s
 from fencepost.scenario import Scenario, adapters, container_fields, dump
 from fencepost.scenario.writer import dump_repro
 from fencepost.store import layout
+from fencepost.worker_pools import DaskPool
 
 #: A case has about 50 open files and sockets.
 OPEN_FILES = 16_384
@@ -61,16 +62,20 @@ def run(
     tolerance: Tolerance | None = None,
     exit_first: bool = False,
     verbose: bool = False,
+    dask: DaskPool | None = None,
 ) -> tuple[LockTestResult, Outcome]:
     """Run the cases of a scenario with a `test` field, `jobs` at a time, and print the result. Raises UserError.
 
     With `keep_going`, even the cases run that a failure without a fault makes meaningless. With `exit_first`, the
-    test ends at the first confirmed failure that is not tolerated.
+    test ends at the first confirmed failure that is not tolerated. With `dask`, its workers run the cluster cases.
     """
     subject = subject_of(scenario)
-    create = partial(
-        _Test, subject, jobs=jobs, keep_going=keep_going, exit_first=exit_first, tolerance=tolerance or Tolerance()
-    )
+    if dask is not None and userns_fork.is_needed(subject.base):  # a user namespace has no route to the scheduler
+        raise UserError(f"--engine needs root with {scenario.system}; or give its nodes as containers, with --compose")
+
+    def create(folder: RunFolder) -> _Test:
+        return _Test(subject, folder, jobs, keep_going, exit_first, tolerance or Tolerance(), dask)
+
     work = partial(_run, scenario, subject, store, console, create, verbose)
     return userns_fork.run(work) if userns_fork.is_needed(subject.base) else work()
 
@@ -139,8 +144,9 @@ class _Test:
         keep_going: bool,
         exit_first: bool,
         tolerance: Tolerance,
+        dask: DaskPool | None = None,
     ) -> None:
-        self._tolerance = tolerance
+        self._tolerance, self._dask = tolerance, dask
         self._subject = subject
         self._folder = folder
         self._jobs = jobs
@@ -216,11 +222,12 @@ class _Test:
             shared_launcher(fork=subject.forks),
             contextlib.AsyncExitStack() as stack,
         ):
-            worker.source.set(source)
+            worker.source.set(partial(dask_batches.started, self._dask, self._folder) if self._dask else source)
             starting = started(replace(subject.base, workload=workload), self._folder)
             self._server = server = await stack.enter_async_context(starting)
             case_directories.record_subject(subject.base, self._folder, server)
             self._executor = executor = Executor(subject, self._folder, server, self._jobs)
+            executor.load.dask = self._dask
             if subject.may_block and await executor.blocks():
                 subject = self._subject = replace(subject, cannot_try=True)
             await Scheduler(subject, executor, findings, self._jobs).run(stack.aclose)

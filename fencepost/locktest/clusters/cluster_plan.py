@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
 from cluster.errors import PlaceError
+from cluster.places.base import SHAPING
 from cluster.plurals import counted
 from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.case_executor import Executor
@@ -27,6 +28,7 @@ from fencepost.locktest.clusters.pool import Cluster, Pool
 from fencepost.locktest.next_cases import Done, Job, Value
 from fencepost.locktest.results.result import State
 from fencepost.locktest.run_log import Findings, Run
+from fencepost.scenario import fault_plan
 from nemesis.faults.clients import client_name
 
 
@@ -47,6 +49,7 @@ class ClusterPlan:
         #: How many clusters would start beside the shared server, which may have their addresses, and without it.
         self.limits = {True: math.inf, False: math.inf}
         self._beside_server = True
+        self._shaping: set[ClusterFault] = set()
         self._add(filter(plan.selects, plan.planned()))
         if any(map(plan.selects, plan.on_disks())) and plan.no_disks is not None:
             self._skip_disks(plan.no_disks)
@@ -54,6 +57,7 @@ class ClusterPlan:
     def _add(self, added: Iterable[Planned]) -> None:
         for planned in added:
             self._cases[planned.name] = planned, (case := self._plan.shared(planned, {}).case)
+            self._shaping |= {planned.fault} if fault_plan.needs(case.scenario) & SHAPING else set()
             self._findings.selected += 1
             self._findings.agenda.add(case)
         self._findings.agenda.reserved = self._disks.most(self._pending())
@@ -149,14 +153,17 @@ class ClusterPlan:
         pool, beside = self.pool, self._beside_server
         if not pool.boot_s:
             self._pace.direct = all(map(_uses_own_nodes, self._findings.runs))
+        # Agents that can delay or reset a link relay all its traffic, so one cluster does that for the others.
+        spared = self._plan.base.deployment and (len(pool) or pool.booting) and fault not in self._shaping
+        lacks = self._shaping if spared else ()
         alike = (
             case
             for one, case in self._cases.values()
-            if one.fault.upgrades == fault.upgrades and one.fault.on_disk <= fault.on_disk
+            if one.fault.upgrades == fault.upgrades and one.fault.on_disk <= fault.on_disk and one.fault not in lacks
         )
         crowded = beside or pool.booting or len(pool) > bool(pool.idle)
         try:
-            return await pool.take(fault, [spec for case in alike for spec in case.scenario.nemesis])
+            return await pool.take(fault, [spec for case in alike for spec in case.scenario.nemesis], lacks)
         except PlaceError as problem:
             again, self._refusal = self._refusal is not None, str(problem).partition("\n")[0]
             if crowded or len(pool):

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import itertools
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
 
 from fencepost.locktest.clusters import faults, worker
@@ -23,6 +23,8 @@ class Cluster:
     #: Whether its nodes have faulty disks, which are slower.
     on_disk: bool = False
     skewed: bool = False
+    #: The faults that need proxies between the nodes, if it has none.
+    lacks: Collection[ClusterFault] = ()
     #: The cases with a fault that it has had, and the nodes that those took away, the latest last.
     used: list[str] = field(default_factory=list)
     lost: list[str] = field(default_factory=list)
@@ -31,7 +33,7 @@ class Cluster:
         return max((place for place, one in enumerate(self.lost) if one == node), default=-1)
 
     def suits(self, fault: ClusterFault) -> bool:
-        fresh = fault.upgrades or (fault is faults.NONE and self.used)
+        fresh = fault.upgrades or fault in self.lacks or (fault is faults.NONE and self.used)
         return not fresh and self.on_disk >= fault.on_disk and self.skewed <= fault.shifts_clock
 
 
@@ -50,7 +52,7 @@ class Pool:
     def find(self, fault: ClusterFault) -> Cluster | None:
         return max((one for one in self.idle if one.suits(fault)), key=lambda one: one.skewed, default=None)
 
-    async def take(self, fault: ClusterFault, specs: Sequence[FaultSpec]) -> Cluster:
+    async def take(self, fault: ClusterFault, specs: Sequence[FaultSpec], lacks: Collection[ClusterFault]) -> Cluster:
         """Return a cluster for a fault. A new one is equipped for the faults `specs`. Raises PlaceError."""
         if (cluster := self.find(fault)) is not None:
             self.idle.remove(cluster)
@@ -61,6 +63,7 @@ class Pool:
         self.booting += 1
         try:
             cluster = await self._new(self._plan.base, folder)
+            cluster.lacks = lacks
             await cluster.worker.start(replace(self._plan.base, nemesis=tuple(specs)), folder, self._plan.subject.forks)
         except Exception:
             await self.discard(*filter(None, [cluster]))

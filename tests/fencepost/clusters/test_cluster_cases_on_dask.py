@@ -55,7 +55,7 @@ def test_two_workers_give_the_entries_of_a_local_test(project, scheduler, worker
     cases = "-kcluster.restart-all", "-kcluster.no-fault"
     tests = begin(project, "here", *cases), begin(project, "there", *cases, f"--engine={scheduler}")
     (local_code, local), (code, remote) = map(result_of, tests)
-    assert code == local_code == Exit.INVALID
+    assert code == local_code == Exit.VIOLATED
     assert entries(remote) == entries(local)
     folder = Path(remote["folder"])
     assert len(set(re.findall(r"Dask worker (\S+)", (folder / "harness.log").read_text()))) == len(workers)

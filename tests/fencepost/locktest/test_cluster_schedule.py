@@ -5,17 +5,21 @@ import contextlib
 import itertools
 import json
 import random
+import tempfile
 import time
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from pathlib import Path
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
+from bench import clusters as black_box
 from checker.history import History
 from checker.promises import EVERYTHING
 from cluster.errors import PlaceError
+from cluster.places.base import SHAPING
 from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.cases.baseline_cases import ACQUIRE
 from fencepost.locktest.cases.requirements import Evidence
@@ -25,6 +29,7 @@ from fencepost.locktest.lock_under_test import subject_of, with_nodes
 from fencepost.locktest.results.result import State
 from fencepost.locktest.run_log import Findings
 from fencepost.run_folder import RunFolder
+from fencepost.scenario import fault_plan
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.checker import script
@@ -329,3 +334,32 @@ def test_the_case_without_a_fault_counts_only_if_its_clients_raced(together):
     race = [first, second, "1 ok", "2 fail held"] if together else [first, "1 ok", second, "2 fail held"]
     history = History.of(script.events("\n".join([asks("own", 1, "ok", 0), *race, asks("after", 1, "fail held")])))
     assert (case.unmet(Evidence(history, None, Path())) is None) is together
+
+
+async def test_only_the_clusters_that_delay_or_reset_links_relay_their_traffic(tmp_path, monkeypatch):
+    relaying, unequipped = [], []
+
+    @contextlib.asynccontextmanager
+    async def started(*_):
+        equipment = set()
+
+        async def start(scenario, *_):
+            equipment.update(fault_plan.needs(scenario))
+            relaying.append(bool(equipment & SHAPING))
+
+        yield SimpleNamespace(start=start, roles=mock.AsyncMock(return_value={}), record=equipment)
+
+    async def execute(case, equipment):
+        unequipped.extend(fault_plan.needs(case.scenario) - equipment)
+        while len(relaying) < 2:
+            await asyncio.sleep(0.01)
+        return attempt(case, SPARED, Path(tempfile.mkdtemp(dir=tmp_path)))
+
+    monkeypatch.setattr(worker, "started", started)
+    monkeypatch.setattr(Plan, "_requirements", lambda *_: ())
+    monkeypatch.setenv("LOCKD_IMAGE", "unused")
+    spec = LockTestSpec(only=("cluster.no-fault", "cluster.kill.", "cluster.slow.", "cluster.reset."))
+    lock, findings = subject_of(for_test(str(black_box.PROJECT / "lockd_client"), spec)), Findings()
+    await schedule(lock, SimpleNamespace(folder=RunFolder(tmp_path), run=execute), findings, jobs=2, requests=False)
+    assert (relaying[:2], unequipped) == ([True, False], [])
+    assert {"cluster.slow.lock3", "cluster.reset.lock3"} <= {run.name for run in findings.runs}
