@@ -16,7 +16,6 @@ import time
 from collections.abc import AsyncIterator, Callable, Coroutine
 from typing import Any
 
-from fencepost import worker_pools
 from fencepost.runs import event_loop
 from fencepost.worker_pools import DaskPool, EngineError
 
@@ -65,16 +64,15 @@ async def session(pool: DaskPool, serve: Serve) -> AsyncIterator[tuple[str, Chan
     """Run `serve` on a free thread of a worker. Yield that worker's address and a channel. Raises EngineError."""
     client, queue, address = pool.client, importlib.import_module("distributed").Queue, None
     try:
+        await asyncio.to_thread(pool.require_worker)
         there, back, ticket = queues = [await asyncio.to_thread(queue, client=client) for _ in range(3)]
         await asyncio.to_thread(ticket.put, True)
         future = client.submit(_run_task, serve, *(one.name for one in queues), pure=False)
     except Exception as problem:
-        raise EngineError(f"the Dask scheduler does not answer: {problem}") from problem
+        raise EngineError(f"no task could be started: {problem}") from problem
 
     def beat() -> None:
-        if address is None:
-            client.wait_for_workers(1, timeout=worker_pools.CONNECT_S)
-        elif address not in client.nthreads():
+        if address is not None and address not in client.nthreads():
             raise EngineError(f"the worker {address} is gone")
         if future.done() and not future.result():
             raise EngineError("its worker is gone")

@@ -11,6 +11,7 @@ Dask repeats it automatically; a broken local pool (`LOST`) must be opened again
 
 from __future__ import annotations
 
+import contextlib
 import importlib
 import logging
 import os
@@ -167,6 +168,16 @@ class DaskPool(Executor):
         self._executor = client.get_executor(pure=False)
         self.latest_threads, self._counted_at = 1, -WIDTH_S
         self.threads()
+        self._deserted = False
+
+    def require_worker(self) -> None:
+        """Raise EngineError if there is no worker. Only the first such call waits for one to restart."""
+        if not self._deserted:
+            with contextlib.suppress(TimeoutError):
+                self.client.wait_for_workers(1, timeout=CONNECT_S)
+        self._deserted = not self.client.nthreads()
+        if self._deserted:
+            raise EngineError("the Dask scheduler has no workers left")
 
     def threads(self) -> int:
         if time.monotonic() - self._counted_at >= WIDTH_S:
