@@ -112,12 +112,13 @@ def is_usual(reason: str) -> bool:
     return reason in (CUT_OFF, CLOSED, CLIENT_CLOCK)
 
 
-def declaration(reason: str, promises: Promises) -> str:
+def declaration(reason: str, promises: Promises, wall_clock_by: str | None = None) -> str:
     """Return the declaration that exempts an overlap for `reason`: "the system redis declares survives: []"."""
     if reason in STATE_LOSSES:
         return f"{promises.declared_by or 'the lock'} declares survives: [{', '.join(promises.survives)}]"
     if reason == SERVER_CLOCK:
-        return "the lock declares clock: wall" if promises.clock else "the lock does not declare clock: monotonic"
+        declared = f"{wall_clock_by or 'the lock'} declares clock: wall"
+        return declared if promises.clock else "the lock does not declare clock: monotonic"
     if reason == POWER_LOSS:
         return "the lock declares fsync: deferred"
     return f"the lock declares lease: {promises.lease}"

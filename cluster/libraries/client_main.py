@@ -23,7 +23,8 @@ RUNTIME = "_fencepost_runtime"
 def _compiled(name: str, file: str) -> Any:
     """Return a file's module spec and code. Forked clients inherit them."""
     spec: Any = importlib.util.spec_from_file_location(name, file)
-    return spec, spec.loader.get_code(name)
+    # Without the bytecode cache, which would leave a __pycache__ in the user's project.
+    return spec, spec.loader.source_to_code(spec.loader.get_data(file), file)
 
 
 def load_file(name: str, file: str) -> Any:

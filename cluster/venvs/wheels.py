@@ -119,12 +119,22 @@ def _run_backend(source: Path, python: Interpreter, scratch: Path, original: Pat
     settings = scratch / "setuptools.cfg"
     base = str(scratch).replace("%", "%%")
     settings.write_text(f"[build]\nbuild_base = {base}/build\n", encoding="utf-8")
-    uv(
-        ["build", "--wheel", "--python", python.path, "--out-dir", scratch, source],
-        f"{original} could not be built",
-        extra={"DIST_EXTRA_CONFIG": str(settings)},
-    )
+    earlier = _metadata_directories(source)
+    try:
+        uv(
+            ["build", "--wheel", "--python", python.path, "--out-dir", scratch, source],
+            f"{original} could not be built",
+            extra={"DIST_EXTRA_CONFIG": str(settings)},
+        )
+    finally:
+        for left in _metadata_directories(source) - earlier:
+            shutil.rmtree(left, ignore_errors=True)
     return next(scratch.glob("*.whl"))
+
+
+def _metadata_directories(project: Path) -> set[Path]:
+    """Return the directories that setuptools leaves in a project that it builds."""
+    return {*project.glob("*.egg-info"), *project.glob("*/*.egg-info")}
 
 
 def _store(built: Path, source: Path, cache: Path) -> Path:

@@ -22,11 +22,8 @@ class CaseProgress(Status):
         agenda = self._findings.agenda
         if agenda.done != self._done:
             self._done, self._advanced_s = agenda.done, self.elapsed_s
-        count = (
-            f"{bar(agenda.done, agenda.total)} {agenda.done}/{agenda.total}"
-            if agenda.complete
-            else f"{agenda.done} done"
-        )
+        done, total = (len(self._findings.basics) + number for number in (agenda.done, agenda.total))
+        count = f"{bar(done, total)} {done}/{total}" if agenda.complete else f"{done} done"
         parts = [count * bool(agenda.total), counted(self.bugs, "bug") * bool(self.bugs), super().line()]
         if not self.doing:
             if agenda.needed_s is not None and agenda.open:
@@ -54,5 +51,5 @@ class CaseProgress(Status):
         self._announced = agenda.total, whole_s, bool(cut)
         cases = (*agenda.open.values(), *(run.attempt.case for run in self._findings.runs))
         lost = ", ".join(sorted({*cut.values()} - {case.row for case in cases if case.name not in cut}))
-        text = f"The whole test{' now' * bool(total)} has {counted(agenda.total, 'case')}, and takes {about(whole_s)}."
+        text = f"The whole test{' now' * bool(total)} takes {about(whole_s)}, for about {agenda.total} cases."
         return text + f" --for will leave out about {len(cut)}." * bool(cut) + f" No time for: {lost}." * bool(lost)

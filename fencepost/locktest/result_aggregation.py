@@ -25,6 +25,7 @@ from fencepost.locktest.results.verdict import decide
 from fencepost.locktest.run_log import BasicCheck, Findings, Run
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.runs.results.caveats import caveats
+from fencepost.scenario.adapters import wall_clock_limit
 from nemesis import kinds
 
 
@@ -116,7 +117,7 @@ def _limit(reason: str, case: Case, subject: LockUnderTest) -> KnownLimit:
     elif own and reason not in WITHDRAWN_BY:
         declared, remedy = f"the lock does not declare {promise}", "declare it"
     else:
-        declared, remedy = declaration(reason, subject.promises), f"declare {promise}"
+        declared, remedy = declaration(reason, subject.promises, wall_clock_limit(subject.base)), f"declare {promise}"
     return KnownLimit(reason, declared, f"{remedy} to make this a failure" if promise else "", usual)
 
 

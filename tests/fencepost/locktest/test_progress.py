@@ -14,7 +14,7 @@ def started():
         open=cases, total=307, done=47, complete=True, waiting_for="", needed_s=None, spare_s=math.inf, beyond_limit=[]
     )
     now = [0.0]
-    return CaseProgress(SimpleNamespace(agenda=agenda, runs=[]), lambda: now[0]), agenda, now
+    return CaseProgress(SimpleNamespace(agenda=agenda, runs=[], basics=[]), lambda: now[0]), agenda, now
 
 
 def test_there_is_only_elapsed_time_until_an_estimate_is_sound():
