@@ -19,30 +19,18 @@ import psutil
 import pytest
 
 from cluster.errors import PlaceError
-from cluster.faulty.control import ControlFile, DiskMode, Order
+from cluster.faulty.control import DiskMode
 from cluster.faulty.power import Keeps, Trap
 from cluster.places import fuse_mount, host_maintenance_script, leftovers
 from cluster.places.fuse_mount import Mount
 from cluster.places.networks.async_process import start_piped_process
 from cluster.places.ownership_markers import Harness
+from tests.cluster.fuse_disk.disk import Disk
 from tests.needed import needs, needs_program
 from tests.patience import PATIENCE_S, eventually
 from tests.ports import free_ports
 
 pytestmark = needs(fuse_mount.unsupported())
-
-
-class Disk:
-    def __init__(self, run: Path, *, volumes: bool = False) -> None:
-        self.home = run / "nodes" / "n1"
-        self.data = self.home / "data"
-        self.data.mkdir(parents=True)
-        (self.data / "old").write_text("was there")
-        self.control = ControlFile(self.home / "disk", create=True)
-        self.mount = Mount(self.data, self.home / "disk", volumes=volumes)
-
-    def order(self, mode: DiskMode | None, slow_ms: int = 0) -> None:
-        self.control.give(Order(self.control.order().serial + 1, mode, slow_ms))
 
 
 @pytest.fixture

@@ -21,7 +21,7 @@ import pytest
 from cluster.faulty.power import Keeps
 from cluster.places import fuse_mount
 from cluster.places.networks.async_process import start_piped_process
-from tests.cluster.fuse_disk.test_mount import Disk
+from tests.cluster.fuse_disk.disk import Disk
 from tests.needed import needs
 
 pytestmark = needs(fuse_mount.unsupported())
