@@ -104,6 +104,8 @@ class WorkloadSpec:
     wire: bool | None = None
     #: What that proxy adds to each round trip.
     latency_ms: int = 0
+    #: Whether each Python client of a file lock sees a host name of its own.
+    host_names: bool = False
 
     def key_name(self, number: int) -> str:
         """Return the name of a key. Numbers 1 to `keys` are the ordinary keys, and higher ones are never released."""

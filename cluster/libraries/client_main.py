@@ -50,6 +50,9 @@ def main(fd: str, *adapter: str) -> None:
         importlib.import_module(f"{RUNTIME}.{name}")
         for name in ("call_dispatch", "fork_server", "call_routing", "subreaper", "private_network", "line_trace")
     )
+    if "FENCEPOST_FILE_LOCK" in os.environ:  # file_operations.VARIABLE
+        for name in ("file_operations", "host_name"):
+            importlib.import_module(f"{RUNTIME}.{name}").install()
     channel = socket.socket(fileno=int(fd))
     subreaper.adopt_orphans()
     if channel.type == socket.SOCK_SEQPACKET:

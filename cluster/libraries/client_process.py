@@ -14,6 +14,7 @@ import socket
 import uuid
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -31,6 +32,7 @@ from cluster.places.processes.reaper import kill_marked
 from cluster.redaction import StreamRedactor
 from cluster.systems.base import Launch
 from cluster.ticks import TICK_S, each_tick
+from cluster.wire.file_operations import FileRecorder
 
 #: Enough to import a large library on a busy machine.
 START_BUDGET_S = 60.0
@@ -94,6 +96,7 @@ class ClientProcess:
         self.doomed = False
         #: Called with the number of a grant that the client reports as lost.
         self.on_lost: Callable[[int], object] = lambda _: None
+        self.files: FileRecorder | None = None
 
     async def start(
         self,
@@ -173,7 +176,13 @@ class ClientProcess:
 
     def cancel(self) -> None:
         """Cancel the open calls of an asynchronous adapter now."""
-        if isinstance(encoded := self._protocol.encode({"call": "cancel"}), bytes):
+        self._tell({"call": "cancel"})
+
+    def _proceed(self, operation: int, error: int) -> None:
+        self._tell({"call": "proceed", "operation": operation, "error": error})
+
+    def _tell(self, message: Message) -> None:
+        if isinstance(encoded := self._protocol.encode(message), bytes):
             self._write(encoded)
 
     def _write(self, data: bytes) -> None:
@@ -215,6 +224,9 @@ class ClientProcess:
         asyncio.get_running_loop().remove_reader(self._output)
 
     def _deliver(self, message: Message) -> None:
+        if self.files is not None and "operation" in message:
+            self.files.report(message, partial(self._proceed, message["operation"]))
+            return
         self.asynchronous = message.get("asynchronous", False)
         if "lost" in message:
             self.on_lost(message["lost"])

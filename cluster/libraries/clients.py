@@ -36,7 +36,7 @@ from cluster.libraries.adapter_metadata import SECOND_RELEASE, Adapter
 from cluster.libraries.client_process import CHANNEL, ClientGoneError, ClientProcess, Spawn
 from cluster.libraries.message_formats import ClientProtocol, JsonProtocol, LineProtocol
 from cluster.libraries.program_adapter import Program, prepare
-from cluster.libraries.runtime import line_trace
+from cluster.libraries.runtime import file_operations, host_name, line_trace
 from cluster.places import ownership_markers
 from cluster.places.base import Directory, HostsClients, Place, Process, SupportsClientAdoption
 from cluster.places.processes.reaper import MARK_VARIABLE, Reaper
@@ -44,6 +44,7 @@ from cluster.places.proxies.streams import ProxyListener
 from cluster.proxy_bypass import bypassing
 from cluster.systems.base import UNABLE, Address, NodeUnreachable, Outcome
 from cluster.systems.credentials import Access
+from cluster.wire.file_operations import FileRecorder
 
 DRIVER = Path(__file__).with_name("client_main.py")
 #: The time that an adapter may take to connect on a busy machine.
@@ -107,6 +108,12 @@ class LibraryClients:
         self._reaper = Reaper() if self._launcher is None else self._launcher.reaper
         self._numbers = itertools.count(1)
         self._released: set[int] | None = set() if SECOND_RELEASE in self.adapter.unpromised else None
+        self._file_recorders: Mapping[str, FileRecorder] | None = None
+        self._host_names = False
+
+    def use_files(self, recorders: Mapping[str, FileRecorder], *, host_names: bool) -> None:
+        """Make the Python clients that start from now on report their file operations, if they have a recorder."""
+        self._file_recorders, self._host_names = recorders, host_names
 
     def version(self) -> str | None:
         """Return the installed version of the first package, or None if there is none or it is a local directory."""
@@ -223,6 +230,10 @@ class LibraryClients:
         argv = [self._python, "-u", DRIVER, CHANNEL, adapter.root, adapter.file, adapter.module, adapter.class_name]
         stage = f"{process.name} did not start"
         environment = self._environment(process.name)
+        if self._file_recorders is not None:
+            process.files = self._file_recorders.get(process.name)
+            environment[file_operations.VARIABLE] = "1"
+            environment[host_name.VARIABLE] = f"host-of-{process.name}" * self._host_names
         if self._launcher is not None and self._launcher.traces:
             environment[line_trace.VARIABLE] = str(self._folder / "clients" / f"{process.name}{line_trace.SUFFIX}")
             library = next(iter(adapter.packages), "")
@@ -236,7 +247,9 @@ class LibraryClients:
                     f" `packages` are {', '.join(adapter.packages) or 'none'}; `python` selects another interpreter)"
                 )
             stage = f"{process.name}: {adapter.class_name}(server)"
-            answer = await process.ask(OPEN_BUDGET_S, "open", server=server)
+            answer = await process.ask(
+                OPEN_BUDGET_S, "open", server=server, stops=process.files and process.files.stops
+            )
         except ClientGoneError as gone:
             raise PlaceError(f"{stage}: {gone}; {process.log_tail()}") from gone
         if "raised" in answer:

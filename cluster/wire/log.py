@@ -33,6 +33,8 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
     abandoned: bool = False
     #: Whether the proxy could answer this request with an error.
     can_fail: bool = False
+    #: Whether it is about an operation on a lock file, rather than a message.
+    file: bool = False
 
 
 class WireLog:
@@ -46,10 +48,12 @@ class WireLog:
     def open(self, path: Path, clock: Callable[[], int]) -> None:
         self._file, self._clock = path.open("wb", buffering=0), clock
 
-    def add(self, kind: Kind, route: tuple[str, str, int], label: str, of: int | None = None, **marks: Any) -> Record:
+    def add(
+        self, kind: Kind, route: tuple[str, str, int], label: str, of: int | None = None, age_ns: int = 0, **marks: Any
+    ) -> Record:
         """Return a new record, and write it if the log is open. `route` is (client, node, connection number)."""
         self._count += 1
-        record = Record(self._count, self._clock(), kind, *route, label, of, **marks)
+        record = Record(self._count, max(0, self._clock() - age_ns), kind, *route, label, of, **marks)
         if self._file is not None:
             full = self._count > RECORDS_MAX
             line = msgspec.json.encode(msgspec.structs.replace(record, kind="truncated") if full else record)

@@ -21,6 +21,7 @@ from cluster.systems.base import Address
 from cluster.wire.error_replies import Substitute, substitute
 from cluster.wire.log import Kind, Record, WireLog
 from cluster.wire.protocol_detection import AutoDecoder
+from cluster.wire.trap import Trap
 
 #: Older unanswered requests of a connection are forgotten.
 OPEN_REQUESTS_MAX = 1000
@@ -85,33 +86,6 @@ class HeldMessage:
         message = self._message
         route = message.client, message.node, message.connection
         self._log.add(kind, route, message.label, message.index, abandoned=abandoned)
-
-
-class Trap:
-    """A rule for intercepting the `nth` matching request, or the reply to it.
-
-    A request matches if its label, such as a command name, starts with the words of `label`, ignoring case. If `label`
-    is None, every request matches.
-    """
-
-    def __init__(self, label: str | None, nth: int, *, reply: bool) -> None:
-        self._words = (label or "").casefold().split()
-        self._remaining = nth
-        self._reply = reply
-        self.request: Record | None = None
-        self.caught: asyncio.Future[HeldMessage] = asyncio.get_running_loop().create_future()
-
-    def catches(self, message: Record) -> bool:
-        if self.caught.done():
-            return False
-        if self.request is not None:
-            return message.of == self.request.index
-        if message.kind == "request" and message.label.casefold().split()[: len(self._words)] == self._words:
-            self._remaining -= 1
-            if not self._remaining:
-                self.request = message
-                return not self._reply
-        return False
 
 
 class WireProxy:

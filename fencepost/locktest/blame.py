@@ -165,7 +165,7 @@ class Blame:
             for call in self.history.by_key[self.grants[0].key]
             if call.f == "release" and self.client(call) not in holders
             for request in self.requests(call)
-            if request.label not in _AFTERMATH
+            if request.label not in _AFTERMATH and not request.file
             if (arrival := self.arrival(request)) is not None and first <= arrival <= last
             if not (answered or self.finding.claim in OF_SEVERAL) or self._is_stale(call, request, arrival)
         ]

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from cluster.places.proxies.streams import ProxyListener
 from cluster.systems.base import Address
+from cluster.wire.file_operations import FileRecorder
 from cluster.wire.log import WireLog
 from cluster.wire.proxy import WireProxy
 from fencepost.scenario import Scenario, fault_plan
@@ -45,6 +46,16 @@ class RecordingProxies:
 
     def listeners(self) -> dict[Address, ProxyListener]:
         return {address: one for proxy in self.proxies.values() for address, one in proxy.listeners().items()}
+
+    def file_recorders(self, scenario: Scenario) -> dict[str, FileRecorder]:
+        """Return what records each client's operations on lock files, beside its proxy."""
+        faults = [one for one in fault_plan.faults(scenario) if one.fault in kinds.MESSAGE_FAULTS]
+        recorders = {}
+        for name, proxy in self.proxies.items():
+            own = (one for one in faults if not isinstance(one.target, tuple) or name in one.target)
+            stops = [str(one.given().get("request", "")) for one in own]
+            recorders[name] = FileRecorder(name, scenario.node_names()[0], self.log, proxy.traps, stops)
+        return recorders
 
     def address(self, thread: int, node: str) -> Address | None:
         proxy = self.proxies.get(client_name(thread))

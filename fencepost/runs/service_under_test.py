@@ -139,6 +139,9 @@ class Service:
             await self.wiretap.open(workload.clients, {**nodes, **self._others}, workload.latency_ms)
         if self.clients.processes is not None:
             self.clients.processes.proxies = self.wiretap.listeners()
+        if self._scenario.system == "files" and self.clients.processes is not None:
+            recorders = self.wiretap.file_recorders(self._scenario)
+            self.clients.processes.use_files(recorders, host_names=self._scenario.workload.host_names)
         # Clients on their own hosts would bypass the proxies, which are on this host.
         await self.clients.start(self.place if self.doors is None and not self.wiretap.proxies else None, directory)
         await self._await_grants()

@@ -34,6 +34,7 @@ WORKLOAD_FIELDS = (
     "prefix",
     "wire",
     "latency",
+    "host_names",
 )
 #: The arguments that a step can pass to its operation.
 VALUE_FIELDS = ("lease_ms", "wait_ms", "abandon_ms", "token", "grant", "data", "guarded", "shared")
@@ -80,6 +81,7 @@ def read_workload(item: Item, usual: WorkloadSpec = PLACEHOLDER) -> WorkloadSpec
         steps=fields.get("steps", lambda item: item.each("steps of clients", _step), None),
         prefix=fields.get("prefix", value_parsers.text("a prefix for every key's name"), ""),
         wire=fields.get("wire", Item.boolean, None),
+        host_names=fields.get("host_names", Item.boolean, False),
         latency_ms=fields.get("latency", value_parsers.duration_ms, 0),
     )
 

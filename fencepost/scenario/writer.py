@@ -183,6 +183,8 @@ def _workload(spec: WorkloadSpec) -> dict[str, Any]:
         plain["prefix"] = spec.prefix
     if spec.wire is not None:
         plain["wire"] = spec.wire
+    if spec.host_names:
+        plain["host_names"] = True
     if spec.latency_ms:
         plain["latency"] = format_duration(spec.latency_ms * NS_PER_MS)
     if spec.steps is not None:

@@ -6,7 +6,8 @@ import asyncio
 from collections.abc import Mapping
 from dataclasses import replace
 
-from cluster.wire.proxy import HeldMessage, Trap, WireProxy
+from cluster.wire.proxy import HeldMessage, WireProxy
+from cluster.wire.trap import Held, Trap
 from nemesis.faults.clients import ClientControl, ClientFaults, client_number
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLIENT_DISCONNECT, DROP_REPLY, DROPS, ERROR_REPLY, HOLD_REPLY
@@ -44,7 +45,7 @@ class MessageFaults(_ProxyFaults):
         self.kind = kind
         self._reply = kind in (DROP_REPLY, HOLD_REPLY)
         self._signals = signals
-        self._held: dict[str, HeldMessage] = {}
+        self._held: dict[str, Held] = {}
 
     async def prepare(self, planned: PlannedFault) -> Fault:
         fault = await super().prepare(planned)
@@ -53,7 +54,7 @@ class MessageFaults(_ProxyFaults):
         detail = {"request": held.request.label, "node": held.request.node}
         return replace(fault, targets=targets, detail=detail, explicit=replace(fault.explicit, target=targets))
 
-    async def _catch(self, planned: PlannedFault, clients: tuple[str, ...]) -> HeldMessage:
+    async def _catch(self, planned: PlannedFault, clients: tuple[str, ...]) -> Held:
         spec = planned.spec
         label, nth = str(spec.given().get("request", "")), int(spec.number("nth"))
         trap = Trap(label, nth, reply=self._reply)
@@ -82,6 +83,8 @@ class MessageFaults(_ProxyFaults):
         held = self._held[fault.id]
         message = f"{'the reply to ' * self._reply}{held.request.label} from {held.request.client}"
         if self.kind in DROPS:
+            if not isinstance(held, HeldMessage):
+                raise Skipped(f"{message} cannot be lost, since it is a file operation; use {ERROR_REPLY}")
             held.drop()
             return f"{message} was dropped and the connection reset"
         if self.kind == ERROR_REPLY:
@@ -89,7 +92,7 @@ class MessageFaults(_ProxyFaults):
                 raise Skipped(f"the proxy knows no error reply to {message}")
             held.reject()
             return f"{message} was not executed, and was answered with an error"
-        return f"{message} is held in the proxy"
+        return f"{message} is held in the {'client' if held.request.file else 'proxy'}"
 
     async def client_timeout(self, fault: Fault) -> None:
         step = fault.explicit.step

@@ -20,6 +20,7 @@ from typing import Any, Iterator, NoReturn
 
 from .adapter_forms import NeedsEventLoopError
 from .call_dispatch import UNABLE, Client, Message, is_asynchronous
+from .file_operations import reporter
 
 
 def send(channel: socket.socket, message: Message) -> None:
@@ -96,6 +97,13 @@ class Scheduler:
         os._exit(0)  # without waiting for the library's threads
 
     def _route(self, call: Message) -> None:
+        if call["call"] == "proceed":
+            reporter.proceed(call["operation"], call["error"])
+            return
+        if call.get("stops") is not None:
+            reporter.start(self._channel.fileno(), call["server"]["folder"], call["stops"])
+        if "key" in call and call["key"] not in reporter.keys:
+            reporter.keys.append(call["key"])
         with self._routing:
             if self._loop is not None:
                 self._loop.call_soon_threadsafe(self._route_to_task, call)

@@ -156,7 +156,7 @@ def situations_of(subject: LockUnderTest) -> Iterator[Situation]:
     if subject.can("renew"):
         yield Situation("renew", "renewing", "renew")
     lease, election = subject.promises.lease, subject.adapter.form == "election"
-    if subject.networked and not election:  # a candidate's requests depend on how long it has watched the lease
+    if not election:  # a candidate's requests depend on how long it has watched the lease
         yield Situation("acquire-released", "acquiring a released lock", "acquire", before="released")
         if lease in ("ends", "renewed"):
             yield Situation("acquire-expired", "acquiring an expired lock", "acquire", before="expired")

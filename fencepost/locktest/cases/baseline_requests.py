@@ -1,14 +1,15 @@
-"""Lists the requests that a client call sends, from the network traffic recorded in a fault-free run."""
+"""Lists the requests that a client call sends, or its operations on lock files, as a fault-free run recorded them."""
 
 from __future__ import annotations
 
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import pairwise
 
 from checker.history import History, Operation
+from cluster.libraries.runtime.file_operations import DONE, READS
 from cluster.wire.log import Record
 from fencepost.locktest.cases.baseline_cases import Situation
 from fencepost.locktest.cases.case_scenario import KEY, RIVAL, VICTIM
@@ -42,6 +43,9 @@ class Request:
     contended: bool = False
     #: Whether the proxy can answer it with an error.
     can_fail: bool = False
+    #: For an operation on a lock file: its call, such as "unlink", and whether it changed the file.
+    file_call: str | None = None
+    changed: bool = False
 
     @property
     def name(self) -> str:
@@ -78,6 +82,7 @@ def requests(situation: Situation, history: History, wire: Sequence[Record], cli
     sent = [one for one in sent if one.index not in queued and one.label not in skipped]
     polls = situation.do is None or situation.contended  # some libraries retry even an acquire that does not wait
     nodes = len({one.node for one in sent})
+    done = {one.of for one in own if one.label == DONE}
 
     def numbered(records: Sequence[Record]) -> Iterator[Request]:
         seen: Counter[str] = Counter()
@@ -87,10 +92,12 @@ def requests(situation: Situation, history: History, wire: Sequence[Record], cli
         for one in records:
             seen[one.label] += 1
             looping = polls and (one.time > first_sleep or totals[one.label] > REPEATS_MAX)
-            if seen[one.label] <= (max(POLLS_MAX, nodes) if looping else REPEATS_MAX):
+            if seen[one.label] <= (max(POLLS_MAX * (not one.file), nodes) if looping else REPEATS_MAX):
                 late = one.time <= woken < replies.get(one.index, 0)
                 answered = one.index in replies
-                yield Request(one.label, seen[one.label], answered, one.time > woken, late, can_fail=one.can_fail)
+                request = Request(one.label, seen[one.label], answered, one.time > woken, late, can_fail=one.can_fail)
+                call = one.label.split()[0] if one.file else None
+                yield replace(request, file_call=call, changed=one.file and one.index in done and call not in READS)
 
     before, after = [one for one in sent if one.time <= woken], [one for one in sent if one.time > woken]
     # One more round of polling may or may not slip in while the rival releases.

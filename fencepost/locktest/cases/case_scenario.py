@@ -19,7 +19,7 @@ from fencepost.locktest.cases.requirements import Evidence, Requirement
 from fencepost.locktest.lock_under_test import LockUnderTest, with_nodes
 from fencepost.scenario import Scenario
 from nemesis.faults.clients import client_name
-from nemesis.kinds import CLIENT_KILL, Value
+from nemesis.kinds import CLIENT_KILL, HOLDS, Value
 from nemesis.spec import FaultSpec
 from nemesis.step_signals import HEALED, STARTED
 from workloads.script_thread_mapping import STEP
@@ -204,7 +204,7 @@ class Script:
         self.lease_s = max(math.ceil(lease_s), subject.lease_s)
         self.expiry_s = subject.expiry_s(self.lease_s)
         self.timeout_s = CALL_S + self.expiry_s
-        self.latency_ms = 0
+        self.latency_ms, self.host_names = 0, False
         self.steps: list[Step] = []
         self.faults: list[FaultSpec] = []
         self.last: tuple[str, ...] = ()
@@ -321,10 +321,13 @@ class Script:
             self.last = (id + STARTED,)
             self.sleep(1 + (0 if "until" in options else retry_s))
 
-    def take_over(self, id: str = "takeover", *, shared: bool = False) -> None:
+    def take_over(self, id: str = "takeover", **options: Any) -> None:
         """Add a step in which the competing client acquires the lock as soon as any current grant has expired."""
-        self.acquire(id, RIVAL, retry_s=self.expiry_s + EXPIRY_SLACK_S, shared=shared)
-        if self.subject.promises.lease == "ends":
+        # A client that is stopped between two file operations may hold a guard, which no lease ends.
+        guarded = not self.subject.networked and any(one.fault in HOLDS for one in self.faults)
+        expiry_s = self.lease_s if guarded and self.subject.promises.lease == "session" else self.expiry_s
+        self.acquire(id, RIVAL, retry_s=expiry_s + EXPIRY_SLACK_S, **options)
+        if self.subject.promises.lease == "ends" and not guarded:
             self.require(requirements.granted(id, "the competing client"))
         elif not self.subject.blocks:
             self.require(requirements.answered(id, "the competing client"))
@@ -442,6 +445,7 @@ class Script:
             timeout_ms=round(self.timeout_s * 1000),
             steps=tuple(self.steps),
             wire=True,
+            host_names=self.host_names,
             latency_ms=self.latency_ms,
         )
         limit_ns = sum(step.at_ns + step.retry_ns + to_ns(self._wait_s(step)) for step in self.steps)

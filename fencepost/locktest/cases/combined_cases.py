@@ -3,10 +3,14 @@
 `request_cases` gives each fault the one course of events that is most likely to expose a bug. Other bugs need another:
 a token that is drawn too early shows only if a rival has come and gone. The whole product has hundreds of cases, so a
 standard test runs a fixed covering set, a thorough one all of them, and each seed but 0 adds another slice.
+
+A late request that sets an expiry does no visible harm while all leases are equal. So each request is also delayed
+until the next holder has a longer lease, and a shorter one, if `mixed-leases` shows that each call has its own lease.
 """
 
 from __future__ import annotations
 
+import math
 import random
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -14,10 +18,22 @@ from itertools import product
 from typing import NamedTuple
 
 from checker.bounds import LATE_S, STUCK_S
+from checker.claims import availability
 from fencepost.locktest.cases import contention_cases, request_cases, requirements
 from fencepost.locktest.cases.baseline_cases import CALL, KILLED, NO_FAULT, PAUSED, QUEUE_S, USAGE, WAIT, Situation
 from fencepost.locktest.cases.baseline_requests import Request
-from fencepost.locktest.cases.case_scenario import EXPIRY_SLACK_S, KEY, OTHER_KEY, RIVAL, VICTIM, Case, Script, Waiver
+from fencepost.locktest.cases.case_scenario import (
+    EVERY_CLAIM,
+    EXPIRY_SLACK_S,
+    KEY,
+    OTHER_KEY,
+    PAST_LEASE_S,
+    RIVAL,
+    VICTIM,
+    Case,
+    Script,
+    Waiver,
+)
 from fencepost.locktest.cases.request_cases import FAULT, RequestFault
 from fencepost.locktest.cases.usage_cases import USAGE_WAIVERS
 from fencepost.locktest.lock_under_test import LockUnderTest
@@ -48,7 +64,10 @@ MEANWHILE = {
     "deadline": "the caller's wait ends just before it arrives",
     "thread-same-key": "another thread or task asks for the same lock",
     "thread-other-key": "another thread or task asks for another lock, which is held",
+    "longer-lease": "another client acquires the lock with a longer lease",
+    "shorter-lease": "another client acquires the lock with a shorter lease",
 }
+LEASES = ("longer-lease", "shorter-lease")
 THREADS = ("same-object", "new-object")
 #: Here the message is held for a fixed time, because the other call may be queued behind it on one connection.
 BETWEEN = ("thread-same-key", "thread-other-key")
@@ -91,7 +110,9 @@ def cases(subject: LockUnderTest, protocol: Mapping[Situation, Sequence[Request]
     if subject.base.seed and not subject.thorough:
         fixed = set(chosen)
         chosen += walk([one for one in whole if one not in fixed], subject.base.seed, SLICE)
-    return (build(subject, one) for one in chosen)
+    if mixed := tuple(build(subject, one) for one in chosen if one.meanwhile in LEASES):
+        yield replace(_mixed_leases(subject), then=mixed)
+    yield from (build(subject, one) for one in chosen if one.meanwhile not in LEASES)
 
 
 def space(subject: LockUnderTest, protocol: Mapping[Situation, Sequence[Request]]) -> Iterator[Combination]:
@@ -99,7 +120,7 @@ def space(subject: LockUnderTest, protocol: Mapping[Situation, Sequence[Request]
     waiting = {one.label for one in protocol.get(WAIT, ())}
     for situation, requests in protocol.items():
         faults: list[tuple[Request | None, str | None]] = [(None, name) for name in (None, *_OF_PROCESS)]
-        faults += [(one, name) for one in requests for name, fault in _FAULTS.items() if fault.applies(one)]
+        faults += [(one, name) for one in requests for name, fault in _FAULTS.items() if fault.applies(subject, one)]
         for (request, fault), meanwhile in product(faults, MEANWHILE):
             if meanwhile == DEADLINE and (request is None or request.label not in waiting):
                 continue  # an acquire that may wait sends other requests
@@ -119,19 +140,33 @@ def _possible(subject: LockUnderTest, one: Combination) -> bool:
         return False  # nothing else would end the grant
     if one.meanwhile == DEADLINE:
         return _can_be_late(subject, one)
+    if one.meanwhile in LEASES:
+        return one.fault == HOLD_REQUEST and expires and adapter.form != "election" and _shows_lease(subject, one)
     if one.meanwhile in BETWEEN:
         concurrent = "threads" in adapter.safe_for or adapter.asynchronous is not False
         call = one.situation.do in ("acquire", "release") and not one.situation.contended and not one.situation.late
         return one.fault == HOLD_REPLY and call and concurrent and "thread" in adapter.usages() and not subject.blocks
     if subject.blocks and one.meanwhile not in ("nothing", "expiry"):
         return False  # the others' acquires would block
-    if one.meanwhile == "reacquires":  # only a release can harm a later grant of its own client
-        return (one.situation.do, one.situation.late, one.fault) == ("release", False, HOLD_REQUEST)
+    if one.meanwhile == "reacquires":  # only a release that times out can harm a later grant of its own client
+        return subject.networked and (one.situation.do, one.situation.late, one.fault) == (
+            "release",
+            False,
+            HOLD_REQUEST,
+        )
     if one.meanwhile in THREADS:
         usage = "reuse" if one.meanwhile == "same-object" else "thread"
         return "threads" in adapter.safe_for and usage in adapter.usages() and one.fault not in _OF_PROCESS
     possible = {"expiry": expires, "rival-reads": subject.promises.shared, "contention": adapter.form != "election"}
     return possible.get(one.meanwhile, True)
+
+
+def _shows_lease(subject: LockUnderTest, one: Combination) -> bool:
+    """Return whether a change to the next holder's lease would show. A renewal or a waiter hides a longer one."""
+    if one.situation.late or (subject.blocks and one.situation.do == "acquire" and not one.situation.blocks):
+        return False
+    fixed = subject.promises.lease == "ends" and subject.promises.permits == 1
+    return one.meanwhile == "longer-lease" or (fixed and not one.situation.blocks)
 
 
 def _can_be_late(subject: LockUnderTest, one: Combination) -> bool:
@@ -150,6 +185,10 @@ def _features(one: Combination) -> Iterator[Hashable]:
     if meanwhile in (DEADLINE, *BETWEEN):  # which request comes late decides what is left behind
         if not situation.before and not situation.shared and situation.warm:
             yield situation, one.request, one.fault, meanwhile
+        return
+    if meanwhile in LEASES and one.request is not None:
+        request = one.request.label if situation.contended else one.request.name  # a contender's requests repeat
+        yield situation.do, situation.contended, situation.blocks, situation.shared, request, meanwhile
         return
     refused = situation.contended and not situation.blocks  # such a call sends what a waiter sends
     if meanwhile != "nothing" and not refused and (one.fault is not None or meanwhile in THREADS):
@@ -193,7 +232,8 @@ def build(subject: LockUnderTest, one: Combination) -> Case:
     situation, request = one.situation, one.request
     fault = None if one.fault is None else _FAULTS[one.fault]
     threads = one.meanwhile in THREADS
-    script = {DEADLINE: _past_deadline, **dict.fromkeys(BETWEEN, _between)}.get(one.meanwhile, _script)(subject, one)
+    scripts = {DEADLINE: _past_deadline, **dict.fromkeys(BETWEEN, _between), **dict.fromkeys(LEASES, _other_lease)}
+    script = scripts.get(one.meanwhile, _script)(subject, one)
 
     row = USAGE if threads else NO_FAULT
     parts = []
@@ -216,7 +256,7 @@ def build(subject: LockUnderTest, one: Combination) -> Case:
         title,
         request=suspect,
         event=event,
-        waiver=_waiver(subject, one),
+        waiver=fault.waiver(subject, situation) if fault and request and request.file_call else _waiver(subject, one),
         optional=one.meanwhile == "reacquires",
     )
 
@@ -238,6 +278,45 @@ def _script(subject: LockUnderTest, one: Combination) -> Script:
         _react(script, one)
     if situation.blocks:
         script.sleep(QUEUE_S)
+    return script
+
+
+def _long_s(subject: LockUnderTest) -> int:
+    """Return a lease that outlasts the usual one for so long that the checker can tell them apart."""
+    return math.ceil(subject.expiry_s(subject.lease_s) + STUCK_S)
+
+
+def _outlast(script: Script) -> None:
+    """Make the ending wait until the usual lease is over. It does so by itself if leases are renewed."""
+    script.sleep(0 if script.subject.kept_alive else script.subject.expiry_s(script.subject.lease_s) + PAST_LEASE_S)
+    script.refill()
+
+
+def _mixed_leases(subject: LockUnderTest) -> Case:
+    """Return the control of `_other_lease`. A lock may have one lease per client or key, so that is no violation."""
+    script = Script(subject)
+    script.acquire("earlier", VICTIM)
+    script.release("earlier")
+    script.take_over(lease_s=2 * _long_s(subject))
+    _outlast(script)
+    case = script.case("mixed-leases", NO_FAULT, "one client asks for a longer lease than the others", optional=True)
+    return case.without(EVERY_CLAIM - {availability.CLAIM})
+
+
+def _other_lease(subject: LockUnderTest, one: Combination) -> Script:
+    """Return a script in which a late request meets a lease that it must neither cut short nor stretch."""
+    situation, longer = one.situation, one.meanwhile == "longer-lease"
+    script = situation.start(subject, 0 if longer else _long_s(subject), retries=False)
+    _disturb(script, one, _FAULTS[HOLD_REQUEST])
+    script.release_all(script.unreleased(RIVAL))
+    # The first renewal, often after a third of the lease, would repair the damage.
+    script.take_over("rival", lease_s=2 * _long_s(subject) if longer else subject.lease_s)
+    script.heal(FAULT)
+    script.join(*(() if situation.do is None or situation.blocks else (CALL,)))
+    if not longer:
+        script.release_all(script.unreleased(VICTIM))
+        script.fault("kill", CLIENT_KILL, RIVAL, for_s=0.5)
+    _outlast(script)
     return script
 
 

@@ -2,6 +2,9 @@
 
 A lost message or an error reply tests error handling and retries. A delayed message tests check-then-act races: it is
 held until the lock has changed hands. A kill tests what a half-finished call leaves behind.
+
+The requests of a file lock are its file operations. Each can fail or be delayed, and its client is killed or paused
+after each change, once as if on another host. Only a thorough test delays reads.
 """
 
 from __future__ import annotations
@@ -10,6 +13,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from checker.bounds import CALL_S, STUCK_S
+from checker.claims import availability
+from cluster.libraries.runtime.file_operations import READS, STORES
 from fencepost.locktest.cases.baseline_cases import BLOCKER, CALL, QUEUE_S, WAIT_S, Situation
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.cases.case_scenario import (
@@ -20,6 +25,7 @@ from fencepost.locktest.cases.case_scenario import (
     Case,
     Script,
     Suspect,
+    Waiver,
 )
 from fencepost.locktest.lock_under_test import LockUnderTest
 from nemesis.kinds import (
@@ -41,6 +47,7 @@ TIMEOUT_S, THOROUGH_TIMEOUT_S = 6.0, 65.0
 #: Wake-up signals that expire commonly live for a second.
 MISSED_WAKEUP_S = 1.5
 FAULT, SECOND = "fault", "second"
+GUARDED = Waiver(frozenset([availability.CLAIM]), "a client that is stopped between two file operations", usual=True)
 
 
 def intercept(script: Script, situation: Situation, request: Request, fault: RequestFault) -> None:
@@ -68,6 +75,7 @@ class _Run:
             # An attempt may start its lease before the delay. The ending must not fall on that lease's last moments.
             lease_s = subject.lease_s + EXPIRY_SLACK_S
         script = self.script = situation.start(subject, lease_s)
+        script.host_names = fault is KILL_ELSEWHERE
         intercept(script, situation, request, fault)
         if fault.course is _lost and fault.kind not in FAILURES:
             script.timeout_s = hold_s + (CALL_S if situation.blocks else script.timeout_s)
@@ -164,14 +172,29 @@ class RequestFault:
     def on_reply(self) -> bool:
         return self.kind in (DROP_REPLY, HOLD_REPLY)
 
-    def applies(self, request: Request) -> bool:
-        return request.can_fail if self.kind == ERROR_REPLY else request.answered or not self.on_reply
+    def applies(self, subject: LockUnderTest, request: Request) -> bool:
+        if self.kind == ERROR_REPLY:
+            return request.can_fail
+        if self is KILL_ELSEWHERE:
+            return request.changed and request.file_call in STORES
+        if request.file_call is None:
+            return request.answered or not self.on_reply
+        if (self.kind, self.course) == (HOLD_REQUEST, _overtaken):
+            return subject.thorough or request.file_call not in READS
+        # A pause differs from a delay of the next operation only in that it stops the renewals too.
+        pauses = self.course is _paused and (subject.thorough or subject.promises.lease == "renewed")
+        return request.changed and (pauses or self.course is _killed)
 
     def frees(self, subject: LockUnderTest, situation: Situation) -> bool:
         """Return whether the lock must become free after this fault. Only a lease ends an unreleased grant."""
-        if self.kind == ERROR_REPLY and situation.do == "release":
+        if self is KILL_ELSEWHERE or (self.kind == ERROR_REPLY and situation.do == "release"):
             return subject.promises.lease in ("ends", "renewed")
         return self.course is not _killed or subject.promises.lease != "never"
+
+    def waiver(self, subject: LockUnderTest, situation: Situation) -> Waiver:
+        if not subject.networked and self.course in (_overtaken, _paused) and situation.do != "acquire":
+            return GUARDED  # the checker already allows for an unfinished acquire
+        return STUCK.unless(self.frees(subject, situation))
 
 
 STALLED, PAIRS_ROW = "reply stalled", "two faults"
@@ -184,6 +207,9 @@ FAULTS = (
     RequestFault("hold-reply", "reply delayed", "the reply to {} is delayed", HOLD_REPLY, _overtaken),
     RequestFault("kill", "killed at a request", "the client is killed after {}", HOLD_REPLY, _killed),
     RequestFault("pause", "paused at a request", "the client is paused after {}", HOLD_REPLY, _paused),
+)
+KILL_ELSEWHERE = RequestFault(
+    "kill-elsewhere", "killed at a request", "a client on another host is killed after {}", HOLD_REPLY, _killed
 )
 THOROUGH_FAULTS = (
     RequestFault("request-timeout", "request stalled", "{} stalls", HOLD_REQUEST, _lost),
@@ -210,7 +236,8 @@ def suspect(situation: Situation, request: Request, fault: RequestFault) -> Susp
 
 
 def faults(subject: LockUnderTest, request: Request) -> list[RequestFault]:
-    return [one for one in (*FAULTS, *(THOROUGH_FAULTS if subject.thorough else ())) if one.applies(request)]
+    known = (*FAULTS, KILL_ELSEWHERE, *(THOROUGH_FAULTS if subject.thorough else ()))
+    return [one for one in known if one.applies(subject, request)]
 
 
 def case(subject: LockUnderTest, situation: Situation, request: Request, fault: RequestFault) -> Case:
@@ -225,6 +252,6 @@ def case(subject: LockUnderTest, situation: Situation, request: Request, fault: 
         fault.row,
         f"{title}: {fault.title.format(request.name)}",
         request=suspect(situation, request, fault),
-        waiver=STUCK.unless(fault.frees(subject, situation)),
+        waiver=fault.waiver(subject, situation),
         optional=fault.then is not None,  # the client need not retry
     )

@@ -7,14 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from fencepost.locktest.cases import (
-    client_fault_cases,
-    contention_cases,
-    file_race_cases,
-    lease_cases,
-    usage_cases,
-    wait_cases,
-)
+from fencepost.locktest.cases import client_fault_cases, contention_cases, lease_cases, usage_cases, wait_cases
 from fencepost.locktest.cases.baseline_cases import KILLED, PAUSED, USAGE
 from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.cases.client_fault_cases import CLOCK_JUMP, DISCONNECTED
@@ -24,5 +17,5 @@ ROWS = (contention_cases.CONTENTION, KILLED, PAUSED, DISCONNECTED, CLOCK_JUMP, U
 
 
 def cases(subject: LockUnderTest) -> Iterator[Case]:
-    for topic in (contention_cases, file_race_cases, wait_cases, lease_cases, client_fault_cases, usage_cases):
+    for topic in (contention_cases, wait_cases, lease_cases, client_fault_cases, usage_cases):
         yield from topic.cases(subject)

@@ -243,6 +243,10 @@ def _workload(scenario: Scenario) -> Iterator[RuleViolation]:
         yield RuleViolation(
             "workload.shared", "shared connections with a proxy per client", "one connection per client"
         )
+    if spec.host_names and scenario.system != "files":
+        yield RuleViolation(
+            "workload.host_names", "this field without a file lock", "an adapter for the server `files`"
+        )
     if spec.latency_ms and not spec.wire:
         yield RuleViolation("workload.latency", "this field without the proxy that adds it", "`wire: true` beside it")
     if spec.wire and scenario.place == "sim":
