@@ -50,9 +50,10 @@ def main(fd: str, *adapter: str) -> None:
         importlib.import_module(f"{RUNTIME}.{name}")
         for name in ("call_dispatch", "fork_server", "call_routing", "subreaper", "private_network", "line_trace")
     )
-    if "FENCEPOST_FILE_LOCK" in os.environ:  # file_operations.VARIABLE
-        for name in ("file_operations", "host_name"):
-            importlib.import_module(f"{RUNTIME}.{name}").install()
+    file_operations = importlib.import_module(f"{RUNTIME}.file_operations")
+    if file_operations.VARIABLE in os.environ:
+        file_operations.install()
+        importlib.import_module(f"{RUNTIME}.host_name").install()
     channel = socket.socket(fileno=int(fd))
     subreaper.adopt_orphans()
     if channel.type == socket.SOCK_SEQPACKET:
@@ -67,7 +68,10 @@ def main(fd: str, *adapter: str) -> None:
         call_routing.send(channel, {"id": 0, "python": sys.version.split()[0], **call_dispatch.raised(error)})
         raise
     if trace := os.environ.pop(line_trace.VARIABLE, None):
-        line_trace.LineTrace(trace, os.environ.pop(line_trace.LIBRARY_VARIABLE, "")).start()
+        library = os.environ.pop(line_trace.LIBRARY_VARIABLE, "")
+        tracer = line_trace.LineTrace(trace, library, threads=not hasattr(factory, "campaign"))
+        file_operations.reporter.mark = tracer.mark_request
+        tracer.start()
     call_routing.send(channel, {"id": 0, "ok": {}})
     call_routing.Scheduler(channel, factory).run()
 

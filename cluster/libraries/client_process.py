@@ -96,6 +96,8 @@ class ClientProcess:
         self.doomed = False
         #: Called with the number of a grant that the client reports as lost.
         self.on_lost: Callable[[int], object] = lambda _: None
+        #: Called with each call and line that blocks its event loop.
+        self.on_blocked: Callable[[str], object] = lambda _: None
         self.files: FileRecorder | None = None
 
     async def start(
@@ -230,6 +232,8 @@ class ClientProcess:
         self.asynchronous = message.get("asynchronous", False)
         if "lost" in message:
             self.on_lost(message["lost"])
+        elif "blocked" in message:
+            self.on_blocked(message["blocked"])
         elif (call := self._calls.get(message["id"])) is not None and not call.answer.done():
             call.answer.set_result(message)
 

@@ -110,6 +110,8 @@ class LibraryClients:
         self._released: set[int] | None = set() if SECOND_RELEASE in self.adapter.unpromised else None
         self._file_recorders: Mapping[str, FileRecorder] | None = None
         self._host_names = False
+        #: The calls, with their lines, that have blocked a client's event loop.
+        self.blocking_calls: set[str] = set()
 
     def use_files(self, recorders: Mapping[str, FileRecorder], *, host_names: bool) -> None:
         """Make the Python clients that start from now on report their file operations, if they have a recorder."""
@@ -230,6 +232,7 @@ class LibraryClients:
         argv = [self._python, "-u", DRIVER, CHANNEL, adapter.root, adapter.file, adapter.module, adapter.class_name]
         stage = f"{process.name} did not start"
         environment = self._environment(process.name)
+        process.on_blocked = self.blocking_calls.add
         if self._file_recorders is not None:
             process.files = self._file_recorders.get(process.name)
             environment[file_operations.VARIABLE] = "1"

@@ -127,6 +127,9 @@ class AdapterChecks:
                 yield answer
         if self._tokens:
             yield self._increase()
+        if calls := sorted(self._clients.blocking_calls):
+            found = f"is blocked by {', and by '.join(calls)}; every other task waits meanwhile"
+            yield CheckResult("the event loop", found, CheckStatus.NOTE)
 
     async def blocks(self) -> bool:
         """Return whether an acquire that is asked not to wait is still waiting when the holder releases the lock."""

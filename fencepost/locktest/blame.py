@@ -131,7 +131,7 @@ class Blame:
     def foreign_write(self) -> Record | None:
         """A former holder's renewal that overwrote its successor's lock, which its correct release could then free."""
         release = self._release_of_lost_grant
-        if release is None or (call := self._sender(release)) is None:
+        if release is None or (call := self.sender(release)) is None:
             return None
         # A release that is one plain command checks no owner, so it needs no help.
         if [one.label for one in self.requests(call) if one.label not in _AFTERMATH] in (["DEL"], ["UNLINK"]):
@@ -139,7 +139,7 @@ class Blame:
         for one in self.wire:
             overwrites = (one.kind, one.client) == ("request", release.client) and one.label in _OVERWRITES
             if overwrites and self.reply(one) == "OK" and end_of(self.grants[0]) < one.time < start_of(call):
-                sender = self._sender(one)
+                sender = self.sender(one)
                 if sender is None or (sender.f, sender.key) == ("renew", call.key):
                     return one
         return None
@@ -231,8 +231,8 @@ class Blame:
         """The call that sent the request at fault. Without such a request, the call that completed the violation."""
         if (request := self.request) is None:
             return self.late_renewal or (self.cited[-1] if self.cited else None)
-        return self._sender(request)
+        return self.sender(request)
 
-    def _sender(self, request: Record) -> Operation | None:
+    def sender(self, request: Record) -> Operation | None:
         own = (one for one in reversed(self.history.operations) if client_name(self.client(one)) == request.client)
         return next((one for one in own if start_of(one) <= request.time <= end_of(one)), None)

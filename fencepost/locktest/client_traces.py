@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from checker.history import Operation
 from cluster.libraries.runtime import line_trace
 from cluster.wire.fallback_decoder import UNLABELLED
 from cluster.wire.log import Record
@@ -23,6 +24,12 @@ class Entry(NamedTuple):
     kind: str
     frames: list[tuple[str, int, str]]
     detail: str
+    #: See `line_trace.thread_of`; None if that is not known.
+    thread: str | None = None
+
+    def belongs_to(self, call: Operation | None) -> bool:
+        """Return whether it happened in the thread of `call`, or without one in the background."""
+        return self.thread in (None, line_trace.BACKGROUND if call is None else line_trace.thread_of(call.value))
 
     def is_below(self, other: Entry) -> bool:
         """Return whether this event happened in a function that the line of `other` called."""
@@ -48,16 +55,16 @@ class Traces:
     def between(self, client: str, start: int, end: int) -> list[Entry]:
         return [one for one in self.by_client.get(client, ()) if start <= one.time <= end]
 
-    def sender(self, request: Record, wire: Sequence[Record]) -> Entry | None:
-        """Return the entry of the request's write to its socket, or else of the line that began last before it."""
+    def sender(self, request: Record, wire: Sequence[Record], call: Operation | None = None) -> Entry | None:
+        """Return the entry of the request's write to its socket, or else of the last line of `call` before it."""
         own = (one for one in wire if one.kind == "request" and one.client == request.client)
         previous = max((one.time for one in own if one.index < request.index), default=0)
         entries = self.by_client.get(request.client, ())
         before = [one for one in entries if one.time <= request.time and one.kind != line_trace.RAISE]
-        return next(
-            (one for one in reversed(before) if one.kind == line_trace.SEND and one.time > previous),
-            before[-1] if before else None,
-        )
+        mark = line_trace.REQUEST if request.file else line_trace.SEND
+        marked = (one for one in reversed(before) if one.kind == mark and one.time >= previous)
+        own_lines = (one for one in reversed(before) if call is None or one.time >= call.invoke.time)
+        return next(marked, None) or next((one for one in own_lines if one.belongs_to(call)), None)
 
     def label(self, request: Record) -> str:
         """Return a request's label. If the proxy could not read it, that is the command that was written to TLS."""

@@ -35,7 +35,9 @@ class Culprit(NamedTuple):
 def find(blame: Blame) -> Culprit | None:
     if (recovery := _recovery(blame)) is not None:
         return recovery
-    if blame.request is not None:
+    if blame.finding.data.get("kind") == "exception" and blame.cited:
+        return Culprit(blame.cited[-1])
+    if blame.request is not None and not (blame.cited and end_of(blame.cited[-1]) < blame.request.time):
         return Culprit(blame.call, blame.request)
     if blame.short_lease is not None:
         return Culprit(blame.short_lease, why="whose lease ended early")

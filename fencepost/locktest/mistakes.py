@@ -62,7 +62,7 @@ def _blind_retry(blame: Blame) -> str | None:
 
 def _interleaved(blame: Blame) -> str | None:
     """Describe another client's grant between two different requests of the call at fault, if there was one."""
-    if (call := blame.call) is None or not is_safety(blame.finding.claim):
+    if (call := blame.call) is None or not (is_safety(blame.finding.claim) or call.f == "renew"):
         return None
     arrivals = [(time, one.label) for one in blame.requests(call) if (time := blame.arrival(one)) is not None]
     for other in blame.history.by_key[call.key]:

@@ -2,6 +2,7 @@
 
 The line that did a call's last I/O is often a correct helper. So where the trace shows more, it takes precedence: the
 line that removed another client's lock file, that went on after a refusal or an error, or that kept a call waiting.
+A call is never explained by what another thread of its client did meanwhile.
 """
 
 from __future__ import annotations
@@ -46,9 +47,11 @@ def find(blame: Blame, traces: Traces) -> Line | None:
         return None
     call, request = found.call, found.request
     client = request.client if request is not None else client_name(blame.client(call)) if call is not None else ""
-    during = [] if call is None else traces.between(client, start_of(call), end_of(call))
-    if request is not None:
-        entry, did = traces.sender(request, blame.wire), f"sent {traces.label(request)}"
+    during = [] if call is None else _during(call, blame, traces)
+    entry = request and traces.sender(request, blame.wire, call)
+    # Unless a fault chose the request, only its time ties it to the call.
+    if request is not None and (call is None or request is blame.targeted or (entry and entry.belongs_to(call))):
+        did = f"called {request.label.replace(' ', ' on ')}" if request.file else f"sent {traces.label(request)}"
     elif call is not None and found.waited and (entry := _waiting(call, during)) is not None:
         return Line(client, entry, ", ".join(filter(None, (f"kept {_named(call, blame)} waiting", found.why))), True)
     else:
@@ -67,7 +70,7 @@ def describe(line: Line, blame: Blame, traces: Traces, root: Path) -> Source:
     frames = tuple(_frame(*one, root) for one in line.entry.frames)
     sent = (one for one in reversed(blame.wire) if (one.kind, one.client) == ("request", line.client))
     first_of_each = {one.label: one for one in sent}
-    shared = _shared(line.entry, [traces.sender(one, blame.wire) for one in first_of_each.values()])
+    shared = _shared(line.entry, [traces.sender(one, blame.wire, blame.sender(one)) for one in first_of_each.values()])
     return Source(line.did, frames[shared:], frames[:shared])
 
 
@@ -75,11 +78,16 @@ def _named(call: Operation, blame: Blame) -> str:
     return f"client {blame.client(call)}'s {call.f}"
 
 
+def _during(call: Operation, blame: Blame, traces: Traces) -> list[Entry]:
+    entries = traces.between(client_name(blame.client(call)), start_of(call), end_of(call))
+    return [one for one in entries if one.belongs_to(call)]
+
+
 def _removals(blame: Blame, traces: Traces) -> Iterator[Line]:
     """Yield the removals of a file that another client had opened or created for one of the overlapping grants."""
     for grant in blame.grants[-2:]:
         holder, opened = client_name(blame.client(grant)), dict[str, int]()
-        for one in traces.between(holder, start_of(grant), end_of(grant)):
+        for one in _during(grant, blame, traces):
             if one.kind == line_trace.FILE and one.detail:
                 opened[one.detail] = one.time
             elif one.kind == line_trace.REMOVAL:  # a temporary file, or a guard
@@ -101,7 +109,7 @@ def _waiting(call: Operation, during: Sequence[Entry]) -> Entry | None:
     if not spent:
         return None
     ((longest, _),) = spent.most_common(1)
-    # Other threads run other functions.
+    # Its helper tasks run other functions.
     stacks = [one for one in spent if one[0][::2] == longest[0][::2]]
     loops = (depth for depth in range(1, len(longest)) if any(one[:depth] != longest[:depth] for one in stacks))
     return Entry(start, line_trace.LINE, list(reversed(longest[: next(loops, len(longest))])), "")
@@ -115,8 +123,9 @@ def _ending(blame: Blame, call: Operation, during: Sequence[Entry], traces: Trac
         return raised[-1], f"raised the exception of {whose}"
     if "cancel_ms" in call.value and (cancelled := [one for one in raised if one.detail == "CancelledError"]):
         return cancelled[0], f"was cancelled in {whose}"
-    if (request := blame.last_request(call)) is not None:
-        return traces.sender(request, blame.wire), f"sent {traces.label(request)}, the last request of {whose}"
+    request = blame.last_request(call)
+    if request and not request.file and (sender := traces.sender(request, blame.wire, call)) in during:
+        return sender, f"sent {traces.label(request)}, the last request of {whose}"
     if marked := [one for one in during if one.kind in line_trace.INPUT_OUTPUT]:
         return marked[-1], f"did the last I/O of {whose}"
     # The harness asks for the token when the call is over. A library's last line says more than its adapter's.

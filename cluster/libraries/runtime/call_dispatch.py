@@ -22,6 +22,7 @@ from .adapter_forms import (
     maybe_await,
 )
 from .election import Election
+from .line_trace import during
 from .slow_files import delayed
 
 Message = Dict[str, Any]
@@ -69,7 +70,7 @@ class Client:
         The only exception that escapes is NeedsEventLoopError.
         """
         try:
-            with delayed(call.get("slow_files_ms", 0) / 1000):
+            with delayed(call.get("slow_files_ms", 0) / 1000), during(call):
                 answer: Message = await getattr(self, call["call"])(call)
             return answer
         except NeedsEventLoopError:

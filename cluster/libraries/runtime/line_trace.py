@@ -9,12 +9,17 @@ and so are file operations, which are the requests of a file lock. The proxy can
 connection is marked with its command. A failure is marked at each line that learns of it: an exception, or a call that
 returns False.
 
+Each entry names the thread of the call that it belongs to. That includes the tasks and the pool threads that work for
+the call, until it returns. Anything else is the background.
+
 Tracing slows a client down, so only the run that confirms a violation uses it.
 """
 
 from __future__ import annotations
 
+import concurrent.futures
 import contextlib
+import contextvars
 import dis
 import functools
 import importlib.metadata
@@ -30,19 +35,23 @@ import time
 import traceback
 import zlib
 from types import CodeType, FrameType
-from typing import Any, Callable
+from typing import Any, Callable, Iterator, Mapping
 
-#: Names the file to which each entry is appended, as `[monotonic ns, kind, [[file, line, function], ...], detail]`.
+#: Names the file to which each entry is added: `[monotonic ns, kind, [[file, line, function], ...], detail, thread]`.
 VARIABLE = "FENCEPOST_LINE_TRACE"
 #: Names the library under test: a distribution, or the path from which it was installed.
 LIBRARY_VARIABLE = "FENCEPOST_LINE_TRACE_LIBRARY"
 SUFFIX = ".lines"
 #: The detail of a file operation is a checksum of its path, if it has one.
 LINE, SEND, FILE, REMOVAL = "line", "send", "file", "removal"
+#: A file operation that is also in the wire log.
+REQUEST = "request"
+BACKGROUND = ""
 INPUT_OUTPUT = (SEND, FILE, REMOVAL)
 #: An exception at the first line that it reaches, and at a later one; and a return of False, with its function.
 RAISE, PROPAGATION, REFUSAL = "raise", "propagation", "refusal"
 ENTRIES_MAX, FRAMES_MAX = 50_000, 12
+RUNTIME = os.path.dirname(os.path.dirname(__file__)) + os.sep
 INSTALLED = re.compile(r".*/(?:site|dist)-packages/")
 LOCKING = re.compile(r"(?<![bc])lock|mutex|semaphore|(?<!re)lease|(?<!s)elect", re.IGNORECASE)
 
@@ -52,12 +61,41 @@ _CLIENTS = re.compile(
     r"|kubernetes\w*|boto\w+|grpc|requests|urllib3|http\w*|sqlalchemy|django|motor|minio)[/.]",
     re.IGNORECASE,
 )
-_FOREIGN = ("<", sysconfig.get_path("stdlib") + os.sep, os.path.dirname(os.path.dirname(__file__)) + os.sep)
+_FOREIGN = ("<", sysconfig.get_path("stdlib") + os.sep)
 _SUSPENDS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 _FILE_OPERATIONS = re.compile(r"open|fcntl\.|os\.(remove|rename|mkdir|rmdir|link|symlink|utime|lockf)")
 _WITH_TARGET = ("os.rename", "os.link", "os.symlink")
 #: An HTTP method or a Redis command. Anything after it may be a secret.
 _COMMAND = re.compile(rb"([A-Z]{3,7}) /|\*\d+\r\n\$\d+\r\n([A-Za-z]{3,16})\r\n")
+#: A list, so that the end of a call also reaches the copies of its context.
+_thread: contextvars.ContextVar[list[str]] = contextvars.ContextVar("thread")
+
+
+def thread_of(call: Mapping[str, Any]) -> str:
+    """Return the name of the forked child and the thread that make a call, given its usage fields."""
+    return f"{call.get('child') or 0}.{call.get('thread') or 0}"
+
+
+@contextlib.contextmanager
+def during(call: Mapping[str, Any]) -> Iterator[None]:
+    _thread.set(name := [thread_of(call)])
+    try:
+        yield
+    finally:
+        name[0] = BACKGROUND
+
+
+def _delegating(submit: Callable[..., Any]) -> Callable[..., Any]:
+    def delegated(pool: Any, function: Callable[..., Any], /, *arguments: Any, **options: Any) -> Any:
+        name = _thread.get([BACKGROUND])
+
+        def work() -> Any:
+            _thread.set(name)
+            return function(*arguments, **options)
+
+        return submit(pool, work)
+
+    return delegated
 
 
 def _files_of(library: str) -> frozenset[str]:
@@ -72,8 +110,15 @@ def _files_of(library: str) -> frozenset[str]:
     return frozenset()
 
 
+def is_own(code: CodeType, library: frozenset[str] = frozenset()) -> bool:
+    """Return whether this is the lock's own code. `library` has the files of the library under test."""
+    return _is_own(code.co_filename, getattr(code, "co_qualname", code.co_name), library)
+
+
 @functools.lru_cache(maxsize=None)
 def _is_own(file: str, name: str, library: frozenset[str]) -> bool:
+    if file.startswith(RUNTIME):
+        return False
     if installed := INSTALLED.match(file):
         path = file[installed.end() :]
         return path in library or LOCKING.search(f"{path} {name}") is not None
@@ -91,10 +136,13 @@ def _has_ended(frame: FrameType) -> bool:
 
 
 class LineTrace:
-    def __init__(self, path: str, library: str = "") -> None:
+    def __init__(self, path: str, library: str = "", *, threads: bool = True) -> None:
+        """Without `threads`, entries name none: an election's library chooses the threads that make a call."""
+        self._threads = threads
         self._library = _files_of(library)
         self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
         self._entries = 0
+        self._write = inspect.unwrap(os.write)  # `file_operations` need not look at it
 
     def start(self) -> None:
         """Trace this thread, and the threads that start later."""
@@ -105,9 +153,14 @@ class LineTrace:
 
             for owner, name in ((ssl.SSLSocket, "send"), (ssl.SSLObject, "write")):
                 setattr(owner, name, self._naming(getattr(owner, name)))
+        pool: Any = concurrent.futures.ThreadPoolExecutor
+        pool.submit = _delegating(pool.submit)
         sys.addaudithook(self._audit)
         threading.settrace(self._call)
         sys.settrace(self._call)
+
+    def mark_request(self) -> None:
+        self._note(inspect.currentframe(), REQUEST)
 
     def _marking(self, send: Callable[..., Any]) -> Callable[..., Any]:
         def marked(*arguments: Any) -> Any:
@@ -135,7 +188,7 @@ class LineTrace:
             self._note(inspect.currentframe(), FILE, _checksum(arguments[event in _WITH_TARGET]))
 
     def _own(self, code: CodeType) -> bool:
-        return _is_own(code.co_filename, getattr(code, "co_qualname", code.co_name), self._library)
+        return is_own(code, self._library)
 
     def _call(self, frame: FrameType, *_: object) -> Any:
         code = frame.f_code
@@ -161,9 +214,10 @@ class LineTrace:
             frame = frame.f_back
         if frames and self._entries < ENTRIES_MAX:
             self._entries += 1
+            thread = _thread.get([BACKGROUND])[0] if self._threads and self._entries < ENTRIES_MAX else None
             # An entry without frames says that later lines are unknown.
-            entry = [time.monotonic_ns(), kind, frames if self._entries < ENTRIES_MAX else [], detail]
+            entry = [time.monotonic_ns(), kind, frames if self._entries < ENTRIES_MAX else [], detail, thread]
             try:
-                os.write(self._file, json.dumps(entry).encode() + b"\n")
+                self._write(self._file, json.dumps(entry).encode() + b"\n")
             except OSError:  # a full disk must not raise inside the lock's code
                 self._entries = ENTRIES_MAX

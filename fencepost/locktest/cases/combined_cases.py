@@ -19,6 +19,7 @@ from typing import NamedTuple
 
 from checker.bounds import LATE_S, STUCK_S
 from checker.claims import availability
+from cluster.libraries.runtime.file_operations import STORES
 from fencepost.locktest.cases import contention_cases, request_cases, requirements
 from fencepost.locktest.cases.baseline_cases import CALL, KILLED, NO_FAULT, PAUSED, QUEUE_S, USAGE, WAIT, Situation
 from fencepost.locktest.cases.baseline_requests import Request
@@ -164,6 +165,8 @@ def _possible(subject: LockUnderTest, one: Combination) -> bool:
 def _shows_lease(subject: LockUnderTest, one: Combination) -> bool:
     """Return whether a change to the next holder's lease would show. A renewal or a waiter hides a longer one."""
     if one.situation.late or (subject.blocks and one.situation.do == "acquire" and not one.situation.blocks):
+        return False
+    if one.request is not None and one.request.file_call not in (None, "utime", *STORES):
         return False
     fixed = subject.promises.lease == "ends" and subject.promises.permits == 1
     return one.meanwhile == "longer-lease" or (fixed and not one.situation.blocks)

@@ -127,7 +127,7 @@ def _lines(entries):
     """Return a client's trace without this machine's paths, and the steps between its times."""
     ticks = [one.time // TICK_NS for one in entries]
     places = [[[line_trace.INSTALLED.sub("", file), *rest] for file, *rest in one.frames] for one in entries]
-    lines = [[one.kind, frames, one.detail] for one, frames in zip(entries, places, strict=True)]
+    lines = [[one.kind, frames, one.detail, one.thread] for one, frames in zip(entries, places, strict=True)]
     return lines, [later - earlier for earlier, later in pairwise([0, *ticks])]
 
 

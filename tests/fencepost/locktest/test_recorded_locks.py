@@ -35,8 +35,9 @@ BUGS = {
 CORRECT = {
     "CorrectRenew": "renew.EVAL",
     "k8s-correct": "contend",
-    "Flock": "contend-handover",
-    "Lease": "contend-late",
+    "Flock": "-KEY.",
+    "Lease": "-KEY",
+    "Atomic": "er-lease",
     "round2-lock02": "reacquires",
     "round2-lock13-subsecond": "subsecond-lease",
 }

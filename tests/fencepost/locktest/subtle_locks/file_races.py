@@ -50,6 +50,8 @@ class UnlinksLast(Flock):
 
 class Lease(Flock):
     promises = {"lease": "ends"}
+    #: A client that is stopped while it holds the guard keeps the others waiting.
+    unpromised = ["timely"]
     unguarded = None
 
     @contextlib.contextmanager
