@@ -34,9 +34,9 @@ def _calls() -> Iterator[tuple[Any, str, Callable[..., bool]]]:
     import fcntl  # POSIX only; the harness imports this module everywhere
 
     yield time, "sleep", lambda seconds: seconds > 0
-    yield select, "select", lambda read, write, errors, timeout=None: _waits(read, timeout)
+    yield select, "select", lambda read, _write, _errors, timeout=None: _waits(read, timeout)
     for name in ("flock", "lockf"):
-        yield fcntl, name, lambda file, how, *_: not how & (fcntl.LOCK_NB | fcntl.LOCK_UN)
+        yield fcntl, name, lambda _file, how, *_: not how & (fcntl.LOCK_NB | fcntl.LOCK_UN)
     for name in ("recv", "recv_into"):
         yield socket.socket, name, _receives
     with contextlib.suppress(ImportError):  # Python can be built without it
@@ -91,9 +91,9 @@ def _line() -> str | None:
         if creates or code.co_filename.startswith("<frozen importlib") or code is threading.Thread.start.__code__:
             return None
     for code, line in stack:
-        # A package's coroutine is at fault, rather than the synchronous client that it calls.
-        coroutine = code.co_flags & inspect.CO_COROUTINE and line_trace.INSTALLED.match(code.co_filename)
-        if not code.co_filename.startswith(line_trace.RUNTIME) and (coroutine or line_trace.is_own(code)):
-            file = line_trace.INSTALLED.sub("", code.co_filename)
-            return f"{os.path.basename(file) if os.path.isabs(file) else file}:{line} in {code.co_name}"
+        # A package's synchronous function is meant to block. The coroutine that calls it is at fault.
+        installed = line_trace.INSTALLED.match(code.co_filename) and not code.co_filename.startswith(line_trace.RUNTIME)
+        if code.co_flags & inspect.CO_COROUTINE if installed else line_trace.is_own(code):
+            file = line_trace.INSTALLED.sub("", code.co_filename) if installed else os.path.basename(code.co_filename)
+            return f"{file}:{line} in {code.co_name}"
     return None

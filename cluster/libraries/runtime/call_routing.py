@@ -63,7 +63,6 @@ class Scheduler:
         self._pid = os.getpid()
         self._client = Client(factory, self._send)
         self._forks = hasattr(factory, "campaign")
-        self._watches_loop = not self._forks  # a candidate runs in a process of its own
         self._threads = {0: Inbox()}
         self._children: dict[int, socket.socket] = {}
         self._tasks: dict[int, tuple[asyncio.Task[None], asyncio.Queue[Message]]] = {}
@@ -79,8 +78,7 @@ class Scheduler:
         assert self._loop is not None
         asyncio.set_event_loop(self._loop)
         self._client.in_event_loop = True
-        if self._watches_loop:
-            blocking_calls.watch(lambda line: self._send({"blocked": line}))
+        blocking_calls.watch(lambda line: self._send({"blocked": line}))
         while True:
             try:
                 self._loop.run_forever()

@@ -76,8 +76,10 @@ def test_the_sending_line_is_named(name, tmp_path):
 import runpy, sys
 sys.path.append({str(tmp_path / "site-packages")!r})
 import driver
-runpy.run_path({line_trace.__file__!r})["LineTrace"]("clients/client-0.lines", "my-jobs").start()
-runpy.run_path({str(tmp_path / "mine.py")!r})
+trace = runpy.run_path({line_trace.__file__!r})
+trace["LineTrace"]("clients/client-0.lines", "my-jobs").start()
+with trace["during"]({{}}):
+    runpy.run_path({str(tmp_path / "mine.py")!r})
 print(driver.arrived)
 """
     output = subprocess.run([sys.executable, "-Sc", program], cwd=tmp_path, stdout=subprocess.PIPE, check=True).stdout
@@ -91,6 +93,38 @@ print(driver.arrived)
     assert source.frames[0].code.endswith("# here")
     assert source.frames[-1].file == "mine.py"
     assert [one.function for one in source.through] == ["send"] * ("jobs" in LOCKS[name])
+
+
+@pytest.mark.parametrize("reason", ["raised", "other"])
+@pytest.mark.parametrize(("thread", "function"), [(0, "first"), (1, "second"), (2, None)])
+def test_a_call_is_explained_by_its_own_thread_or_not_at_all(thread, function, reason, tmp_path):
+    for folder in ("clients", "nodes"):
+        (tmp_path / folder).mkdir()
+    (tmp_path / "nodes/origin.json").write_text('{"clock": "", "at_ns": 0}')
+    (tmp_path / "mine.py").write_text(f"""
+import concurrent.futures, contextlib, runpy, socket, threading
+trace, (ours, theirs) = runpy.run_path({line_trace.__file__!r}), socket.socketpair()
+def first(): int("x")
+def second(): int("x")
+def watchdog(): ours.sendall(b"x"), int("x")
+trace["LineTrace"]("clients/client-0.lines").start()
+exec('''
+with trace["during"]({{}}), contextlib.suppress(ValueError):
+    first()
+with trace["during"]({{"thread": 1}}):
+    concurrent.futures.ThreadPoolExecutor().submit(second).exception()
+    (other := threading.Thread(target=watchdog)).start(), other.join()
+''')
+""")
+    subprocess.run([sys.executable, "-S", "mine.py"], cwd=tmp_path, capture_output=True, check=True)
+    now = time.monotonic_ns()
+    asked = Event(0, 0, 0, "invoke", "acquire", "k", {"lease_ms": 1, "thread": thread})
+    history = History.of([asked, Event(1, now, 0, "info", "acquire", "k", {"reason": reason})])
+    cited = CitedOperation(0, None, 0, None, "acquire", "k", "info", None, None, 0, None, "")
+    renewal = Record(1, now, "request", "client-0", "n1", 1, "PEXPIRE")
+    blame = Blame(Finding("errors", Verdict.INVALID, "", "k", (cited,)), history, [renewal], 1)
+    line = source_lines.find(blame, Traces(RunFolder(tmp_path)))
+    assert (line and line.entry.frames[0][2]) == function
 
 
 @pytest.mark.parametrize(
