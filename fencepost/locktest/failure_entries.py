@@ -245,6 +245,8 @@ def _former(entry: _Entry, found: Sequence[_Entry]) -> tuple[tuple[str, Trigger]
     early = any(root_causes.precedes_faults(run.attempt, run.causes[entry.cause]) for run in entry.runs)
     if early and entry.cause.faultless and entry.cause.origin != NO_FAULT and not entry.cause.fault:
         former.insert(0, (entry.cause.claim, Trigger(NO_FAULT, fault="")))  # whatever its case was about
+    if entry.cause.late and any(one.file for run in entry.runs for one in run.attempt.evidence.wire):
+        former.append((entry.cause.claim, Trigger(CONTENTION, fault="")))  # only contention found a file lock's races
     return tuple(dict.fromkeys(former))
 
 

@@ -24,7 +24,6 @@ from fencepost.locktest.cases import contention_cases, request_cases, requiremen
 from fencepost.locktest.cases.baseline_cases import CALL, KILLED, NO_FAULT, PAUSED, QUEUE_S, USAGE, WAIT, Situation
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.cases.case_scenario import (
-    EVERY_CLAIM,
     EXPIRY_SLACK_S,
     KEY,
     OTHER_KEY,
@@ -303,7 +302,7 @@ def _mixed_leases(subject: LockUnderTest) -> Case:
     script.take_over(lease_s=2 * _long_s(subject))
     _outlast(script)
     case = script.case("mixed-leases", NO_FAULT, "one client asks for a longer lease than the others", optional=True)
-    return case.without(EVERY_CLAIM - {availability.CLAIM})
+    return case.without(set(case.scenario.checks) - {availability.CLAIM})
 
 
 def _other_lease(subject: LockUnderTest, one: Combination) -> Script:

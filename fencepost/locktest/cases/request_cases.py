@@ -192,8 +192,8 @@ class RequestFault:
         return self.course is not _killed or subject.promises.lease != "never"
 
     def waiver(self, subject: LockUnderTest, situation: Situation) -> Waiver:
-        if not subject.networked and self.course in (_overtaken, _paused) and situation.do != "acquire":
-            return GUARDED  # the checker already allows for an unfinished acquire
+        if not subject.networked and self.course in (_overtaken, _paused) and situation.do == "release":
+            return GUARDED  # the checker already allows for any other unfinished call
         return STUCK.unless(self.frees(subject, situation))
 
 
