@@ -60,7 +60,7 @@ def summarize(
         guarantees=_table(subject, [*cases, *failed], missing),
         failures=failures,
         problems=[message for _, message in problems],
-        notes=list(_notes(findings)),
+        notes=list(_notes(subject, findings)),
         protocol={
             one.title: [request.name for request in findings.protocol[one]]
             for one in baseline_cases.situations_of(subject)
@@ -219,13 +219,15 @@ def _not_run(findings: Findings, *, blocking: bool) -> Iterator[str]:
     return (f"{counted(count, 'case')} did not run: {reason}" for reason, count in reasons.items())
 
 
-def _notes(findings: Findings) -> Iterator[str]:
+def _notes(subject: LockUnderTest, findings: Findings) -> Iterator[str]:
     for check in findings.basics:
         if check.answer.mark is CheckStatus.NOTE:
             yield f"{check.answer.tried}: {check.answer.found}"
         elif check.wrong and not failure_entries.counts(check, findings):
             yield f"{check.answer.tried}: {check.answer.found}; but not in a second round, on a server of its own"
     yield from findings.notes
+    if not subject.networked and findings.protocol.get(baseline_cases.ACQUIRE) == []:
+        yield "an acquire used no file in `server.folder` through Python, so no file operation was tested"
     yield from _not_run(findings, blocking=False)
     if findings.disturbed:
         yield "clients end the grants of other locks with a longer lease or another clock, so those cases ran alone"

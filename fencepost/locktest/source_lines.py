@@ -48,7 +48,7 @@ def find(blame: Blame, traces: Traces) -> Line | None:
     call, request = found.call, found.request
     client = request.client if request is not None else client_name(blame.client(call)) if call is not None else ""
     during = [] if call is None else _during(call, blame, traces)
-    entry = request and traces.sender(request, blame.wire, call)
+    entry = None if request is None else traces.sender(request, blame.wire, call)
     # Unless a fault chose the request, only its time ties it to the call.
     if request is not None and (call is None or request is blame.targeted or (entry and entry.belongs_to(call))):
         did = f"called {request.label.replace(' ', ' on ')}" if request.file else f"sent {traces.label(request)}"

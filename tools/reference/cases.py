@@ -18,7 +18,6 @@ from fencepost.locktest.cases import (
     client_fault_cases,
     combined_cases,
     contention_cases,
-    file_race_cases,
     lease_cases,
     request_cases,
     server_cases,
@@ -44,7 +43,6 @@ from tools.reference.markdown import code, table
 
 TOPICS = {
     "Contention": contention_cases,
-    "File races": file_race_cases,
     "Waiting": wait_cases,
     "Leases": lease_cases,
     "Client faults": client_fault_cases,

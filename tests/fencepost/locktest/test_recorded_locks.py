@@ -69,3 +69,37 @@ def test_two_threads_with_one_session_are_prominent(tmp_path):
         "threads",
         "threads-renewal",
     ]
+
+
+@pytest.mark.parametrize(
+    ("name", "claim", "request_", "function", "mistake"),
+    [
+        ("GetThenExpire", EXCLUSION, "PEXPIRE in renew", "renew", "check then act"),
+        ("ContenderCapsExpiry", EXCLUSION, "PEXPIRE in a contended acquire", "attempt", "check then act"),
+        ("RenewsUnguarded", EXCLUSION, "create KEY in renew", "renew", "check then act"),
+        ("soft-state-file", "timely", "write KEY.state in acquire", "write_all", None),
+    ],
+)
+def test_a_race_is_named_with_its_request_and_line(name, claim, request_, function, mistake, tmp_path):
+    (one,) = replayed(name, tmp_path).failures
+    found = one.claim, one.request, one.source.frames[0].function, one.mistake and one.mistake.name
+    assert found == (claim, request_, function, mistake)
+
+
+def test_a_late_renewal_is_seen_to_cut_and_to_stretch_a_lease(tmp_path):
+    broken = {one.name.rpartition(".")[2] for one in replayed("GetThenExpire", tmp_path).cases if one.state == "broken"}
+    assert broken == {"longer-lease", "shorter-lease"}
+
+
+def test_only_a_leftover_from_another_host_blocks_filelock(tmp_path):
+    states = {one.name: one.state for one in replayed("soft-state-file", tmp_path).cases}
+    assert [states[f"acquire.write-KEY-state.{fault}"] for fault in ("kill", "kill-elsewhere")] == ["held", "broken"]
+
+
+def test_a_lock_with_one_lease_per_client_is_not_blamed_for_ignoring_another(tmp_path):
+    result = replayed("PerClientLease", tmp_path)
+    assert (result.failures, [one.state for one in result.cases if "-lease" in one.name]) == ([], ["not exercised"])
+
+
+def test_a_sleep_in_the_event_loop_is_noted_with_its_line(tmp_path):
+    assert [note for note in replayed("aioredis_1016", tmp_path).notes if "time.sleep at aioredis/lock.py:" in note]
