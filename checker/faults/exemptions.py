@@ -157,7 +157,9 @@ class Exemptions:
         self.timeline = timeline
         self._operations = operations
         self._fails_over = fails_over
-        self._connected = promises.lease in ("renewed", "session")
+        # A file lock's session is its process, which no server times out.
+        local = promises.session_timeout_s is None and any("lock_file" in one for one in timeline.details.values())
+        self._connected = promises.lease == "renewed" or (promises.lease == "session" and not local)
         self._by_client: dict[tuple[int, str | None, int | None], list[Threat]] = {}
         self._by_grant: dict[int, list[Threat]] = {}
         nests_until = 0 if abandons else OPEN if timeline.final is None else timeline.final

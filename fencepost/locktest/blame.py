@@ -223,6 +223,8 @@ class Blame:
         """The request at fault, if the evidence singles one out."""
         if self.short_lease is not None:
             return None
+        if self.targeted is not None and self.targeted.file:  # a call's last file operation only cleans up
+            return self.targeted
         renewal = self.late_renewal and self.last_request(self.late_renewal)
         return self.foreign_write or self.foreign_release or renewal or self.failed_release or self.targeted
 

@@ -52,6 +52,8 @@ class MessageFaults(_ProxyFaults):
         held = self._held[fault.id] = await self._catch(planned, fault.targets)
         targets = (held.request.client,)
         detail = {"request": held.request.label, "node": held.request.node}
+        if held.request.file:
+            detail["lock_file"] = held.request.label.partition(" ")[2]
         return replace(fault, targets=targets, detail=detail, explicit=replace(fault.explicit, target=targets))
 
     async def _catch(self, planned: PlannedFault, clients: tuple[str, ...]) -> Held:

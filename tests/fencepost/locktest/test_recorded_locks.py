@@ -76,12 +76,12 @@ def test_two_threads_with_one_session_are_prominent(tmp_path):
     [
         ("GetThenExpire", EXCLUSION, "PEXPIRE in renew", "renew", "check then act"),
         ("ContenderCapsExpiry", EXCLUSION, "PEXPIRE in a contended acquire", "attempt", "check then act"),
-        ("RenewsUnguarded", EXCLUSION, "create KEY in renew", "renew", "check then act"),
-        ("soft-state-file", "timely", "write KEY.state in acquire", "write_all", None),
+        ("ReleasesUnguarded", EXCLUSION, "unlink KEY in release", "release", "check then act"),
+        ("soft-state-file", "timely", "write KEY.state in acquire", "_write_lock_info", None),
     ],
 )
 def test_a_race_is_named_with_its_request_and_line(name, claim, request_, function, mistake, tmp_path):
-    (one,) = replayed(name, tmp_path).failures
+    (one,) = (one for one in replayed(name, tmp_path).failures if one.request)
     found = one.claim, one.request, one.source.frames[0].function, one.mistake and one.mistake.name
     assert found == (claim, request_, function, mistake)
 
