@@ -49,6 +49,9 @@ class Load:
         self.starting: set[str] = set()
         self._entrance, self._users, self._unused = asyncio.Lock(), 0, asyncio.Event()
 
+    def stop_forking(self) -> None:
+        self._cases_max = min(self._cases_max, self._cores * UNFORKED_CASES_PER_CORE)
+
     async def wait(self, tasks: Collection[asyncio.Task[None]]) -> None:
         """Wait for one tick, or until one of the tasks ends, and measure the machine."""
         time = asyncio.get_running_loop().time

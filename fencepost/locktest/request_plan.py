@@ -62,7 +62,9 @@ class RequestPlan:
         # A lease can end before a slow step.
         hurried = run.attempt.unmet is not None and self._subject.promises.lease == "ends" and not case.own_server
         alone = [[(cause, replace(case, alone=True))] * (RUNS_MAX - 1) for cause in run.causes]
-        return Done(job, run, case.slowed() if hurried and not job.question else case, alone)
+        again = case.slowed() if hurried and not job.question else case
+        # A repeat of a violation differs from its confirming runs only in the forks.
+        return Done(job, run, replace(case, alone=True) if run.causes else again, alone)
 
     async def _disturb(self, ended: asyncio.Event) -> None:
         for _ in range(RUNS_MAX):
@@ -111,7 +113,7 @@ class RequestPlan:
             wire, clients = attempt.evidence.wire, attempt.case.scenario.workload.clients
             findings.protocol[situation] = baseline_requests.requests(situation, attempt.history, wire, clients)
         # A violation that no rerun repeats is a race, which other cases may expose better.
-        sure = any(map(findings.is_repeated, run.causes)) or findings.forks_differ
+        sure = any(map(findings.is_repeated, run.causes))
         self._broken[situation.name] = set(attempt.violated if sure else ())
 
     def _unusable(self, contended: Situation) -> str | None:

@@ -130,6 +130,11 @@ def _known_limits(subject: LockUnderTest, findings: Findings) -> list[KnownLimit
             one = limits.get(reason) or _limit(reason, attempt.case, subject)
             claims, cases = sorted({*one.claims, claim}, key=worst_first), sorted({*one.cases, attempt.case.name})
             limits[reason] = replace(one, claims=tuple(claims), cases=tuple(cases))
+    if forked := findings.forked:
+        reason, declared = "clients forked after the import", "the lock does not declare safe_for: [fork]"
+        claims = sorted({cause.claim for run in forked for cause in run.causes}, key=worst_first)
+        remedy, cases = "declare it to make this a failure, or use --no-fork", sorted({run.name for run in forked})
+        limits[reason] = KnownLimit(reason, declared, remedy, False, tuple(claims), tuple(cases))
     return [limits[reason] for reason in sorted(limits)]
 
 
@@ -231,8 +236,6 @@ def _notes(subject: LockUnderTest, findings: Findings) -> Iterator[str]:
     yield from _not_run(findings, blocking=False)
     if findings.disturbed:
         yield "clients end the grants of other locks with a longer lease or another clock, so those cases ran alone"
-    if findings.forks_differ:
-        yield "cases fail only with forked clients, which share what the library computes at import; use --no-fork"
     doubted = (run for run in findings.runs if any(is_safety(one.claim) for one in run.attempt.doubts))
     if settled := [run.name for run in doubted if run.confirms is None and not findings.doubts(run)]:
         yield f"undecided about safety under load, but not in a repeat without it: {', '.join(dict.fromkeys(settled))}"

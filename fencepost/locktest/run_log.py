@@ -89,9 +89,11 @@ class Findings:
     skipped: int = 0
     #: What the schedulers have to tell the user.
     notes: list[str] = field(default_factory=list)
-    #: Whether the clients of first runs are forks of one process.
+    #: Whether the clients of first runs are forks of one process, which the lock does not promise to allow.
     forks: bool = False
-    #: The runs that were judged by a promise that the lock does not keep.
+    #: The runs that failed because of that.
+    forked: list[Run] = field(default_factory=list)
+    #: The runs that relied on a promise that the lock does not keep.
     misjudged: set[Run] = field(default_factory=set)
     #: The cases that the scheduler decided against, each with the reason, and whether that leaves the test incomplete.
     not_run: list[tuple[Case, str, bool]] = field(default_factory=list)
@@ -132,7 +134,7 @@ class Findings:
         runs = self.of(name)
         if any(self.error(run) or any(map(_may_pass, self.doubts(run))) for run in runs):
             return True
-        return self._failed_forks(name) == 1 or all(run.attempt.gap and not run.causes for run in runs)
+        return all(run.attempt.gap and not run.causes for run in runs) or self._failed_forks(name) == 1
 
     @property
     def standing(self) -> list[Run]:
@@ -201,19 +203,26 @@ class Findings:
 
     def is_confirmed(self, cause: Cause) -> bool:
         """Return whether a cause is a failure."""
-        return (cause.proves_itself and not (cause.safety and self.forks_differ)) or self.is_repeated(cause)
+        return cause.proves_itself or self.is_repeated(cause)
 
     @property
     def forks_differ(self) -> bool:
         """Whether forked clients share something, such as an owner ID, that makes a case fail again and again."""
         return any(self._failed_forks(name) > 1 for name in {run.name for run in self.runs if run.confirms})
 
+    def distrust_forks(self) -> None:
+        """Void the violations that forked clients showed, and the basic checks, which all run again."""
+        runs = (run for run in self.runs if run.confirms is None and run.attempt.case.forks and run.causes)
+        self.forks, self.forked = False, [run for run in runs if node_exits.CLAIM not in run.attempt.violated]
+        self.misjudged.update(self.forked)
+        self.log = [one for one in self.log if isinstance(one, Run) or self.contradiction]
+
     def _failed_forks(self, name: str) -> int:
         """Count the forked runs of a case that is no race, if all were unsafe and it passed without forks."""
         runs = [run for run in self.of(name) if run.confirms is None] if self.forks else []
         scripted = all(run.attempt.case.forks and run.attempt.case.event != CONTENTION for run in runs)
         unsafe = all(any(one.safety and not self.is_repeated(one) for one in run.causes) for run in runs)
-        return len(runs) if scripted and unsafe and self.passed_alone(name) and not self.disturbed else 0
+        return len(runs) if runs and scripted and unsafe and self.passed_alone(name) else 0
 
     def passed_alone(self, name: str) -> bool:
         """Return whether a case has run on a server of its own, and always passed there.
@@ -237,13 +246,15 @@ class Findings:
 
     def disturbed_runs(self) -> set[Run]:
         """Return the runs whose violations came from other cases on their server."""
-        shared = (run for run in self.runs if run.causes and not run.attempt.case.own_server)
+        shared = (
+            run for run in self.runs if run.causes and not (run.attempt.case.own_server or run.attempt.case.alone)
+        )
         shared = (run for run in shared if node_exits.CLAIM not in run.attempt.violated)  # no lease explains that
         return {run for run in shared if self.passed_alone(run.name)} if self.disturbed else set()
 
     def confirmed_causes(self) -> set[Cause]:
         """Return the failures that no later run can clear. Those of a shared server may yet prove innocent."""
-        return {one for one in self.by_cause() if self.is_repeated(one) or (one.fault and self.is_confirmed(one))}
+        return {one for one in self.by_cause() if self.is_repeated(one) or (one.fault and one.proves_itself)}
 
 
 def _may_pass(doubt: Finding) -> bool:

@@ -152,7 +152,7 @@ class _Test:
         self._jobs = jobs
         self._exit_first = exit_first
         self.interrupts = Interrupts()
-        self._findings = Findings(keep_going=keep_going, forks=subject.forks)
+        self._findings = Findings(keep_going=keep_going, forks=subject.forks and "fork" not in subject.adapter.safe_for)
         self._ended: list[tuple[Exit, str]] = []
         self._server: Service | None = None
         self._executor: Executor | None = None

@@ -7,6 +7,7 @@ the observed behaviour, because their scripts and their verdicts both depend on 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
@@ -60,10 +61,14 @@ class Scheduler:
             # A lock that outlasts its promise explains no second holder, and no promise explains a node's exit.
             explains = any(one.answer.promise and one.answer.claim in EXCLUSION for one in findings.basics)
             kept = {node_exits.CLAIM, *(() if explains else EXCLUSION)}
+            if observed.forks != self._subject.forks:
+                findings.distrust_forks()
+                self._load.stop_forking()
             findings.misjudged |= {run for run in findings.runs if kept.isdisjoint(run.attempt.violated)}
             findings.not_run, findings.skipped = [], 0
             self._agenda.clear()
-            await Scheduler(observed, self._executor, findings, self._jobs).run(stop_server)
+            async with contextlib.nullcontext() if observed.forks else shared_launcher(fork=False):
+                await Scheduler(observed, self._executor, findings, self._jobs).run(stop_server)
 
     def _observed(self) -> LockUnderTest:
         seen = {one.answer.promise: one.answer.observed for one in self._findings.basics if one.confirmed}
@@ -71,6 +76,8 @@ class Scheduler:
             name: value for name, value in seen.items() if name is not None and value is not None
         }
         subject, promises = self._subject, replace(self._subject.promises, **changes)
+        if self._findings.forks_differ:
+            subject = replace(subject, spec=replace(subject.spec, fork=False))
         if promises == subject.promises:
             return subject
         checks = (one for one in dict.fromkeys((*subject.base.checks, *EXCLUSION)) if not missing(one, promises))
