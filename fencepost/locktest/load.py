@@ -67,7 +67,8 @@ class Load:
         most = (
             self._cores + 1 if quiet else math.inf if self._calm else self._minimum // (1 + clusters * (not self.dask))
         )
-        return len(self.starting) <= self._cores and cases < min(self._cases_max, max(self._cores, most))
+        may_start = len(self.starting) <= self._cores * (1 + self._calm)
+        return may_start and cases < min(self._cases_max, max(self._cores, most))
 
     def has_room_for_cluster(self, running: int, booting: int, *, quiet: bool = False) -> bool:
         """Return whether a cluster case may join the `running` ones. `booting` includes its own cluster, if new."""
