@@ -92,8 +92,9 @@ def plain(text: str) -> str:
     Bug IDs are derived from the stored texts, so those cannot change.
     """
     text = re.sub(r"\b(EVAL|EVALSHA) [0-9a-f]{4}\b", r"\1", text)
-    text = re.sub(r"(?<![\w/'-])c\d+-k1(?![\w'-]|\.\w)", "the lock", text)
-    text = re.sub(r"^[Kk]ey 'c\d+-k1': (.)", lambda found: found[1].upper(), text)
+    key = r"(?:\block )?(?<![\w/'-])c\d+-k(\d+)(?![\w'-]|\.\w)"
+    text = re.sub(key, lambda found: "the lock" if found[1] == "1" else f"lock {found[1]}", text)
+    text = re.sub(r"^[Kk]ey 'c\d+-k\d+': (.)", lambda found: found[1].upper(), text)
     text = text.replace("its grant was still in force", "it did").replace(
         "client held it, but", "client held the lock, but"
     )

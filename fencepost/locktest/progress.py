@@ -51,5 +51,6 @@ class CaseProgress(Status):
         self._announced = agenda.total, whole_s, bool(cut)
         cases = (*agenda.open.values(), *(run.attempt.case for run in self._findings.runs))
         lost = ", ".join(sorted({*cut.values()} - {case.row for case in cases if case.name not in cut}))
-        text = f"The whole test{' now' * bool(total)} takes {about(whole_s)}, for about {agenda.total} cases."
+        text = f"The whole test{' now' * bool(total)} takes {about(whole_s)}."
+        text += f" The number of cases changed by {agenda.total - total:+}." * (0 < total != agenda.total)
         return text + f" --for will leave out about {len(cut)}." * bool(cut) + f" No time for: {lost}." * bool(lost)

@@ -117,7 +117,10 @@ def _limit(reason: str, case: Case, subject: LockUnderTest) -> KnownLimit:
     elif own and reason not in WITHDRAWN_BY:
         declared, remedy = f"the lock does not declare {promise}", "declare it"
     else:
-        declared, remedy = declaration(reason, subject.promises, wall_clock_limit(subject.base)), f"declare {promise}"
+        declared, remedy = (
+            declaration(reason, subject.promises, wall_clock_limit(subject.base)),
+            f"declare {promise} in `promises`",
+        )
     return KnownLimit(reason, declared, f"{remedy} to make this a failure" if promise else "", usual)
 
 

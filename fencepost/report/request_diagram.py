@@ -123,6 +123,8 @@ class _Hold(NamedTuple):
     start: int
     end: int
     ending: str = ""
+    #: When the lease ended, if the client had called release by then but had not yet succeeded.
+    expiry: int | None = None
 
 
 def _client(record: Record) -> int:
@@ -152,6 +154,7 @@ def diagram(
     holds = [hold for one in grants for hold in _holds(one, grants, finding, seen, view)]
     rows = [*_call_rows(seen, calls, grants), *_message_rows(seen, wire, key, culprit), *_fault_rows(seen)]
     rows += [Row(hold.end, hold.lane, hold.ending) for hold in holds if hold.ending]
+    rows += [Row(hold.expiry, hold.lane, _LEASE_ENDS) for hold in holds if hold.expiry]
     rows = _folded(sorted((row for row in rows if start <= row.time <= end), key=lambda row: row.time))
     if not rows:
         return None
@@ -196,14 +199,20 @@ def _holds(
             if renewal.index == finding.data.get("late_renewal"):
                 yield _Hold(lane, start, round(finding.data["lease_ended_s"] * NANOSECONDS), _LEASE_ENDS)
                 start = answered
-    calls = (one.invoke for one in seen.calls if one.invoke.f == "release" and one.invoke.key == grant.key)
-    released = next((one.time for one in calls if one.time >= end and seen.client(one.process) == lane), view.end + 1)
-    ending = "may have lost the lock"
-    if grant.lease and lease and grant.in_force_until >= asked + int(lease * (1 - view.options.clock_error)):
+    calls = (one for one in seen.calls if (one.invoke.f, one.invoke.key) == ("release", grant.key))
+    release = next((one for one in calls if one.invoke.time >= end and seen.client(one.invoke.process) == lane), None)
+    released = view.end + 1 if release is None else release.invoke.time
+    ending, late = "may have lost the lock", None
+    if grant.lease and lease:
         # The checker counts a lease from the start of its call. A waiter's starts later, as the server's reply shows.
-        expiry, ending = seen.answered(lane, asked, answered) + lease, _LEASE_ENDS
-        end = max(end, min([expiry, released, *(one.start for one in grants if one.start > end)]))
-    yield _Hold(lane, start, end + (end == view.end), ending if end < min(released, view.end) else "")
+        expiry = seen.answered(lane, asked, answered) + lease
+        if grant.in_force_until >= asked + int(lease * (1 - view.options.clock_error)):
+            ending = _LEASE_ENDS
+            end = max(end, min([expiry, released, *(one.start for one in grants if one.start > end)]))
+        elif release is not None and released == end:
+            reply = release.completion
+            late = expiry if reply is None or reply.type == "info" or reply.time > expiry else None
+    yield _Hold(lane, start, end + (end == view.end), ending if end < min(released, view.end) else "", late)
 
 
 def _outcome(call: Call) -> str:

@@ -15,7 +15,7 @@ def page(result: LockTestResult) -> str:
 
 
 def _lines(result: LockTestResult) -> Iterator[str]:
-    yield f"# {result.verdict.upper()}: {escaped(result.summary)}\n"
+    yield f"# {result.verdict.upper()}: {escaped('; '.join([result.news, *result.weaknesses(brief=True)]))}\n"
     yield escaped(f"{result.library} on {result.server}: {result.tally}.")
     for number, (heading, failure) in enumerate(entries(result), 1):
         yield f"\n## {number}. {escaped(heading)} ({failure.severity})\n"

@@ -273,7 +273,7 @@ class LockTestResult(msgspec.Struct, frozen=True):
         tried = {case.fault for case in self.cases}
         if untested := [*self.unexercised, *(fault for fault in self.left_out if fault not in tried)]:
             yield f"not tested: {', '.join(untested)}"
-        if self.problems:
+        if self.problems and not (brief and self.left_out):
             yield "incomplete"
 
     @property

@@ -71,7 +71,7 @@ def details(result: LockTestResult) -> Iterator[str]:
         yield f"{heading}:"
         yield from (line for item in items for line in _wrapped(" - ", item))
     if any(not part.tolerated and not part.promise for part in result.parts):
-        yield f"Steps:  fencepost explain ID    Accept: `{accepted.line('ID')}` in --accepted FILE"
+        yield f"Next:   `fencepost explain ID`, or accept it with `{accepted.line('ID')}` (--accepted)"
     yield indented(f"Report: {Path(result.folder, 'report.html')}")
     label, parts = f"{result.verdict.upper()}: ", verdict_text(result).split("\n")
     for place, part in enumerate(["; ".join(parts)] if len(label + "; ".join(parts)) <= WIDTH else parts):

@@ -68,7 +68,7 @@ def test_every_form_leads_with_severity(histories, unsafe, tmp_path):
         markdown.page(result).splitlines()[0],
         next(suite.properties()).value,
     ):
-        assert result.summary in first
+        assert result.news in first
 
 
 def test_an_unpromised_overlap_is_prominent_unless_most_locks_have_it(tmp_path):

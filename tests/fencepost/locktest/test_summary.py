@@ -110,3 +110,17 @@ def test_a_bug_that_matches_no_mistake_gets_the_hint_of_its_situation(name, word
 def test_a_rival_that_found_the_lock_free_does_not_read_as_a_second_holder(before, reason, tmp_path):
     events = script.events(f'@ 1.8\n0 acquire k lease_ms=3000\n{before}\n1 acquire k lease_ms=3000 step="rival"\n1 ok')
     assert reason in requirements.refused("rival", "a rival")(requirements.Evidence(History.of(events), None, tmp_path))
+
+
+def test_the_diagram_marks_a_lease_that_ends_during_a_delayed_release(tmp_path):
+    (failure,) = replayed("GetThenDelete", tmp_path, only=("release.DEL.hold-request",)).failures
+    rows = html_report.diagram(RunFolder(tmp_path / failure.folder), failure.claim).rows
+    assert [row.text for row in rows if row.at_fault or "lease" in row.text.split()] == [
+        "lease ends",
+        "DEL arrives late",
+    ]
+
+
+def test_plain_words_keep_two_locks_apart_and_leave_paths_alone():
+    text = "EVAL fab5 freed lock c7-k1 and c7-k2 in /locks/c7-k1"
+    assert vocabulary.plain(text) == "EVAL freed the lock and lock 2 in /locks/c7-k1"
