@@ -23,6 +23,7 @@ import psutil
 from checker.error_reasons import ENDED, NO_ANSWER, Reason
 from cluster.errors import PlaceError
 from cluster.libraries import process_tree
+from cluster.libraries.file_recorder import FileRecorder
 from cluster.libraries.message_formats import ClientProtocol, ProtocolError
 from cluster.libraries.runtime.call_dispatch import Message
 from cluster.places.base import ClockSetting, Process, ProcessState
@@ -32,7 +33,6 @@ from cluster.places.processes.reaper import kill_marked
 from cluster.redaction import StreamRedactor
 from cluster.systems.base import Launch
 from cluster.ticks import TICK_S, each_tick
-from cluster.wire.file_operations import FileRecorder
 
 #: Enough to import a large library on a busy machine.
 START_BUDGET_S = 60.0

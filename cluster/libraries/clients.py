@@ -34,6 +34,7 @@ from cluster.errors import PlaceError
 from cluster.libraries import client_network, fork_launcher, process_tree
 from cluster.libraries.adapter_metadata import SECOND_RELEASE, Adapter
 from cluster.libraries.client_process import CHANNEL, ClientGoneError, ClientProcess, Spawn
+from cluster.libraries.file_recorder import FileRecorder
 from cluster.libraries.message_formats import ClientProtocol, JsonProtocol, LineProtocol
 from cluster.libraries.program_adapter import Program, prepare
 from cluster.libraries.runtime import file_operations, host_name, line_trace
@@ -44,7 +45,6 @@ from cluster.places.proxies.streams import ProxyListener
 from cluster.proxy_bypass import bypassing
 from cluster.systems.base import UNABLE, Address, NodeUnreachable, Outcome
 from cluster.systems.credentials import Access
-from cluster.wire.file_operations import FileRecorder
 
 DRIVER = Path(__file__).with_name("client_main.py")
 #: The time that an adapter may take to connect on a busy machine.

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from typing import Protocol
 
-from cluster.libraries.runtime.file_operations import matches
 from cluster.wire.log import Record
 
 
@@ -33,7 +32,7 @@ class Trap:
     """
 
     def __init__(self, label: str | None, nth: int, *, reply: bool) -> None:
-        self._label = label or ""
+        self._words = (label or "").casefold().split()
         self._remaining = nth
         self._reply = reply
         self.request: Record | None = None
@@ -44,7 +43,7 @@ class Trap:
             return False
         if self.request is not None:
             return message.of == self.request.index
-        if message.kind == "request" and matches(self._label, message.label):
+        if message.kind == "request" and message.label.casefold().split()[: len(self._words)] == self._words:
             self._remaining -= 1
             if not self._remaining:
                 self.request = message

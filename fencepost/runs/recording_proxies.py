@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from cluster.libraries.file_recorder import FileRecorder
 from cluster.places.proxies.streams import ProxyListener
 from cluster.systems.base import Address
-from cluster.wire.file_operations import FileRecorder
 from cluster.wire.log import WireLog
 from cluster.wire.proxy import WireProxy
 from fencepost.scenario import Scenario, fault_plan

@@ -57,8 +57,8 @@ _VARYING = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[^\W_]*\d[^\W_
 _readlink, _write = os.readlink, os.write
 
 
-def matches(pattern: str, label: str) -> bool:
-    """Return whether a request's label starts with the words of `pattern`, ignoring case."""
+def _matches(pattern: str, label: str) -> bool:
+    """Return whether a `cluster.wire.trap.Trap` for `pattern` would count this label."""
     words = pattern.casefold().split()
     return label.casefold().split()[: len(words)] == words
 
@@ -107,7 +107,7 @@ class _Reporter:
         if name is None or (name == "DIR" and call in ("stat", "mkdir")):
             return operation()
         label, number, outcome = f"{call} {name}", next(self._numbers), DONE
-        waits = any(matches(pattern, label) for pattern in self._stops)
+        waits = any(_matches(pattern, label) for pattern in self._stops)
         if number >= REPORTS_MAX and not waits:
             return operation()
         self.mark()

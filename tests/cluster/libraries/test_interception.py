@@ -9,8 +9,8 @@ import pytest
 
 from cluster.libraries import adapter_metadata
 from cluster.libraries.clients import LibraryClients
+from cluster.libraries.file_recorder import FileRecorder
 from cluster.wire import log
-from cluster.wire.file_operations import FileRecorder
 from cluster.wire.trap import Trap
 from tests.cluster.libraries.connected import SERVERS, connect
 from tests.patience import PATIENCE_S

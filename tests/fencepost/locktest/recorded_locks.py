@@ -59,7 +59,7 @@ LOCKS = {
     "Atomic": f"{SUBTLE}/late_expiry.py:Atomic -k er-lease",
     "GetThenExpire": f"{SUBTLE}/late_expiry.py:GetThenExpire -k renew-PEXPIRE.*er-lease",
     "ContenderCapsExpiry": f"{SUBTLE}/late_expiry.py:ContenderCapsExpiry -k refused-PEXPIRE.*longer-lease",
-    "PerClientLease": f"{SUBTLE}/client_lease.py -k er-lease",
+    "PerClientLease": f"{SUBTLE}/client_lease.py -k mixed-leases -k er-lease",
     "aioredis_1016": f"{REPORTS}/aioredis_1016.py -k try",
     "round1-lock04": f"{UNSEEN}/round1/lock04.py -k wait.*lock*.hold-request -k release.unlink*.hold-request",
     "round1-lock18": f"{UNSEEN}/round1/lock18.py -k holder-cut-off",

@@ -37,6 +37,7 @@ CORRECT = {
     "k8s-correct": "contend",
     "Flock": "-KEY.",
     "Lease": "-KEY",
+    "Atomic": "er-lease",
     "round2-lock02": "reacquires",
     "round2-lock13-subsecond": "subsecond-lease",
 }
@@ -93,6 +94,11 @@ def test_a_late_renewal_is_seen_to_cut_and_to_stretch_a_lease(tmp_path):
 def test_only_a_leftover_from_another_host_blocks_filelock(tmp_path):
     states = {one.name: one.state for one in replayed("soft-state-file", tmp_path).cases}
     assert [states[f"acquire.write-KEY-state.{fault}"] for fault in ("kill", "kill-elsewhere")] == ["held", "broken"]
+
+
+def test_a_lock_with_one_lease_per_client_is_not_blamed_for_ignoring_another(tmp_path):
+    result = replayed("PerClientLease", tmp_path)
+    assert (result.failures, [one.state for one in result.cases if "-lease" in one.name]) == ([], ["not exercised"])
 
 
 def test_a_sleep_in_the_event_loop_is_noted_with_its_line(tmp_path):

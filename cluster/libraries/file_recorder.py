@@ -26,7 +26,7 @@ Proceed = Callable[[int], None]
 
 
 class HeldOperation:
-    """A thread that waits before a file operation, or after it. It is the counterpart of `proxy.HeldMessage`."""
+    """A thread that waits before a file operation, or after it. It is the counterpart of `HeldMessage`."""
 
     #: A file operation has no timeout.
     abandoned = False
