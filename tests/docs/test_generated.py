@@ -24,7 +24,7 @@ def test_the_sample_locks_get_every_case_that_the_source_names() -> None:
     unlisted = {"neighbour_cases", "sequences"}  # these check the test itself, or belong to `fuzz`
     files = [file for file in (ROOT / "fencepost/locktest").rglob("*.py") if file.stem not in unlisted]
     source = "".join(file.read_text(encoding="utf-8") for file in files)
-    named = re.findall(r'(?:\.case|ClusterFault)\(\s*f?"([a-z][\w-]+)', source)
+    named = re.findall(r'(?:\.case|ClusterFault|RequestFault)\(\s*f?"([a-z][\w-]+)', source)
     page = (DIRECTORY / "cases.md").read_text(encoding="utf-8")
     assert named
-    assert not [name for name in named if not re.search(rf"\| `(cluster\.)?{name}", page)]
+    assert not [name for name in named if not re.search(rf"\| `(\w+\.)*{name}", page)]

@@ -75,11 +75,14 @@ def blocks() -> Iterator[str]:
     yield from _section("## Calls", baseline_cases, _rows(baseline_cases.situations_of, locks))
     at_requests = [
         (one.name, one.title.format("the request") + THOROUGH * (one in request_cases.THOROUGH_FAULTS))
-        for one in (*request_cases.FAULTS, *request_cases.THOROUGH_FAULTS)
+        for one in (*request_cases.FAULTS, request_cases.KILL_ELSEWHERE, *request_cases.THOROUGH_FAULTS)
     ]
     yield from _section("## Faults at each request", request_cases, at_requests, "CALL.REQUEST.{}")
-    meanwhile = [(name, title or "nothing else") for name, title in combined_cases.MEANWHILE.items()]
-    yield from _section("## Combinations", combined_cases, meanwhile, "combined.CALL.FAULT.{}")
+    combined = {
+        f"combined.CALL.FAULT.{name}": text or "nothing else" for name, text in combined_cases.MEANWHILE.items()
+    }
+    control = combined_cases.mixed_leases(locks[0])
+    yield from _section("## Combinations", combined_cases, [*combined.items(), (control.name, control.title)])
     for title, module in TOPICS.items():
         yield from _section(f"## {title}", module, _rows(module.cases, locks))
     yield from _cluster_cases(locks[0])

@@ -1,6 +1,6 @@
 """Test cases that combine a call, a fault at one of its requests, what happens meanwhile, and the program's reaction.
 
-`request_cases` gives each fault the one course of events that is most likely to expose a bug. Other bugs need another:
+Alone, each fault gets the one course of events that is most likely to expose a bug. Other bugs need another:
 a token that is drawn too early shows only if a rival has come and gone. The whole product has hundreds of cases, so a
 standard test runs a fixed covering set, a thorough one all of them, and each seed but 0 adds another slice.
 
@@ -111,7 +111,7 @@ def cases(subject: LockUnderTest, protocol: Mapping[Situation, Sequence[Request]
         fixed = set(chosen)
         chosen += walk([one for one in whole if one not in fixed], subject.base.seed, SLICE)
     if mixed := tuple(build(subject, one) for one in chosen if one.meanwhile in LEASES):
-        yield replace(_mixed_leases(subject), then=mixed)
+        yield replace(mixed_leases(subject), then=mixed)
     yield from (build(subject, one) for one in chosen if one.meanwhile not in LEASES)
 
 
@@ -294,7 +294,7 @@ def _outlast(script: Script) -> None:
     script.refill()
 
 
-def _mixed_leases(subject: LockUnderTest) -> Case:
+def mixed_leases(subject: LockUnderTest) -> Case:
     """Return the control of `_other_lease`. A lock may have one lease per client or key, so that is no violation."""
     script = Script(subject)
     script.acquire("earlier", VICTIM)
