@@ -34,6 +34,8 @@ AGENT_PROCESSES_MAX = 64
 
 #: An agent starts in a second, or in more than twenty on a busy machine.
 AGENT_BUDGET_S = 90.0
+#: A request to the engine costs far more than a refused connection, and only notices an agent that has exited.
+INSPECT_INTERVAL_S = 1.0
 #: If there is a route, the kernel answers at once.
 DIRECT_BUDGET_S = 1.0
 
@@ -167,16 +169,18 @@ async def _create_network(containers: Containers, use: str, **options: Any) -> N
 
 
 async def _await_agent(containers: Containers, agents: Agents, node: str, container: Container) -> None:
-    began = time.monotonic()
+    began = inspected = time.monotonic()
     while True:
         try:
             await agents.check(node)
         except PlaceError as problem:
-            state = await containers.inspect(container)
+            await asyncio.sleep(pause_s(time.monotonic() - began))
+            if time.monotonic() - inspected < INSPECT_INTERVAL_S:
+                continue
+            state, inspected = await containers.inspect(container), time.monotonic()
             if not state["Running"] or time.monotonic() - began > AGENT_BUDGET_S:
                 log = await containers.engine.call("cannot read an agent's log", container.logs, tail=LOG_TAIL_LINES)
                 raise PlaceError(f"the agent of {node} {describe_state(state)}: {problem}; {log.decode()}") from problem
-            await asyncio.sleep(pause_s(time.monotonic() - began))
         else:
             return
 

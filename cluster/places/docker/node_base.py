@@ -43,6 +43,8 @@ class ContainerNode:
         self._wall: TreeClock | HelperClock | None = None  # of the current process
         self._pid: int | None = None
         self._doomed = False  # signalled to exit, but possibly still alive
+        #: How many changes were requested, in all and before the engine last reported the container as running.
+        self._changes, self._running_after = 0, -1
         self._lock = asyncio.Lock()  # one change at a time
 
     async def start(self) -> None:
@@ -120,6 +122,15 @@ class ContainerNode:
         if state["Paused"]:
             return ProcessState.PAUSED
         return ProcessState.RUNNING if state["Running"] else ProcessState.DEAD
+
+    async def polled_state(self) -> ProcessState:
+        """Return `state`, without a request if the container was running, is unchanged, and still has its process."""
+        changes, busy = self._changes, self._lock.locked()
+        if changes == self._running_after and await self.process_id() is not None:
+            return ProcessState.RUNNING
+        if (state := await self.state()) is ProcessState.RUNNING and not busy:
+            self._running_after = changes
+        return state
 
     async def has_finished(self) -> bool:
         """Return whether the container has exited with code 0."""
@@ -209,6 +220,7 @@ class ContainerNode:
         `done` is the verb for the error message, such as "paused".
         """
         assert self._container is not None
+        self._changes += 1
         try:
             await self._containers.engine.call(f"{self._name} could not be {done}", work, self._container)
         except PlaceError:

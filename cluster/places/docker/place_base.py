@@ -148,7 +148,7 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
         await self._node(node).resume()
 
     async def state(self, node: str) -> ProcessState:
-        return await self._node(node).state()
+        return await self._node(node).polled_state()
 
     async def process_id(self, node: str) -> int | None:
         return await self._node(node).process_id()

@@ -52,7 +52,7 @@ _SERVICE_LABEL = "com.docker.compose.service"
 OUTPUT_CHARACTERS_MAX = 300
 #: To list a container's ports, the kernel walks its table of all connections. Servers open their ports soon after they
 #: start, so a listing is reused for this share of the time since the latest start.
-DIRECTORY_LIFE_SHARE = 0.1
+DIRECTORY_LIFE_SHARE = 0.25
 
 
 class ComposePlace(ContainerPlace[ContainerNode]):
@@ -298,7 +298,8 @@ class ComposePlace(ContainerPlace[ContainerNode]):
 
     async def entries(self) -> sockets.Entries | None:
         hosts = [host for host in await self._running_hosts() if host.service not in self._node_services]
-        addresses = {host.address for host in hosts}
+        if not (addresses := {host.address for host in hosts}):
+            return None
         services = {label: one for label, one in (await self.directory()).others.items() if one.host in addresses}
         nodes = {network.inner.host for network in self._networks.by_node.values()}
         return (
