@@ -47,7 +47,7 @@ class Load:
         self._idle_cores, self._sample = 0.0, (-math.inf, 0.0)
         #: The names of the cases whose clients have not started yet.
         self.starting: set[str] = set()
-        self._entrance, self._users, self._unused = asyncio.Lock(), 0, asyncio.Event()
+        self._entrance, self._users = asyncio.Lock(), 0
 
     def stop_forking(self) -> None:
         self._cases_max = min(self._cases_max, self._cores * UNFORKED_CASES_PER_CORE)
@@ -115,18 +115,15 @@ class Load:
         """Use the shared server. An `exclusive` user waits for the others to leave, and lets no new one in."""
         async with self._entrance:
             if exclusive:
-                if self._users:
-                    await self._unused.wait()
+                while self._users:
+                    await asyncio.sleep(TICK_S)
                 yield
                 return
         self._users += 1
-        self._unused.clear()
         try:
             yield
         finally:
             self._users -= 1
-            if not self._users:
-                self._unused.set()
 
 
 def _idle_s() -> float:

@@ -74,14 +74,12 @@ class RequestPlan:
     def advance(self, unsettled: Collection[str]) -> None:
         """Plan the cases that follow from the runs so far. The `unsettled` cases are running, or will run again."""
         findings, subject = self._findings, self._subject
-        unrepeated = any(
-            one.wrong and one.again and not one.confirmed and is_safety(one.answer.claim) for one in findings.basics
-        )
+        disputed = (one.answer.claim for one in findings.basics if one.wrong and one.again and not one.confirmed)
+        unrepeated = any(map(is_safety, disputed))
         for name in [one for one in self.new if one not in unsettled]:
             run, later = self.new.pop(name), self.jobs[name].case.then
-            unrepeated |= not run.attempt.case.own_server and any(
-                one.safety and not findings.is_repeated(one) for one in run.causes
-            )
+            shared = () if run.attempt.case.own_server else run.causes
+            unrepeated |= any(one.safety and not findings.is_repeated(one) for one in shared)
             if name in self._situations and name not in self._traces:
                 self._read_trace(self._situations[name], run)
             for case in (one for one in later if one.name not in self.jobs):
@@ -121,9 +119,8 @@ class RequestPlan:
         first = self._traces[ACQUIRE.name].attempt
         if first.state in (State.NOT_EXERCISED, State.ERROR) or (self._broken[ACQUIRE.name] and first.missed):
             return first.reason
-        return next(
-            (self._traces[one.name].attempt.reason for one in (ACQUIRE, contended) if self._overlaps(one.name)), None
-        )
+        unsafe = filter(self._overlaps, (ACQUIRE.name, contended.name))
+        return next((self._traces[name].attempt.reason for name in unsafe), None)
 
     def _overlaps(self, trace: str | None) -> bool:
         return not self._broken.get(trace, set()).isdisjoint(EXCLUSION)
@@ -135,9 +132,7 @@ class RequestPlan:
                 self._add_all(combined_cases.cases(self._subject, protocol))
         self._findings.agenda.complete = True
         if claims := ", ".join(sorted(set().union(*self._broken.values()) - set(EXCLUSION))):
-            self._findings.notes.append(
-                f"{claims} failed without a fault, and was not checked with faults in that call"
-            )
+            self._findings.notes.append(f"{claims} failed without a fault, so that call's faults did not check it")
 
     def _add_all(self, cases: Iterable[Case]) -> None:
         spec, findings = self._subject.spec, self._findings

@@ -71,10 +71,8 @@ class Scheduler:
                 await Scheduler(observed, self._executor, findings, self._jobs).run(stop_server)
 
     def _observed(self) -> LockUnderTest:
-        seen = {one.answer.promise: one.answer.observed for one in self._findings.basics if one.confirmed}
-        changes: dict[str, Any] = {
-            name: value for name, value in seen.items() if name is not None and value is not None
-        }
+        wrong = (one.answer for one in self._findings.basics if one.confirmed and one.answer.observed is not None)
+        changes: dict[str, Any] = {one.promise: one.observed for one in wrong if one.promise}
         subject, promises = self._subject, replace(self._subject.promises, **changes)
         if self._findings.forks_differ:
             subject = replace(subject, spec=replace(subject.spec, fork=False))
@@ -89,11 +87,8 @@ class Scheduler:
             waiting = self._choose()
             if unchecked and self._requests.works:
                 unchecked, self._basics = False, group.create_task(self._check_basics())
-            if (
-                self._server_runs
-                and not self._basics
-                and all(job.on_cluster for job in (*waiting, *self._running.values()))
-            ):
+            needed = self._basics or not all(job.on_cluster for job in (*waiting, *self._running.values()))
+            if self._server_runs and not needed:
                 self._server_runs = False
                 if stop_server is not None:
                     await stop_server()
@@ -117,6 +112,8 @@ class Scheduler:
             planned = [*requests.jobs.values(), *(self._clusters.jobs() if self._clusters and requests.works else ())]
             waiting = next_cases(planned, self._done, running, self._findings, spare_s)
             requests.advance({job.name for job in (*waiting, *running) if job.question != STARVED})
+        # A run that was too short showed too little, so its case is left out unless the repeat fits.
+        self._agenda.open |= {job.name: job.case for job in waiting if job.outdated and not job.confirms}
         self._forecast(planned, waiting)
         later = self._clusters and not (self._overlap and self._clusters.limits[True])
         reserved_s = self._reserved_s if later and any(job.on_cluster for job in waiting) else 0

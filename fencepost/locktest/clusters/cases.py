@@ -33,7 +33,7 @@ from fencepost.locktest.clusters import (
     upgrades,
 )
 from fencepost.locktest.clusters.faults import Aim, ClusterFault
-from fencepost.locktest.clusters.pace import Failover, Pace, Timing
+from fencepost.locktest.clusters.pace import Pace, Timing
 from fencepost.locktest.clusters.power_rounds import PowerRound
 from fencepost.locktest.clusters.rounds import ClusterScript, Placement, Round, kind_of
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces, with_nodes
@@ -101,14 +101,6 @@ class ClusterCase:
     script: ClusterScript
     roles: Roles
 
-    def placement(self, key: str | None) -> Placement | None:
-        return _placement(self.script, key)
-
-    def failover(self, evidence: Evidence) -> Failover | None:
-        """Return what a run of the case showed about the loss of its target, if its fault takes a node away."""
-        round = self.script.rounds[0]
-        return failovers.observe(round, evidence) if round.fault.deposes and not round.aim.follows else None
-
 
 class Plan:
     """The cluster cases of a lock, whose cluster has the scenario fields `base`."""
@@ -116,6 +108,7 @@ class Plan:
     def __init__(self, subject: LockUnderTest, base: Scenario) -> None:
         self.subject, self.base = subject, base
         self.nodes = base.node_names()
+        self._tiers = {tier.role for tier in base.deployment.tiers} if base.deployment else set()
         #: A shipped server has been tested before, so by default only what depends on the library is.
         self._short = base.deployment is None and base.system in systems.names() and not subject.thorough
         #: The roles that faults are aimed at, the most important first. If there are none, each node gets its turn.
@@ -149,18 +142,9 @@ class Plan:
     @cached_property
     def by_majority(self) -> bool:
         """Whether any majority of three or more nodes may serve. Not if a coordination cluster elects their leader."""
-        tiers = () if self.base.deployment is None else self.base.deployment.tiers
-        if any(tier.role is Role.COORDINATION for tier in tiers):
-            return False
         serving = client_nodes(systems.create(self.base.system), self.nodes)
         equals = len(serving) == len(self.nodes) >= CLUSTER_NODES and not fault_plan.roles(self.base)
-        return equals and not _is_sharded(self.base)
-
-    @property
-    def _is_balanced(self) -> bool:
-        """Whether a load balancer may send clients to a node as soon as that has restarted."""
-        tiers = () if self.base.deployment is None else self.base.deployment.tiers
-        return self.by_majority and any(tier.role is Role.BALANCER for tier in tiers)
+        return equals and not _is_sharded(self.base) and Role.COORDINATION not in self._tiers
 
     @property
     def resilient(self) -> bool:
@@ -174,12 +158,8 @@ class Plan:
 
     def _answered(self) -> list[ClusterFault]:
         """Return the faults whose target must answer in the end or, where it cannot, those that are telling without."""
-        found = [
-            restarts.STOP,
-            *keep_alives.faults(self.subject),
-            upgrades.UPGRADE,
-            *operator_commands.faults(self.base),
-        ]
+        found = [restarts.STOP, *keep_alives.faults(self.subject), upgrades.UPGRADE]
+        found += operator_commands.faults(self.base)
         if not self.resilient:
             return [replace(one, target_answers=False) for one in found]
         deposed = deposed_leaders.faults(self.subject, short=self._short)
@@ -225,7 +205,7 @@ class Plan:
 
     def _fault(self, planned: Planned, pace: Pace | None) -> ClusterFault:
         fault = planned.fault
-        if fault is faults.KILLED and self._is_balanced:
+        if fault is faults.KILLED and self.by_majority and Role.BALANCER in self._tiers:
             # The other nodes answer until the balancer has taken the target back, which nothing here can observe.
             return replace(fault, aftermath_s=(pace or Pace()).timing(fault).restart_s)
         return fault
@@ -251,9 +231,8 @@ class Plan:
     def shared(self, planned: Planned, roles: Roles, pace: Pace | None = None, *, fresh: bool = True) -> ClusterCase:
         """Return the case with all lock states, for a cluster whose nodes now have these `roles`."""
         fault, aim = self._fault(planned, pace), self.aim(planned.target, roles)
-        script = ClusterScript(
-            self._lock(fault, pace), self.base, self.timing(fault, pace, follows=aim.follows), fresh=fresh
-        )
+        timing = self.timing(fault, pace, follows=aim.follows)
+        script = ClusterScript(self._lock(fault, pace), self.base, timing, fresh=fresh)
         round = script.add_round(fault, aim, self._placements(fault), kind=_kind(fault))
         own = round.requirements() if isinstance(round, PowerRound) else self._requirements(round, roles.get(aim.node))
         requires = list(own)
@@ -354,14 +333,9 @@ def _kind(fault: ClusterFault) -> type[Round]:
     return kind_of(fault) if fault.outage is None else PowerRound
 
 
-def _placement(script: ClusterScript, key: str | None) -> Placement | None:
-    """Return what a key of the script's history, whose name has a prefix, was for."""
-    return script.keys.get((key or "").rpartition("-")[2])
-
-
 def _cause(fault: ClusterFault, script: ClusterScript, claim: str, key: str | None) -> Cause:
     """Return the cause of a violation: the fault, and the lock's state. Tokens and clocks affect all states alike."""
-    placement = _placement(script, key)
+    placement = script.placement(key)
     gone = placement is not None and placement.state is lock_states.GONE  # it has a fault of its own
     origin = "cluster" if placement is None or claim == fencing.CLAIM else placement.state.title
     # That fault may explain a lock that stays taken, but hardly a second holder that comes with a jump.

@@ -47,8 +47,7 @@ class ClusterPlan:
         #: Why a cluster did not start.
         self._refusal: str | None = None
         #: How many clusters would start beside the shared server, which may have their addresses, and without it.
-        self.limits = {True: math.inf, False: math.inf}
-        self._beside_server = True
+        self.limits, self._beside_server = {True: math.inf, False: math.inf}, True
         self._shaping: set[ClusterFault] = set()
         self._add(filter(plan.selects, plan.planned()))
         if any(map(plan.selects, plan.on_disks())) and plan.no_disks is not None:
@@ -108,9 +107,8 @@ class ClusterPlan:
             if (cluster := pool.find(fault)) is None:  # faulty disks would distort the first measurements
                 return unsized, True, fault.shifts_clock, fault.on_disk != measured
             seeks = fault.deposes and job.value is Value.USUAL and fault.name not in self._hit and not self._plan.roles
-            aim = seeks and (
-                -1 if cluster.lost_at(planned.target) == min(map(cluster.lost_at, self._plan.nodes)) else 1
-            )
+            likely = cluster.lost_at(planned.target) == min(map(cluster.lost_at, self._plan.nodes))
+            aim = seeks and (-1 if likely else 1)
             return unsized, False, fault.shifts_clock != cluster.skewed, aim, fault.on_disk != cluster.on_disk
 
         waiting = [one for one in waiting if one.name in self._cases]
@@ -145,9 +143,8 @@ class ClusterPlan:
         if planned.fault.untargeted and not run.causes and (reason := disk_follow_ups.off_disk(run.attempt)):
             self._skip_disks(reason)
         self._add(self._disks.cases(self._pending()))
-        return Done(
-            job, run, job.case, list(confirmations(self._plan, planned, built, run, self._fresh_roles, self._pace))
-        )
+        reruns = confirmations(self._plan, planned, built, run, self._fresh_roles, self._pace)
+        return Done(job, run, job.case, list(reruns))
 
     async def _cluster(self, fault: ClusterFault) -> Cluster | None:
         pool, beside = self.pool, self._beside_server
@@ -156,11 +153,8 @@ class ClusterPlan:
         # Agents that can delay or reset a link relay all its traffic, so one cluster does that for the others.
         spared = self._plan.base.deployment and (len(pool) or pool.booting) and fault not in self._shaping
         lacks = self._shaping if spared else ()
-        alike = (
-            case
-            for one, case in self._cases.values()
-            if one.fault.upgrades == fault.upgrades and one.fault.on_disk <= fault.on_disk and one.fault not in lacks
-        )
+        cases = [(one.fault, case) for one, case in self._cases.values() if one.fault not in lacks]
+        alike = (case for one, case in cases if one.upgrades == fault.upgrades and one.on_disk <= fault.on_disk)
         crowded = beside or pool.booting or len(pool) > bool(pool.idle)
         try:
             return await pool.take(fault, [spec for case in alike for spec in case.scenario.nemesis], lacks)
@@ -173,12 +167,8 @@ class ClusterPlan:
                 self._skip_disks(f"the cluster did not start on the faulty disk: {problem}")
                 self.limits[beside] = math.inf
             else:
-                if again or not pool.boot_s:
-                    self._skip(
-                        "their cluster did not start",
-                        lambda one: one.on_disk >= fault.on_disk and one.upgrades >= fault.upgrades,
-                        blocks=True,
-                    )
+                if (again or not pool.boot_s) and not fault.upgrades:
+                    self._skip("their cluster did not start", lambda one: one.on_disk >= fault.on_disk, blocks=True)
                 raise PlaceError(f"the cluster did not start: {problem}") from problem
         return None
 
@@ -191,7 +181,7 @@ class ClusterPlan:
         cluster.used += [planned.name] * (fault is not faults.NONE)
         cluster.skewed |= fault.shifts_clock
         cluster.lost += [round.aim.node] * fault.deposes
-        failover = built.failover(attempt.evidence)
+        failover = failovers.observe(round, attempt.evidence)
         if fault is faults.RESTART_ALL:
             pace.restart_s = failovers.outage_s(round, attempt.evidence)
             pace.restart_excused = attempt.state is State.NOT_PROMISED
@@ -212,9 +202,7 @@ class ClusterPlan:
         missed = ", ".join(sorted({fault.name for fault in seen if fault.fails_over} - self._hit))
         # A lagging node interrupts even a service without a leader, because it must catch up.
         if missed and self._hit - {faults.LAGGING.name} and not self._plan.roles:
-            self._findings.notes.append(
-                f"these faults may have missed the leader; a `leader` probe aims them: {missed}"
-            )
+            self._findings.notes.append(f"without a `leader` probe, these faults may have missed the leader: {missed}")
         await self.pool.close()
 
 

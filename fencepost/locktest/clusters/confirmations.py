@@ -28,7 +28,7 @@ def confirmations(
     def state(cause: Cause) -> Placement | None:
         if cause.claim == fencing.CLAIM and plan.subject.promises.tokens != "per-key":
             return Placement(HELD, inside=True)  # the shortest script with grants on every node
-        return built.placement(run.causes[cause].key)
+        return built.script.placement(run.causes[cause].key)
 
     def simplicity(cause: Cause) -> tuple[int, bool]:
         return (len(STATES), False) if (one := state(cause)) is None else (STATES.index(one.state), not one.inside)
@@ -37,10 +37,6 @@ def confirmations(
     for claim in dict.fromkeys(cause.claim for cause in run.causes):
         first, *others = sorted((cause for cause in run.causes if cause.claim == claim), key=simplicity)
         second = [(one, state(one), 1, order) for one in others if state(one) != state(first)][:1]
-        tries = (
-            (first, state(first), 1, order),
-            *second,
-            (first, state(first), RACE_COPIES, reverse),
-            (first, None, 1, order),
-        )
+        small = (first, state(first), 1, order), *second
+        tries = *small, (first, state(first), RACE_COPIES, reverse), (first, None, 1, order)
         yield [(cause, plan.alone(planned, one, fresh, copies, nodes, pace)) for cause, one, copies, nodes in tries]

@@ -8,7 +8,6 @@ from dataclasses import replace
 
 from checker import Finding
 from checker.claims import mutual_exclusion
-from checker.timeline import Timeline
 from cluster.plurals import counted
 from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.cases.case_scenario import OF_CLIENTS, Waiver
@@ -62,9 +61,9 @@ class DiskFollowUps:
                 self.untested(reason)
             return replace(attempt, case=replace(attempt.case, optional=not needed, essential=needed))
         lease_s, usual_s = built.script.subject.lease_s, self._plan.subject.lease_s
-        if lease_s <= usual_s or attempt.history is None or mutual_exclusion.CLAIM not in attempt.violated:
+        if lease_s <= usual_s or mutual_exclusion.CLAIM not in attempt.violated:
             return attempt
-        start_s = min(one.start_s for one in Timeline.of(attempt.history.events).faults)
+        start_s = min(one.start_s for one in attempt.evidence.timeline.faults)
         findings = [one for one in attempt.violations if one.claim == mutual_exclusion.CLAIM]
         early = {one.key for one in findings if start_s < _overlap_s(one) < start_s + lease_s / 2}
         if any(one.key not in early for one in findings):
@@ -83,9 +82,9 @@ class DiskFollowUps:
             return
         if any(cause.safety for cause in run.causes):
             self._note(disk_faults.ADVICE)
-        if fault in self._plan.recording and attempt.history is not None:
+        if fault in self._plan.recording:
             if attempt.state is State.HELD:
-                self._recordings[planned] = disk_faults.recorded(Timeline.of(attempt.history.events))
+                self._recordings[planned] = disk_faults.recorded(attempt.evidence.timeline)
             elif run.causes:
                 self._note("no power cut before single disk calls was tried where a plain one had already failed")
 
@@ -113,11 +112,10 @@ class DiskFollowUps:
                 )
                 if spec.selects((case := Planned(fault, planned.target)).name)
             ]
-            most = disk_faults.CALLS_MAX
-            if not spec.thorough and (extra := len(cases) - most) > 0:
+            if not spec.thorough and (extra := len(cases) - disk_faults.CALLS_MAX) > 0:
                 untried = f"{counted(extra, 'kind')} of disk call in {planned.name}"
                 self._note(f"the power was not cut before {untried}; --thorough tries them all")
-                del cases[most:]
+                del cases[-extra:]
             self._covered[planned.fault].update(str(case.fault.outage.call) for case in cases if case.fault.outage)
             found += {case.name: case for case in cases}.values()
         return found

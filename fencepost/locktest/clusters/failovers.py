@@ -21,11 +21,11 @@ _BESIDE = (kinds.CLIENT_KILL, kinds.COMMAND)
 
 
 def observe(round: Round, evidence: Evidence) -> Failover | None:
-    """Return what the round showed about the loss of its target; None if its fault did not start.
+    """Return what the round showed about the loss of its target; None if it took no possible leader away.
 
     A held lock that gets no answer is left out if the spare key is served: a quorum of votes cannot always tell.
     """
-    if (span := _span(round, evidence)) is None:
+    if not round.fault.deposes or round.aim.follows or (span := _span(round, evidence)) is None:
         return None
     start, healing = span
     served, again, settled = (evidence.calls(step) for step in (round.served, round.served_again, round.settled))

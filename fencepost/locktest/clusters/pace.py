@@ -96,10 +96,6 @@ class Pace:
         elif failover.lasted_s >= GIVE_UP_S:
             self.given_up[fault] += 1
 
-    def is_hopeless(self, fault: ClusterFault) -> bool:
-        """Return whether waiting for a failover is futile. One wait may fail because a replica was catching up."""
-        return (self.given_up.total() if self.failover_s is None else self.given_up[fault]) > 1
-
     def expected_s(self, fault: ClusterFault, leader_odds: float) -> float:
         """Return the expected duration of a case whose target leads with this probability."""
         return statistics.fmean(self._cases_s or [CASE_S]) + max(
@@ -125,7 +121,9 @@ class Pace:
         restart_s = (self.recovery_s if deposes or fault.restarts else RECOVERY_S) / 2
         if fault.restarts and fault.for_s:
             failover_s = max(failover_s, restart_s)
-        patience_s = GIVE_UP_S if fault.fails_over and not self.is_hopeless(fault) else min(failover_s, GIVE_UP_S)
+        # One wait may fail because a replica was catching up.
+        futile = (self.given_up.total() if measured_s is None else self.given_up[fault]) > 1
+        patience_s = GIVE_UP_S if fault.fails_over and not futile else min(failover_s, GIVE_UP_S)
         doubt_s = 1.25 * (measured_s or 0) if blind and deposes and not (fault.silences or self.direct) else 0
         patience_s = max(patience_s, fault.min_s, doubt_s + FAILOVER_S_MIN / 2)
         # TCP doubles its pauses, so a connection may stay silent for as long again as it was cut.

@@ -47,9 +47,6 @@ class RollingRound(Round):
     A node stays down until another has granted a lock. The next follows once it has granted one itself.
     """
 
-    #: Whether a lease must pass after each node's return, so that locks also expire in between.
-    lingers = False
-
     @classmethod
     def timing(cls, usual: Timing, nodes: int) -> Timing:
         each_s = usual.failover_s + usual.restart_s
@@ -71,7 +68,7 @@ class RollingRound(Round):
             own, other = lanes[number - 1], lanes[number % len(nodes)]
             served = spare.served_by(f"without{number}", other, (id,))
             back = spare.served_by(f"back{number}", own, (served, id + HEALED))
-            if self.lingers and number < len(nodes):
+            if self.fault.upgrades and number < len(nodes):  # two releases may apply an expiry differently
                 back = spare.turns(f"mixed{number}", own, (back,), at_s=script.expiry_s + MARGIN_S)
             self._returns.append(back)
         settled = spare.turns("lease-passed", lanes[0], self._returns[-1:])

@@ -136,6 +136,10 @@ class ClusterScript:
         self._faults_s.append(self.fault_s)
         return added
 
+    def placement(self, key: str | None) -> Placement | None:
+        """Return what a key of the script's history, whose name has a prefix, was for."""
+        return self.keys.get((key or "").rpartition("-")[2])
+
     def new_key(self, placement: Placement | None) -> str:
         self.keys[name := f"k{len(self.keys) + 1}"] = placement
         return name

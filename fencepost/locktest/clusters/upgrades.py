@@ -4,18 +4,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from fencepost.locktest.clusters.restarts import ROLLING, RollingRound
+from fencepost.locktest.clusters.restarts import ROLLING
 from fencepost.scenario import Scenario
 from nemesis import kinds
 from nemesis.spec import FaultSpec
 
 CASE = "cluster.upgrade"
 NEEDS = "a Compose project or an image with several nodes"
-
-
-class UpgradeRound(RollingRound):
-    #: Two releases may apply an expiry differently.
-    lingers = True
 
 
 UPGRADE = replace(
@@ -25,7 +20,6 @@ UPGRADE = replace(
     title="the nodes are upgraded one by one",
     specs=lambda aim: [FaultSpec(kinds.UPGRADE, (node,)) for node in aim.nodes],
     upgrades=True,
-    round=UpgradeRound,
 )
 
 

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
+from checker.faults.client_contact import SERVER_OUT
 from fencepost.audit import verification
 from fencepost.findings.accepted import Accepted
 from fencepost.locktest.results.result import State
@@ -46,6 +47,7 @@ def test_zookeeper_is_safe_and_kazoo_keeps_its_ids(tmp_path):
     result = replayed("kazoo", tmp_path, earlier)
     assert [(one.claim, len(one.parts)) for one in result.failures] == [("available", 2), ("timely", 1)]
     assert result.exit_code == 0
+    assert [(one.name, set(one.exempted)) for one in result.overlaps] == [("cluster.split.leader", {SERVER_OUT})]
 
 
 def test_a_race_is_one_entry(tmp_path):
