@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
@@ -108,10 +109,7 @@ def try_adapter(
     colours = {CheckStatus.FINE: "green", CheckStatus.WRONG: "bold red"}
     marks: set[CheckStatus] = set()
     status = Status("preparing the code under test")
-
-    def say(line: str) -> None:
-        status.doing = line.partition("\n")[0]
-        console.print(Text(indented(line), style="dim"), soft_wrap=True)
+    say = partial(status.say, console)
 
     async def tried() -> AdapterChecks:
         async with try_session.open_session(scenario, RunFolder(folder), say) as clients:

@@ -22,7 +22,7 @@ from rich.text import Text
 from checker.history import NEMESIS, Event
 from checker.timeline import LoggedFault, TimelineBuilder
 from checker.verdict import name_fault
-from fencepost.terminal_escaping import escape_controls
+from fencepost.terminal_escaping import escape_controls, indented
 from fencepost.vocabulary import OUTCOMES
 
 #: The sliding window for operation rates.
@@ -157,6 +157,11 @@ class Status:
     @property
     def elapsed_s(self) -> float:
         return self._clock() - self._began
+
+    def say(self, console: Console, step: str) -> None:
+        """Print the step that begins, and show it until the next one."""
+        self.doing = step.partition("\n")[0]
+        console.print(Text(indented(step), style="dim"), soft_wrap=True)
 
     def line(self) -> str:
         minutes, seconds = divmod(int(self.elapsed_s), 60)

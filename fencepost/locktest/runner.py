@@ -6,8 +6,8 @@ import asyncio
 import contextlib
 import math
 import time
-from collections.abc import AsyncIterator, Callable
-from dataclasses import replace
+from collections.abc import AsyncIterator
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
@@ -73,84 +73,64 @@ def run(
     if dask is not None and userns_fork.is_needed(subject.base):  # a user namespace has no route to the scheduler
         raise UserError(f"--engine needs root with {scenario.system}; or give its nodes as containers, with --compose")
 
-    def create(folder: RunFolder) -> _Test:
-        return _Test(subject, folder, jobs, keep_going, exit_first, tolerance or Tolerance(), dask)
+    def work() -> tuple[LockTestResult, Outcome]:
+        try:
+            interrupted, folder = _prepare(subject.base, console), layout.create(store, subject.base.name)
+        except (venvs.InstallError, layout.StoreError) as problem:
+            raise UserError(str(problem)) from problem
+        test = _Test(subject, folder, jobs, keep_going, exit_first, tolerance or Tolerance(), dask)
+        test.interrupts.first = interrupted
+        with layout.logging_to(folder.log), test.interrupts.deferred(folder.path), event_loop.responsive():
+            end_with_caller()
+            try:
+                with shown(test.progress, console):
+                    record.write(folder, scenario)
+                    write_text(folder.scenario, dump(scenario))
+                    if test.interrupts.first is None:
+                        event_loop.run(test.run(console))
+                    done, outcome = test.write(scenario)
+                    if outcome.signal != test.interrupts.first:  # it came during the writing, and must not exit with 0
+                        done, outcome = test.write(scenario)
+                    client_traces.discard(folder)
+            except OSError as problem:
+                raise UserError(unwritable(folder.path, problem)) from problem
+            if (files := code_copy.left_out(folder, "secrets", "others")) is not None:
+                console.print(tables.row("not stored", files), soft_wrap=True)
+            terminal.show(done, console, verbose=verbose)
+        return done, outcome
 
-    work = partial(_run, scenario, subject, store, console, create, verbose)
     return userns_fork.run(work) if userns_fork.is_needed(subject.base) else work()
 
 
-def _run(
-    scenario: Scenario,
-    subject: LockUnderTest,
-    store: Path,
-    console: Console,
-    create: Callable[[RunFolder], _Test],
-    verbose: bool,
-) -> tuple[LockTestResult, Outcome]:
-    base = subject.base
-    if (
-        base.deployment is None
-        and (lacking := missing(systems.create(base.system, None, base.server_version))) is not None
-    ):
-        raise UserError(lacking)
-    status, interrupted = Status("preparing the code under test"), None
-
-    def say(line: str) -> None:
-        status.doing = line.partition("\n")[0]
-        console.print(Text(line, style="dim"), soft_wrap=True)
-
-    try:
-        try:
-            with terminable(), shown(status, console):
-                adapters.environment(base, say)
-                container_fields.prepare(base, say)
-        except KeyboardInterrupt as interrupt:
-            interrupted = str(interrupt) or "SIGINT"
-        folder = layout.create(store, base.name)
-    except (venvs.InstallError, layout.StoreError) as problem:
-        raise UserError(str(problem)) from problem
+def _prepare(base: Scenario, console: Console) -> str | None:
+    """Install what the test needs. Return the name of the signal that interrupted this, if any."""
     import resource  # POSIX only; simulated runs import this module too
 
+    if base.deployment is None and (lacking := missing(systems.create(base.system, None, base.server_version))):
+        raise UserError(lacking)
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, OPEN_FILES)), hard))
-    test = create(folder)
-    test.interrupts.first = interrupted
-    with layout.logging_to(folder.log), test.interrupts.deferred(folder.path), event_loop.responsive():
-        end_with_caller()
-        try:
-            with shown(test.progress, console):
-                record.write(folder, scenario)
-                write_text(folder.scenario, dump(scenario))
-                if test.interrupts.first is None:
-                    event_loop.run(test.run(console))
-                done, outcome = test.write(scenario)
-                if outcome.signal != test.interrupts.first:  # it came during the writing, and must not exit with 0
-                    done, outcome = test.write(scenario)
-        except OSError as problem:
-            raise UserError(unwritable(folder.path, problem)) from problem
-        if (files := code_copy.left_out(folder, "secrets", "others")) is not None:
-            console.print(tables.row("not stored", files), soft_wrap=True)
-        terminal.show(done, console, verbose=verbose)
-    return done, outcome
+    try:
+        with terminable(), shown(status := Status("preparing the code under test"), console):
+            adapters.environment(base, partial(status.say, console))
+            container_fields.prepare(base, partial(status.say, console))
+    except KeyboardInterrupt as interrupt:
+        return str(interrupt) or "SIGINT"
+    return None
 
 
+@dataclass
 class _Test:
-    def __init__(
-        self,
-        subject: LockUnderTest,
-        folder: RunFolder,
-        jobs: int | None,
-        keep_going: bool,
-        exit_first: bool,
-        tolerance: Tolerance,
-        dask: DaskPool | None = None,
-    ) -> None:
-        self._tolerance, self._dask = tolerance, dask
-        self._subject = subject
-        self._folder = folder
-        self._jobs = jobs
-        self._exit_first = exit_first
+    _subject: LockUnderTest
+    _folder: RunFolder
+    _jobs: int | None
+    _keep_going: bool
+    _exit_first: bool
+    _tolerance: Tolerance
+    _dask: DaskPool | None = None
+
+    def __post_init__(self) -> None:
+        subject, keep_going = self._subject, self._keep_going
         self.interrupts = Interrupts()
         self._findings = Findings(keep_going=keep_going, forks=subject.forks and "fork" not in subject.adapter.safe_for)
         self._ended: list[tuple[Exit, str]] = []
@@ -248,7 +228,6 @@ class _Test:
         for run in findings.runs:
             if failure_entries.relative(run.attempt, folder.path) in examples:
                 case_directories.write_reports(run.attempt.outcome)
-        client_traces.discard(folder)
         done.notes.extend(self._server.notices if self._server else ())
         write_json(folder.path / result.FILE, msgspec.to_builtins(done))
         write_text(folder.report, html_report.render(done, folder.path))

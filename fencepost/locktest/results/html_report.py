@@ -23,16 +23,9 @@ _MISTAKES = Path(__file__).parents[2] / "docs/guides/mistakes.md"
 
 def render(result: LockTestResult, directory: Path) -> str:
     """Return the page, with links that are relative to `directory`."""
-    return (
-        report.templates()
-        .get_template("test.html")
-        .render(
-            result=result,
-            failures=[(*one, _evidence(one[1], Path(result.folder), directory)) for one in terminal.entries(result)],
-            words=vocabulary,
-            summary=terminal,
-        )
-    )
+    failures = [(*one, _evidence(one[1], Path(result.folder), directory)) for one in terminal.entries(result)]
+    page = report.templates().get_template("test.html")
+    return page.render(result=result, failures=failures, words=vocabulary, summary=terminal)
 
 
 def _evidence(failure: Failure, folder: Path, directory: Path) -> dict[str, Any] | None:

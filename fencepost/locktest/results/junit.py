@@ -62,9 +62,7 @@ def _element(case: CaseResult, failure: lock_test.Failure | None, result: LockTe
         if failure is not None:
             label = failure.tolerated or ("unsafe" if failure.safety else "availability problem")
             kind = Skipped if failure.tolerated else kind
-        outcome = kind(
-            message=xml_safe(vocabulary.plain(f"{label}: {case.title}: {case.reason}")), type_=case.state.value
-        )
+        outcome = kind(xml_safe(vocabulary.plain(f"{label}: {case.title}: {case.reason}")), case.state.value)
         if failure is not None:
             outcome.text = xml_safe("\n".join(f"{name:<8}{text}" for name, text in facts(failure, result)))
         element.result = [outcome]
