@@ -1,6 +1,7 @@
 """Which of a node's volumes go on the faulty disk, and a container's view of them."""
 
 import asyncio
+import json
 import os
 import shutil
 import subprocess
@@ -169,8 +170,12 @@ async def test_an_unmodified_image_keeps_only_what_it_has_synced(tmp_path):
 @pytest.mark.containers
 @needs(fuse_mount.unsupported_for_volumes())
 async def test_files_outside_the_disk_are_found_without_access_to_the_engines_directory(tmp_path, monkeypatch):
-    command = ("--protected-mode", "no", "--dir", "/", "--appendonly", "yes", "--appendfsync", "always")
-    place = ComposePlace(Redis(), ["n1"], tmp_path, Deployment(image=team.redis_image(), command=command, data=("/x",)))
+    command = "--protected-mode no --dir / --appendonly yes --appendfsync always"
+    service = {"image": team.redis_image(), "command": command, "user": "0", "volumes": ["/unused"]}
+    (file := tmp_path / "compose.yaml").write_text(json.dumps({"services": {"n1": service}}))
+    place = ComposePlace(
+        Redis(), ["n1"], tmp_path, Deployment(files=(str(file),), services=("n1",), port=6379, data=("/x",))
+    )
     place.equip({Capability.CUT_POWER})
     monkeypatch.setattr(other_files, "os", SimpleNamespace(access=lambda *_: False, R_OK=os.R_OK))
     await place.start()
