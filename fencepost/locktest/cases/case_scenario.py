@@ -321,13 +321,16 @@ class Script:
             self.last = (id + STARTED,)
             self.sleep(1 + (0 if "until" in options else retry_s))
 
+    @property
+    def _guarded(self) -> bool:
+        """Whether a client is stopped between two file operations. It may hold a guard, which no lease ends."""
+        return not self.subject.networked and any(one.fault in HOLDS for one in self.faults)
+
     def take_over(self, id: str = "takeover", **options: Any) -> None:
         """Add a step in which the competing client acquires the lock as soon as any current grant has expired."""
-        # A client that is stopped between two file operations may hold a guard, which no lease ends.
-        guarded = not self.subject.networked and any(one.fault in HOLDS for one in self.faults)
-        expiry_s = self.lease_s if guarded and self.subject.promises.lease == "session" else self.expiry_s
+        expiry_s = self.lease_s if self._guarded and self.subject.promises.lease == "session" else self.expiry_s
         self.acquire(id, RIVAL, retry_s=expiry_s + EXPIRY_SLACK_S, **options)
-        if self.subject.promises.lease == "ends" and not guarded:
+        if self.subject.promises.lease == "ends" and not self._guarded:
             self.require(requirements.granted(id, "the competing client"))
         elif not self.subject.blocks:
             self.require(requirements.answered(id, "the competing client"))
@@ -434,6 +437,8 @@ class Script:
         With `nodes`, the case starts that many servers of its own.
         """
         self._end()
+        if self._guarded:  # a call that waits for the guard has to outlast the fault
+            self.timeout_s = max(self.timeout_s, *(one.for_ns / 1e9 + RECONNECT_S for one in self.faults))
         if self.subject.adapter.form == "election":  # a candidate may first have to watch a whole lease
             self.timeout_s = max(self.timeout_s, CALL_S + self.expiry_s)
         base = self.subject.base if nodes is None else with_nodes(self.subject.base, nodes)

@@ -127,3 +127,12 @@ def test_no_usage_of_a_lock_that_can_only_block_waits_for_its_own_waiter():
             signals += steps[signal.removesuffix(".started")].after
         assert "rival.started" in awaited
         assert awaited.isdisjoint(("rival", "inner"))
+
+
+def test_a_call_that_waits_for_a_guard_file_outlasts_the_fault():
+    subject = subject_of(for_test("sherlock-files", LockTestSpec(thorough=True)))
+    write = Request("write KEY", 1, True, file_call="write", changed=True)
+    traces = {one: [write] for one in baseline_cases.situations_of(subject)}
+    cases = [case.scenario for one in traces for case in traced_cases.cases(subject, one, traces)]
+    assert {one.name.rpartition(".")[2] for one in cases} == {"hold-request", "pause", "kill", "kill-elsewhere"}
+    assert all(fault.for_ns < one.workload.timeout_ms * 1e6 for one in cases for fault in one.nemesis)
