@@ -13,9 +13,9 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
-from checker.claims import node_exits
+from checker.claims import mutual_exclusion, node_exits
 from checker.claims.catalog import EXCLUSION
-from checker.promises import missing
+from checker.promises import OF_SEVERAL, missing
 from cluster.libraries.fork_launcher import shared_launcher
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest.attempt import Attempt
@@ -78,7 +78,8 @@ class Scheduler:
             subject = replace(subject, spec=replace(subject.spec, fork=False))
         if promises == subject.promises:
             return subject
-        checks = (one for one in dict.fromkeys((*subject.base.checks, *EXCLUSION)) if not missing(one, promises))
+        claims = dict.fromkeys((*subject.base.checks, mutual_exclusion.CLAIM, *OF_SEVERAL))
+        checks = (one for one in claims if not missing(one, promises))
         return replace(subject, promises=promises, base=replace(subject.base, checks=tuple(checks)))
 
     async def _dispatch(self, group: asyncio.TaskGroup, stop_server: Callable[[], Awaitable[object]] | None) -> None:

@@ -78,11 +78,14 @@ def test_an_exception_costs_one_case_and_its_traceback_is_logged(tmp_path, caplo
 
 
 def test_after_a_contradicted_promise_the_cases_run_under_the_observed_behaviour(tmp_path):
+    checks = set(subject().base.checks)
+
     class Renewing(Executor):
         promises = None
 
         async def run(self, case):
             await asyncio.sleep(0)
+            assert set(case.scenario.checks) <= checks
             texts = {"overrun": SLOW} if self.promises is None else {"release.DEL.kill": TWO_HOLDERS}
             return attempt(case, texts.get(case.name, FINE), self.folder / str(next(self.numbers)))
 
