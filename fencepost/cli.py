@@ -60,8 +60,17 @@ def _warning(message: Warning | str, *_: object, **__: object) -> str:
 
 
 def _leave(number: int, frame: object) -> NoReturn:  # noqa: ARG001
-    os.write(2, b"fencepost: interrupted\n")
-    os._exit(Exit.HARNESS)
+    code = _interrupted()
+    with contextlib.suppress(OSError):
+        sys.stdout.flush()
+    os._exit(code)
+
+
+def _interrupted() -> Exit:
+    """Report a Ctrl-C that no command handled. A test handles all but those during its start-up."""
+    if sys.argv[1:2] == ["test"]:
+        return _report_error("interrupted during start-up; no case ran", Exit.UNKNOWN, "UNKNOWN")
+    return _report_error("interrupted", Exit.HARNESS)
 
 
 def _end_in_time(code: int) -> None:
@@ -86,7 +95,7 @@ def _exit_code(app: Callable[[], object]) -> int:
     except SystemExit as left:
         # Typer exits with 0 for --help and --version, 2 for bad arguments, 1 for a broken pipe and 130 for Ctrl-C.
         if left.code == 130:
-            return _report_error("interrupted", Exit.HARNESS)
+            return _interrupted()
         if left.code == 2:  # Typer has printed the message
             format_message = getattr(
                 left.__context__, "format_message", lambda: "wrong arguments"
@@ -96,7 +105,7 @@ def _exit_code(app: Callable[[], object]) -> int:
             return _report_error("stopped because the output pipe was closed", Exit.HARNESS)
         return {0: Exit.VALID, None: Exit.VALID}.get(left.code, Exit.HARNESS)  # type: ignore[arg-type]
     except KeyboardInterrupt:
-        return _report_error("interrupted", Exit.HARNESS)
+        return _interrupted()
     except Exception as problem:
         return _explain(problem)
     return Exit.VALID
@@ -125,9 +134,9 @@ def _explain(problem: Exception) -> int:
     return _report_error(_unexpected(problem), Exit.HARNESS)
 
 
-def _report_error(message: str, code: Exit) -> Exit:
+def _report_error(message: str, code: Exit, label: str = "fencepost") -> Exit:
     with contextlib.suppress(BrokenPipeError):  # as after `2>&1 | head`
-        print(indented(f"fencepost: {message}"), file=sys.stderr)
+        print(indented(f"{label}: {message}"), file=sys.stderr)
         _as_json(message, code)
     return code
 

@@ -28,12 +28,13 @@ from fencepost.commands.app import (
     print_json,
     write_file,
 )
-from fencepost.exits import Finished, UserError
+from fencepost.exits import Exit, Finished, UserError
 from fencepost.findings import accepted
 from fencepost.locktest import runner
 from fencepost.locktest.clusters import upgrades
-from fencepost.locktest.results import html_report, junit, markdown
+from fencepost.locktest.results import html_report, junit, markdown, terminal
 from fencepost.locktest.tolerance import Tolerance
+from fencepost.runs.interrupts import Interrupts
 from fencepost.scenario import container_fields
 from fencepost.scenario.lock_test import A_BUDGET, A_LEASE, BUDGET_NS_MIN, LEASE_MS, LEASES_MS, LockTestSpec
 from fencepost.scenario.reader import override
@@ -138,7 +139,8 @@ def run_test(
     if previous is not None and not upgrades.is_tested(scenario):
         raise UserError(f"--from needs {upgrades.NEEDS}, and -k must not exclude {upgrades.CASE}")
     console = make_console(as_json, quiet=quiet, verbose=verbose)
-    with _connected(engine) as dask:
+    late = Interrupts()
+    with contextlib.ExitStack() as stack, _connected(engine) as dask:
         result, _ = runner.run(
             scenario,
             store,
@@ -150,16 +152,20 @@ def run_test(
             verbose=verbose,
             dask=dask,
         )
-    if as_json:
-        print_json(msgspec.to_builtins(result))
-    elif quiet:
-        print(f"{result.verdict.upper():<12}{result.folder}")
-    if junit_file is not None:
-        write_file(junit_file, lambda path: junit.write(path, result))
-    if html_file is not None:
-        write_file(html_file, lambda path: write_text(path, html_report.render(result, path.parent)))
-    if markdown_file is not None:
-        write_file(markdown_file, lambda path: write_text(path, markdown.page(result)))
+        stack.enter_context(late.deferred(Path(result.folder)))
+        if as_json:
+            print_json(msgspec.to_builtins(result))
+        elif quiet:
+            print(f"{result.verdict.upper():<12}{result.folder}")
+        if junit_file is not None:
+            write_file(junit_file, lambda path: junit.write(path, result))
+        if html_file is not None:
+            write_file(html_file, lambda path: write_text(path, html_report.render(result, path.parent)))
+        if markdown_file is not None:
+            write_file(markdown_file, lambda path: write_text(path, markdown.page(result)))
+    if late.first is not None:  # the result is complete, but a script must not go on after Ctrl-C
+        console.out(f"{terminal.last_line(result)}; {late.first} came after the test had ended", highlight=False)
+        raise Finished(result.exit_code or Exit.UNKNOWN)
     raise Finished(result.exit_code)
 
 

@@ -39,7 +39,8 @@ class Agenda:
             self.add(later)
 
     def close(self, name: str) -> None:
-        """Note that a case has run, or need not run."""
+        """Note that a case has run, or need not run. It counts in the total either way."""
+        self._listed.add(name)
         self.open.pop(name, None)
 
     def clear(self) -> None:

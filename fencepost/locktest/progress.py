@@ -29,11 +29,8 @@ class CaseProgress(Status):
             if agenda.needed_s is not None and agenda.open:
                 limited = agenda.spare_s < agenda.needed_s
                 parts.append(f"limit in {about(agenda.spare_s)}" if limited else f"{about(agenda.needed_s)} left")
-            slow = (
-                "long cases" * (self.elapsed_s - self._advanced_s >= STATUS_EVERY_S)
-                if agenda.open
-                else "the last reruns"
-            )
+            stalled = self.elapsed_s - self._advanced_s >= STATUS_EVERY_S
+            slow = "long cases" * stalled if agenda.open else "the last reruns"
             early = "the cases without faults" if agenda.total else "the servers to start"
             cause = agenda.waiting_for or (slow if agenda.complete else early)
             parts.append(cause and f"waiting for {cause}")

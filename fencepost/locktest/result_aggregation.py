@@ -70,6 +70,7 @@ def summarize(
         reruns=list(runs.values()),
         unconfirmed=unconfirmed,
         skipped=findings.skipped,
+        only=subject.spec.only,
         limits=_known_limits(subject, findings),
         left_out={row: [case.name for case in cases] for row, cases in _left_out(findings).items()},
     )

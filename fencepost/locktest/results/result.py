@@ -14,7 +14,7 @@ from checker.claims import fencing, node_exits
 from checker.claims.catalog import EXCLUSION
 from cluster.plurals import counted
 from fencepost import vocabulary
-from fencepost.exits import UserError
+from fencepost.exits import Exit, UserError
 from fencepost.findings import lock_tests
 from fencepost.findings.lock_tests import Trigger
 from fencepost.findings.violations import Violation
@@ -201,7 +201,7 @@ class LockTestResult(msgspec.Struct, frozen=True):
 
     `cases` has each case's worst run, and `reruns` all other runs.
     `unconfirmed` has the failures that no rerun repeated. `skipped` counts the cases that a failure made meaningless.
-    `left_out` has the names of the cases that did not run, by fault.
+    `left_out` has the names of the cases that did not run, by fault, and `only` the patterns of `-k`.
     """
 
     library: str
@@ -222,6 +222,7 @@ class LockTestResult(msgspec.Struct, frozen=True):
     skipped: int = 0
     left_out: dict[str, list[str]] = {}
     limits: list[KnownLimit] = []
+    only: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         force_setattr(self, "summary", self.summary or "; ".join([self.news, *self.caveats]))
@@ -273,8 +274,10 @@ class LockTestResult(msgspec.Struct, frozen=True):
         tried = {case.fault for case in self.cases}
         if untested := [*self.unexercised, *(fault for fault in self.left_out if fault not in tried)]:
             yield f"not tested: {', '.join(untested)}"
-        if self.problems and not (brief and self.left_out):
-            yield "incomplete"
+        if self.only and brief:
+            yield f"only -k {', '.join(self.only)}"
+        if self.problems and not (brief and self.left_out and self.exit_code == Exit.VIOLATED):
+            yield f"incomplete: {self.problems[0]}" if brief else "incomplete"
 
     @property
     def runs(self) -> list[CaseResult]:

@@ -44,9 +44,8 @@ def show(result: LockTestResult, console: Console, *, verbose: bool = False) -> 
     for line in details(result):
         text = Text(line)
         text.highlight_regex(r"^\d+\. .*|^[A-Z][\w ,]+:", "bold")
-        text.highlight_regex(
-            f"^{result.verdict.upper()}: .*", {"valid": "green", "invalid": "red"}.get(result.verdict, "yellow")
-        )
+        for verdict, colour in (("VALID", "green"), ("INVALID", "red"), ("UNKNOWN", "yellow")):
+            text.highlight_regex(f"^{verdict}: .*", colour)
         console.print(text, soft_wrap=True)
 
 
@@ -73,18 +72,17 @@ def details(result: LockTestResult) -> Iterator[str]:
     if any(not part.tolerated and not part.promise for part in result.parts):
         yield f"Next:   `fencepost explain ID`, or accept it with `{accepted.line('ID')}` (--accepted)"
     yield indented(f"Report: {Path(result.folder, 'report.html')}")
-    label, parts = f"{result.verdict.upper()}: ", verdict_text(result).split("\n")
-    for place, part in enumerate(["; ".join(parts)] if len(label + "; ".join(parts)) <= WIDTH else parts):
-        yield from _wrapped(" " * len(label) if place else label, part)
+    yield last_line(result)
 
 
-def verdict_text(result: LockTestResult) -> str:
-    """Return what follows the verdict's word: the worst news, the one count of cases, and a line of caveats."""
+def last_line(result: LockTestResult) -> str:
+    """Return the verdict with all its caveats. It is never wrapped, so `tail -1` and `grep VALID` lose none."""
     bugs, unsafe = counted(len(result.failures), "bug"), sum(one.safety for one in result.failures)
     news = f"{result.news}. " * (result.verdict != "valid")
     if unsafe or (result.failures and result.news == headline(one.violated for one in result.failures)):
         news = f"{bugs}, {unsafe} unsafe. "
-    return f"{news}{result.tally} in {result.seconds:.0f} s\n{'; '.join(result.weaknesses(brief=True))}".strip()
+    verdict = f"{result.verdict.upper()}: {news}{result.tally} in {result.seconds:.0f} s"
+    return indented("; ".join([verdict, *result.weaknesses(brief=True)]).replace("\n", " "))
 
 
 def entries(result: LockTestResult) -> list[tuple[str, Failure]]:

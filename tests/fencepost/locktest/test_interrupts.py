@@ -1,14 +1,19 @@
 """Ctrl-C in each phase of a real test gives a summary, keeps the finished cases and leaves nothing running."""
 
 import contextlib
+import json
 import os
+import signal
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
-from fencepost.locktest.results import result
+from fencepost.commands.test import run_test
+from fencepost.exits import Finished
+from fencepost.locktest import runner
+from fencepost.locktest.results import junit, markdown, result
 from tests.patience import PATIENCE_S, until
 
 #: Signals the process group, as a terminal does, when a function is first called.
@@ -65,3 +70,33 @@ def test_an_interrupt_gives_an_incomplete_result(phase, tmp_path):
     assert all((folder / case.folder / "history.jsonl").exists() for case in stored.cases)
     assert [part for part in ("UNKNOWN", where[-1], stored.tally, stored.folder) if part not in done.stdout] == []
     until(lambda: not processes_in(tmp_path), "every process has ended")
+
+
+LOADING = """
+import signal, sys
+from fencepost import cli
+
+module = sys.argv[1]
+sys.addaudithook(lambda event, given: event == "import" and given[0] == module and signal.raise_signal(signal.SIGINT))
+sys.argv = ["fencepost", "test", "no-such-adapter", "--json"]
+cli.main()
+"""
+
+
+@pytest.mark.parametrize("module", ["typer", "cluster.pip_requirements"])
+def test_an_interrupt_during_start_up_is_unknown(module, tmp_path):
+    command = [sys.executable, "-c", LOADING, module]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
+    assert (done.returncode, json.loads(done.stdout)["exit_code"]) == (2, 2)
+    assert done.stderr.splitlines()[-1].startswith("UNKNOWN")
+
+
+@pytest.mark.parametrize(("verdict", "stored", "code"), [("valid", 0, 2), ("invalid", 1, 1)])
+def test_an_interrupt_lets_the_requested_reports_finish(verdict, stored, code, tmp_path, monkeypatch, capsys):
+    done = result.LockTestResult("mine", "redis", verdict, stored, 1, str(tmp_path), {}, [], [], [], {}, [])
+    monkeypatch.setattr(runner, "run", lambda *_, **__: (done, None))
+    monkeypatch.setattr(junit, "write", lambda *_: signal.raise_signal(signal.SIGINT))
+    with pytest.raises(Finished) as finished:
+        run_test("planted:Correct", junit_file=tmp_path / "a.xml", markdown_file=tmp_path / "a.md")
+    assert (finished.value.code, (tmp_path / "a.md").read_text()) == (code, markdown.page(done))
+    assert "SIGINT" in capsys.readouterr().out.splitlines()[-1]

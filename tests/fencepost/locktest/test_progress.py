@@ -4,6 +4,7 @@ import math
 from types import SimpleNamespace
 
 from fencepost.locktest.progress import CaseProgress
+from fencepost.locktest.run_log import Findings
 
 
 def started():
@@ -49,3 +50,13 @@ def test_a_standstill_says_what_it_waits_for():
     assert "waiting" in progress.line()
     agenda.waiting_for = "a cluster to start"
     assert agenda.waiting_for in progress.line()
+
+
+def test_the_total_includes_the_cases_that_are_skipped_behind_a_bug():
+    findings = Findings()
+    waiting, listed, unlisted = (SimpleNamespace(name=name, then=()) for name in "abc")
+    for case in (waiting, listed):
+        findings.agenda.add(case)
+    for case in (listed, unlisted):
+        findings.skip(case, "another case failed")
+    assert (findings.agenda.done, findings.agenda.total) == (2, 3)

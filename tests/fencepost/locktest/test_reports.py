@@ -4,6 +4,7 @@ import re
 
 import pytest
 from junitparser import JUnitXml, Skipped
+from msgspec.structs import replace
 
 from fencepost.findings import accepted
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
@@ -63,7 +64,7 @@ def test_every_form_leads_with_severity(histories, unsafe, tmp_path):
     junit.write(tmp_path / "junit.xml", result)
     (suite,) = JUnitXml.fromfile(str(tmp_path / "junit.xml"))
     assert next(iter(suite)).result[0].message.startswith("unsafe") is unsafe
-    assert f"{int(unsafe)} unsafe" in terminal.verdict_text(result)
+    assert f"{int(unsafe)} unsafe" in terminal.last_line(result)
     for first in (
         markdown.page(result).splitlines()[0],
         next(suite.properties()).value,
@@ -75,7 +76,7 @@ def test_an_unpromised_overlap_is_prominent_unless_most_locks_have_it(tmp_path):
     result = run(tmp_path, dict.fromkeys(("threads", "fork-exit"), TWO_HOLDERS.replace("=0", '=0 step="s2"', 1)))
     threads, fork = (next(one for one in result.cases if one.name == name) for name in ("threads", "fork-exit"))
     assert (result.exit_code, result.overlaps, fork.state) == (0, [threads], State.NOT_PROMISED)
-    last, limits = terminal.verdict_text(result), terminal.remarks(result)["Known limits"]
+    last, limits = terminal.last_line(replace(result, only=())), terminal.remarks(result)["Known limits"]
     assert ("thread" in last, "fork" in last) == (True, False)
     assert ["safe_for" in one for one in limits] == [True, True]
 
@@ -87,3 +88,11 @@ def test_a_fault_whose_cases_showed_nothing_is_named_beside_the_verdict():
     result = LockTestResult("mine", "redis", "valid", 0, 1, ".", table, [], [], [], {}, cases)
     assert result.unexercised == ["failover"]
     assert "failover" in result.summary
+
+
+def test_the_very_last_line_has_the_verdict_and_every_caveat(tmp_path):
+    result = run(tmp_path, MINOR, Tolerance(safety_only=True))
+    cut = replace(result, exit_code=2, problems=["SIGINT ended\nthe test"], left_out={"failover": ["kill"]})
+    last = "\n".join(terminal.details(cut)).splitlines()[-1]
+    assert last.startswith("INVALID")
+    assert [one for one in (cut.tally, cut.parts[0].id, "failover", "SIGINT", *ONLY) if one not in last] == []

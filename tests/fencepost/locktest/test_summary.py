@@ -35,9 +35,9 @@ def found(tmp_path_factory):
 
 def assert_fits(lines):
     assert len(lines) <= 40
-    assert [line for line in lines if len(line) > 100] == []
+    assert [line for line in lines[:-1] if len(line) > 100] == []  # the verdict keeps all its caveats
     assert any(line.startswith("1. ") for line in lines[:5])
-    assert [line for line in lines if "VALID" in line] == [line for line in lines if not line.startswith(" ")][-1:]
+    assert [line for line in lines if "VALID" in line] == lines[-1:]
 
 
 def test_bugs_come_first_and_the_verdict_once_and_last(found):
