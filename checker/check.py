@@ -136,7 +136,7 @@ def _exempted_overlaps(results: Mapping[str, ClaimResult], promises: Promises) -
         exempted = results[claim].exempted if claim in results else {}
         if count := sum(exempted.values()):
             advice = (
-                "the claim 'protects' judges the harm"
+                "the check 'protects' measures the harm"
                 if STATE_LOSSES.isdisjoint(exempted)
                 else "if it should, add that to the promise `survives`, and this becomes a violation"
             )

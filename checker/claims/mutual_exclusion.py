@@ -159,7 +159,7 @@ def finding(
     headline, seen = _what_happened(clash, operations, narrator, terms)
     if broken is not None:
         headline += f"; the assumed clock error of {terms.clock_error:g} was exceeded by {narrator.clock_fault(broken)}"
-    until = f"in force until {clash.until[0] / NANOSECONDS:.3f} s at least" if known else "in force"
+    until = f"held until {clash.until[0] / NANOSECONDS:.3f} s at least" if known else "still held"
     if clash.waited_for:
         until = f"had to wait until {clash.begun[0] / NANOSECONDS:.3f} s, so it was {until}"
     last = _last_lease(clash, operations) or first

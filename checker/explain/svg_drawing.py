@@ -39,7 +39,7 @@ def draw(finding: Finding) -> str:
         f"<title>{_text(lines[0])}</title>",
         f'<rect width="{WIDTH}" height="{height}" fill="#ffffff"/>',
         f'<text x="16" y="26" font-size="15" font-weight="bold">{_text(_cut(lines[0], 110))}</text>',
-        f'<text x="16" y="46" fill="#555">claim {_text(finding.claim)}</text>',
+        f'<text x="16" y="46" fill="#555">check {_text(finding.claim)}</text>',
     ]
     for row, operation in enumerate(operations):
         parts += _bar(operation, TOP + ROW * row, places)

@@ -85,7 +85,7 @@ def _exclusion(joined: MergedRecording, recording: Recording, assumptions: Assum
     Overlaps between different hosts are checked by the claim `alone`.
     """
     if not any(call.lease_s is not None and is_grant(call) for call in recording.calls):
-        message = "no grant has a known lease, so only the claim `alone` checks for overlaps"
+        message = "no grant has a known lease, so only `alone` checks for overlaps"
         finding = Finding(mutual_exclusion.CLAIM, Verdict.NOT_JUDGED, message, data={"kind": "no-lease"})
         return ClaimResult(Verdict.NOT_JUDGED, (finding,))
     if assumptions.complete:
@@ -133,11 +133,11 @@ def _part(history: History, operations: Sequence[Operation]) -> History:
 def _complete(claim: str, recording: Recording, assumptions: Assumptions) -> ClaimResult:
     reason = None
     if not assumptions.complete:
-        reason = "this claim needs a recording of all clients (--all-recorded)"
+        reason = "this check needs a recording of all clients (--all-recorded)"
     elif recording.incomplete or recording.doubts:
-        reason = f"this claim needs a record of every call, but {recording.incomplete or recording.doubts[0]}"
+        reason = f"this check needs a record of every call, but {recording.incomplete or recording.doubts[0]}"
     elif len(recording.clocks) > 1:
-        reason = "this claim needs one clock, but several hosts were recorded"
+        reason = "this check needs one clock, but several hosts were recorded"
     if reason is not None:
         return ClaimResult(Verdict.UNKNOWN, (Finding(claim, Verdict.UNKNOWN, reason, data={"kind": "incomplete"}),))
     history = MergedRecording(recording, abandoned=False).history

@@ -52,7 +52,7 @@ def untested(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> list[st
     faults = {one for scenario in scenarios for one in _faults(scenario)}
     missed = {kind for group, kind in faults if group in injected}.difference(*map(_injected_kinds, entries))
     return [
-        *(f"the claim {name}" for name in sorted(claims - decided)),
+        *(f"the check {name}" for name in sorted(claims - decided)),
         *sorted(_FAULT_NAMES.get(group, group) for group in {group for group, _ in faults} - injected),
         *(f"the fault {kind}" for kind in sorted(missed)),
     ]

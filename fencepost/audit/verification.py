@@ -92,7 +92,7 @@ def verify(folder: Path, signers: Path | None = None, identity: str | None = Non
     except (OSError, ValueError, msgspec.DecodeError) as problem:
         return Verification([f"{folder}: is not a complete audit ({problem})"])
     subject = statement.subject[0]
-    found.facts.append(("subject", f"{subject.name} sha256:{subject.digest.get('sha256')}"))
+    found.facts.append(("tested", f"{subject.name} sha256:{subject.digest.get('sha256')}"))
     secrets = stored_secrets.search([folder])
     found.facts += [
         ("warning", f"{file.relative_to(folder)} {why}: {stored_secrets.ADVICE}") for file, why in secrets.found
@@ -117,7 +117,7 @@ def unsupported_subjects(digests: Sequence[str | None], ran: Iterable[Subject]) 
     """Return a problem for each further subject that no run recorded as a registry digest of the first."""
     first, *others = digests
     known = {name.rpartition(":")[2] for one in ran if one.sha256 == first for name in one.repo_digests}
-    return [f"{checksums.STATEMENT}: no run tested the subject sha256:{one}" for one in others if one not in known]
+    return [f"{checksums.STATEMENT}: no run tested the release sha256:{one}" for one in others if one not in known]
 
 
 def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
@@ -136,7 +136,7 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
         found.facts += [("not tested", ", ".join(stated.untested))] if stated.untested else []
         derived = {"result": _legacy_result(stated, runs, entries, found)}
         found.facts.append(
-            ("result", f"{derived['result']}: in this older format, the subject is not tied to the runs")
+            ("result", f"{derived['result']}: in this older format, the release is not tied to the runs")
         )
     else:
         audited = []

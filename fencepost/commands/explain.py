@@ -62,10 +62,10 @@ def explain(
         run, claim, number = run / failure.folder, failure.claim, 1
     results, events = _results(run)
     if claim is not None and claim not in (checked := results.claims):
-        raise UserError(f"--claim: found {claim!r}; expected a claim that was checked: {', '.join(checked) or 'none'}")
+        raise UserError(f"--claim: found {claim!r}; expected a check of this run: {', '.join(checked) or 'none'}")
     violations = story.worst_first(results, claim)
     if not violations:
-        what = "no claim was violated" if claim is None else f"{claim} was not violated"
+        what = "no check failed" if claim is None else f"{claim} was not violated"
         make_console(as_json).print(f"{run}: {what}", markup=False)
         raise Finished(Exit.VALID)
     if number > len(violations):

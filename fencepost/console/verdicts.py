@@ -133,7 +133,7 @@ def verdict_line(results: Results) -> str:
     labels = {
         0: "",
         1: f": violated {', '.join(results.violated)}",
-        2: ": no claim was exercised" if results.nothing_judged else ": there is no verdict",
+        2: ": nothing was checked" if results.nothing_judged else ": there is no verdict",
         3: ": ".join(["", "coverage is too low", *map(escape_controls, results.below_floor[:1])]),
     }
     checked = dim(f"  (checked in {results.seconds:.2f} s)")

@@ -53,4 +53,4 @@ class Outcome(msgspec.Struct, frozen=True):
             for verdict in ("invalid", "unknown")
         }
         cut_short = [self.document["cut_short"]] if "cut_short" in self.document else []
-        return [*found["invalid"], *cut_short, *found["unknown"]] or ["no claim was exercised"]
+        return [*found["invalid"], *cut_short, *found["unknown"]] or ["nothing was checked"]

@@ -88,7 +88,7 @@ class Attempt:
     def gap(self) -> str | None:
         results = self.evidence.results
         floor = () if self.violated else results.below_floor  # it counts on the final phase, which a violation skips
-        idle = "no claim was exercised" if results.nothing_judged or not results.claims else None
+        idle = "nothing was checked" if results.nothing_judged or not results.claims else None
         return self.error or next(iter(floor), None) or self.unmet or idle
 
     @cached_property

@@ -227,7 +227,7 @@ class Shrinker:
 
 def no_violation_message(claim: str | None) -> str:
     """Return the message for a run that does not violate `claim` or, for None, violates no claim."""
-    return "no claim is violated" if claim is None else f"{claim} is not violated"
+    return "no check fails" if claim is None else f"{claim} is not violated"
 
 
 def is_valid(scenario: Scenario) -> bool:

@@ -126,7 +126,7 @@ def for_newer_release(version: str, entry: Entry) -> Entry:
     If the expected violation no longer occurs, the run passes and the bug counts as fixed.
     """
     if entry.status is Status.UNMET and (entry.results or {}).get("verdict") == Verdict.VALID:
-        return replace(entry, status=Status.PASSED, planted=False, message=f"fixed in {version}: every claim held")
+        return replace(entry, status=Status.PASSED, planted=False, message=f"fixed in {version}: every check passed")
     return replace(entry, message=f"with {version}: {entry.message}")
 
 
@@ -148,7 +148,7 @@ def describe(outcome: Outcome) -> str:
     if expected:
         return found if outcome.expected else f"expected a violation of {', '.join(expected)}, but {found}"
     if results.nothing_judged:
-        return "no claim was exercised"
+        return "nothing was checked"
     first = [
         finding.message.splitlines()[0]
         for result in results.claims.values()
@@ -157,4 +157,4 @@ def describe(outcome: Outcome) -> str:
         if finding.message
     ]
     idle = any(result.verdict is Verdict.NOT_JUDGED for result in results.claims.values())
-    return "; ".join([*([found] if results.violated else []), *first]) or f"every {'exercised ' * idle}claim held"
+    return "; ".join([*([found] if results.violated else []), *first]) or f"every {'applicable ' * idle}check passed"

@@ -22,7 +22,7 @@ INTERRUPTED = "the suite was interrupted"
 #: The statuses of runs that did not test what they should, and how to say so.
 _GAPS = {
     Status.BAD_FILE: "had a bad scenario file",
-    Status.HARNESS: "failed in the harness",
+    Status.HARNESS: "failed in Fencepost",
     Status.NOT_RUN: "did not take place",
     Status.UNKNOWN: "had no verdict",
     Status.COVERAGE: "exercised too little",

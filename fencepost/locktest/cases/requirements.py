@@ -149,7 +149,7 @@ def timed(step: str) -> Requirement:
     def unmet(evidence: Evidence) -> str | None:
         timely = evidence.results.claims.get("timely")
         exempt = ", ".join(timely.exempted) if timely is not None else ""
-        return waited(evidence) or (f"the waiter's time was not judged: {exempt}" if exempt else None)
+        return waited(evidence) or (f"the waiter's time was not checked: {exempt}" if exempt else None)
 
     return unmet
 

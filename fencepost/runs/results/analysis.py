@@ -52,7 +52,7 @@ def run_info(outcome: Outcome) -> report.RunInfo:
     leased = promises is None or promises.lease != "never"
     subject = outcome.folder.subject()
     facts = {
-        **({} if subject is None else {"subject": subject.label}),
+        **({} if subject is None else {"code under test": subject.label}),
         **({} if scenario.library is None else {"library": scenario.library}),
         "system": scenario.system + (f", mutant {scenario.mutant}" if scenario.mutant else ""),
         "place": scenario.place,

@@ -31,11 +31,11 @@ def outcome_table(outcome: Outcome) -> RenderableType:
     parts: list[RenderableType] = [Text()]
     if outcome.scenario.library is not None and (subject := outcome.folder.subject()) is not None:
         python = subject.code_sha256 and outcome.folder.section("library").get("python")
-        parts.insert(0, row("subject", f"{subject.label} on Python {python}" if python else subject.label))
+        parts.insert(0, row("tested", f"{subject.label} on Python {python}" if python else subject.label))
     results = outcome.results
     if results is not None:
         if outcome.failure is not None:
-            line = verdicts.no_verdict_line(results, "HARNESS FAILED", "magenta")
+            line = verdicts.no_verdict_line(results, "FENCEPOST FAILED", "magenta")
         elif outcome.cut_short:
             line = verdicts.no_verdict_line(results, "UNKNOWN: interrupted")
         else:

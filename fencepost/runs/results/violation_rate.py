@@ -40,7 +40,7 @@ class Repetition:
         if not self.outcomes:
             return "no run took place"
         share = self.violated / len(self.outcomes)
-        rate = f"{self.violated} of {counted(len(self.outcomes), 'run')} violated a claim ({share:.0%})"
+        rate = f"{self.violated} of {counted(len(self.outcomes), 'run')} failed a check ({share:.0%})"
         claims = ", ".join(f"{claim} {count}" for claim, count in self.claims.most_common())
         failed = sum(outcome.exit is Exit.HARNESS for outcome in self.outcomes)
         summary = rate + (f": {claims}" if claims else "") + (f"; Fencepost failed in {failed}" if failed else "")

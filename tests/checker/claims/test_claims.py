@@ -44,7 +44,7 @@ class TestMutualExclusion:
         assert [operation.process for operation in finding.operations] == [1, 2]
         assert finding.message.splitlines() == [
             "process 2 (token 2) acquired a while process 1 (token 1) held it, with 499 ms of its lease left",
-            "- process 1 (n1) acquire, 0.000-0.001 s [0-1] ok, token 1: in force until 2.000 s at least"
+            "- process 1 (n1) acquire, 0.000-0.001 s [0-1] ok, token 1: held until 2.000 s at least"
             " (lease 2 s, not released)",
             "- process 2 (n2) acquire, 1.500-1.501 s [2-3] ok, token 2: acquired the lock meanwhile",
         ]
@@ -100,7 +100,7 @@ class TestMutualExclusion:
         waited += "@ {}\n3 acquire a\n3 ok 3"
         (finding,) = self.judge(waited.format(6.5)).findings
         assert finding.data["early_s"] == pytest.approx(0.499)
-        assert "had to wait until 5.000 s, so it was in force until 7.000 s at least" in finding.message
+        assert "had to wait until 5.000 s, so it was held until 7.000 s at least" in finding.message
         assert self.judge(waited.format(7)).verdict is Verdict.VALID
 
     def test_a_client_does_not_collide_with_itself(self) -> None:

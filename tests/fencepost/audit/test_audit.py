@@ -98,7 +98,7 @@ def test_an_edited_audit_fails_even_with_fresh_checksums(audits, tmp_path, edit)
     predicate["configuration"][0]["digest"]["sha256"] = checksums.write_sums(copy)
     (copy / "statement.json").write_text(json.dumps(statement))
     done = fencepost("audit", "verify", copy)
-    assert (done.returncode, "subject     release.whl" in done.stdout) == (int(edit != "none"), True), done.stdout
+    assert (done.returncode, "tested      release.whl" in done.stdout) == (int(edit != "none"), True), done.stdout
 
 
 def test_an_audit_in_which_nothing_ran_has_failed(audits, tmp_path):

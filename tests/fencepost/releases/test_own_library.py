@@ -133,7 +133,7 @@ def test_an_open_bug_in_a_folder_is_not_a_plain_pass(broken, tmp_path):
     predicate = json.loads((tmp_path / "statement.json").read_text())["predicate"]
     assert (predicate["result"], predicate["openBugs"], predicate["passedTests"]) == ("WARNED", ["open"], [])
     assert "server kills" in predicate["untested"]
-    assert not {"the claim fencing", "the claim agreement", "membership changes"} & set(predicate["untested"])
+    assert not {"the check fencing", "the check agreement", "membership changes"} & set(predicate["untested"])
     assert f'href="runs/{predicate["runs"][0]["folder"]}/report.html"' in (tmp_path / "audit.html").read_text()
     assert "open bug    open" in fencepost("audit", "verify", tmp_path).stdout
     assert fencepost("audit", "verify", tmp_path).returncode == 0

@@ -70,9 +70,9 @@ def test_the_page_of_a_run_says_that_it_was_interrupted_or_that_the_harness_fail
 @pytest.mark.parametrize(
     ("recorded", "verdict", "words"),
     [
-        (Verdict.VALID, "unknown", "HARNESS FAILED (what was recorded: valid)"),
-        (Verdict.UNKNOWN, "unknown", "HARNESS FAILED (what was recorded: unknown)"),
-        (Verdict.INVALID, "invalid", "HARNESS FAILED (what was recorded: invalid: violated fencing)"),
+        (Verdict.VALID, "unknown", "FENCEPOST FAILED (what was recorded: valid)"),
+        (Verdict.UNKNOWN, "unknown", "FENCEPOST FAILED (what was recorded: unknown)"),
+        (Verdict.INVALID, "invalid", "FENCEPOST FAILED (what was recorded: invalid: violated fencing)"),
     ],
 )
 def test_a_run_whose_harness_failed_is_never_valid(recorded: Verdict, verdict: str, words: str, tmp_path: Path) -> None:

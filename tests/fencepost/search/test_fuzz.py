@@ -439,7 +439,7 @@ def test_what_explain_tells_first_stays_violated() -> None:
     assert shrinker.reduce(run).scenario.expect.invalid == ("mutual-exclusion",)
 
 
-@pytest.mark.parametrize(("claim", "says"), [(None, "no claim is violated"), ("fencing", "fencing is not violated")])
+@pytest.mark.parametrize(("claim", "says"), [(None, "no check fails"), ("fencing", "fencing is not violated")])
 def test_what_violates_nothing_cannot_be_shrunk(claim: str | None, says: str) -> None:
     plan = shipped("mutex-kills", time_limit_ns=2 * 10**9, nemesis=(), place="sim")
     with pytest.raises(shrink.NothingToShrinkError, match=says):

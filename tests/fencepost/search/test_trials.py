@@ -70,7 +70,7 @@ def test_every_trial_is_a_run_in_the_store(tmp_path: Path) -> None:
 
 
 def test_what_never_fails_cannot_be_shrunk(tmp_path: Path) -> None:
-    with pytest.raises(NothingToShrinkError, match="no claim is violated in 5 runs of released-twice"):
+    with pytest.raises(NothingToShrinkError, match="no check fails in 5 runs of released-twice"):
         shrunk(tmp_path, "no-pre-vote", [])
 
 

@@ -66,7 +66,7 @@ BAD_FILE = ScenarioError([Problem("1.yaml", 3, "seed", "'x'", "a number")])
 def test_a_violation_that_is_gone_in_a_newer_release_is_good_news() -> None:
     newer = SuiteEntry(Path("a.yaml"), version="sherlock==0.5.0")
     gone, _ = suite.run_entry(newer, lambda _: UNMET)
-    assert (gone.status, gone.message) == (Status.PASSED, "fixed in sherlock==0.5.0: every claim held")
+    assert (gone.status, gone.message) == (Status.PASSED, "fixed in sherlock==0.5.0: every check passed")
     assert not list(sanity_checks.problems([gone]))
     broken, _ = suite.run_entry(newer, lambda _: VIOLATED)
     assert broken.status is Status.VIOLATION
@@ -244,7 +244,7 @@ def test_a_missing_file_does_not_keep_the_others_from_running(tmp_path: Path) ->
 def test_a_repetition_counts_violations_and_claims() -> None:
     repetition = Repetition(5, (VALID, VIOLATED, VIOLATED, HARNESS))
     assert repetition.exit is Exit.VIOLATED
-    assert repetition.describe() == "2 of 4 runs violated a claim (50%): fencing 2; Fencepost failed in 1"
+    assert repetition.describe() == "2 of 4 runs failed a check (50%): fencing 2; Fencepost failed in 1"
     document = repetition.to_dict()
     assert (document["times"], document["runs"], document["violated"]) == (5, 4, 2)
     assert document["claims"] == {"fencing": 2}
