@@ -64,9 +64,10 @@ class Load:
 
     def has_room(self, cases: int, clusters: int, *, quiet: bool = False) -> bool:
         """Return whether a case without a cluster of its own may join those that run."""
-        most = (
-            self._cores + 1 if quiet else math.inf if self._calm else self._minimum // (1 + clusters * (not self.dask))
-        )
+        clusters *= self.dask is None
+        # The events of cluster cases are not seen here, so only idle time shows that they have enough CPU.
+        spare = self._calm and (not clusters or self._idle_cores >= CLUSTER_CORES / 2)
+        most = self._cores + 1 if quiet else math.inf if spare else self._minimum // (1 + clusters)
         may_start = len(self.starting) <= self._cores * (1 + self._calm)
         return may_start and cases < min(self._cases_max, max(self._cores, most))
 
@@ -79,10 +80,10 @@ class Load:
         # Boots that starve one another may never finish.
         if running >= self._clusters_max or booting > (self._cores if self._calm else 1):
             return False
-        if running > self._cores - quiet:
-            idle_cores, self._idle_cores = self._idle_cores, 0  # one measurement admits one case
-            if idle_cores < CLUSTER_CORES:
+        if running > self._cores - (quiet or not self._calm):
+            if self._idle_cores < CLUSTER_CORES:
                 return False
+            self._idle_cores = 0  # one measurement admits one case
         return not booting or _free_bytes() >= booting * CLUSTER_BYTES
 
     @contextlib.contextmanager

@@ -13,6 +13,7 @@ import math
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
+from checker.claims import acquire_timeouts
 from cluster.errors import PlaceError
 from cluster.places.base import SHAPING
 from cluster.plurals import counted
@@ -84,13 +85,14 @@ class ClusterPlan:
         odds = 1 if planned.target in (None, *roles[:1]) else 0 if roles else 1 / 2
         value, outdated = Value.USUAL, False
         measures = fault is faults.KILLED and planned.target == (roles or self._plan.nodes)[0]
-        if measures or fault is faults.NONE or planned.name in self._plan.subject.spec.first:
-            value = Value.URGENT
         if planned.name in self._latest:
             built, attempt, failover = self._latest[planned.name]
             timing = self._plan.timing(fault, pace, follows=built.script.rounds[0].aim.follows)
             outdated = attempt.unmet is not None and timing.failover_s > built.script.timing.failover_s
             outdated |= failover is not None and pace.was_too_short(failover, timing) and fault not in pace.given_up
+        elif measures or fault is faults.NONE or planned.name in self._plan.subject.spec.first:
+            value = Value.URGENT
+        value = Value.URGENT if measures and outdated else value
         # The cuts before single disk calls are variations of the fault that recorded those.
         kind = fault.name.partition(".")[0] if fault.outage else fault.name
         return Job(planned.name, case, kind, pace.expected_s(fault, odds), value, on_cluster=True, outdated=outdated)
@@ -221,4 +223,5 @@ def _may_have_damaged(fault: ClusterFault, attempt: Attempt, failover: Failover 
     long = failover is not None and failover.lasted_s > faults.LONG_S / 2
     excused = state is State.NOT_PROMISED and (fault.shifts_clock or long)
     stuck = state is State.NOT_EXERCISED and not (fault.optional and failover and math.isfinite(failover.seconds))
-    return fault.upgrades or excused or stuck or bool(attempt.violated) or state in (State.UNKNOWN, State.ERROR)
+    unclear = any(one.claim != acquire_timeouts.CLAIM for one in attempt.doubts)  # a late answer damages nothing
+    return fault.upgrades or excused or stuck or unclear or bool(attempt.violated or attempt.error)

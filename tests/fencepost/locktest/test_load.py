@@ -45,7 +45,8 @@ def most(has_room, *arguments, **options):
 
 def test_a_busy_machine_runs_fewer_cases_and_gives_clusters_their_share_first(measured):
     calm, busy = measured().has_room, measured(STARVED).has_room
-    assert most(calm, 3) == most(calm, 0) > most(busy, 0) > most(busy, 2) > most(calm, 0, quiet=True) > 0
+    assert most(measured(idle=1).has_room, 3) == most(calm, 0) > most(calm, 3)
+    assert most(calm, 0) > most(busy, 0) > most(busy, 2) > most(calm, 0, quiet=True) > 0
 
 
 def test_a_server_whose_calls_time_out_without_a_fault_gets_fewer_cases(measured):

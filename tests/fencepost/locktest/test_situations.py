@@ -116,7 +116,8 @@ def test_every_case_ends_by_asking_for_one_holder_too_many(library):
 
 
 def test_a_lock_may_have_only_one_lease_per_key():
-    for case in all_cases(lock("planted:CorrectRenew")):
+    # `mixed-leases` is optional, and finds out whether the lock allows several.
+    for case in (one for one in all_cases(lock("planted:CorrectRenew")) if one.name != "mixed-leases"):
         steps = case.scenario.workload.steps
         before = steps[: [step.id for step in steps].index("free-again")]
         assert len({step.value[0] for step in before if (step.do, step.key) == ("acquire", KEY)}) <= 1, case.name
