@@ -49,7 +49,7 @@ def test_a_stored_cluster_test_is_read_whole(project):
 def test_a_stored_cluster_test_is_explained_without_its_adapter(project):
     (project / "forgetful.py").unlink()
     done = fencepost("explain", CLUSTER_TEST, cwd=project)
-    assert "c11-k1" in done.stdout, done.stderr
+    assert "33.7 s of its lease" in done.stdout, done.stderr
 
 
 def test_stored_findings_are_listed_when_a_suite_resumes(project):

@@ -42,7 +42,8 @@ def log(arena: Arena) -> Path:
 
 def written(arena: Arena) -> int:
     """Past the file system, where nobody waits."""
-    return len(lines(arena.folder / "nodes" / "n1" / fuse_mount.BACKING_DIRECTORY / "log"))
+    file = arena.folder / "nodes" / "n1" / fuse_mount.BACKING_DIRECTORY / "log"
+    return len(lines(file)) if file.exists() else 0
 
 
 @mounts
@@ -77,8 +78,8 @@ async def test_every_kind_takes_effect_and_ends(arena: Arena) -> None:
 @mounts
 async def test_what_a_node_has_synced_survives_every_kill(arena: Arena) -> None:
     specs = [fault(kinds.DISK_LOSE_UNSYNCED, ("n1",), at=n * 1_500, lasts=500, slow=(60, 60)) for n in range(4)]
-    await eventually(lambda: log(arena).exists() and written(arena) > 1, "the first line is synced")
-    seen: list[int] = []
+    await eventually(lambda: written(arena) > 1, "the first line is synced")
+    seen = [1]
     running = asyncio.create_task(arena.nemesis(specs).run())
     lost = 0
     for number in range(1, 5):

@@ -21,6 +21,7 @@ class Clients:
     """All clients and their server. A lock lasts `lasts_s` (0: its lease), or `outlives_s` past a client's kill."""
 
     gone = False
+    blocking_calls = ()
 
     def __init__(self, now: Callable[[], float], lasts_s: float, outlives_s: float) -> None:
         self.now, self.lasts_s, self.outlives_s = now, lasts_s, outlives_s

@@ -74,7 +74,7 @@ def shell(project, command):
 def test_a_run_without_a_grant_leads_with_the_exception(project):
     run = shell(project, "fencepost run no-grant.yaml")
     assert run.returncode == 3, run.stdout
-    assert run.stdout.index(NO_GRANT) < run.stdout.index("\nclaim ")
+    assert run.stdout.index(NO_GRANT) < run.stdout.index("\ncheck ")
     assert NO_GRANT in (project / "store/latest/report.html").read_text()
     again = shell(project, "fencepost check store/latest")
     assert (again.returncode, NO_GRANT in again.stdout) == (3, True)

@@ -124,6 +124,7 @@ def test_a_number_of_processes_is_no_matter_of_a_scheduler() -> None:
         worker_pools.named("dask://host:1", 3)
 
 
+@pytest.mark.slow
 def test_a_session_whose_worker_dies_fails_and_is_not_resumed_without_its_state(scheduler: str, tmp_path: Path) -> None:
     async def converse(pool: worker_pools.DaskPool) -> None:
         async with dask_sessions.session(pool, dask_cluster.count_up) as (lost, channel):

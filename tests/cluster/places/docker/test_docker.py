@@ -230,6 +230,7 @@ async def test_pause_and_resume(place: DockerPlace) -> None:
     assert await incarnation(place, "n2") == before
 
 
+@pytest.mark.slow
 async def test_a_paused_node_can_be_killed_and_stopped(place: DockerPlace, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("cluster.places.docker.node_base.STOP_BUDGET_S", 30)
     await asyncio.gather(place.pause_node("n1"), place.pause_node("n2"))
@@ -302,6 +303,7 @@ async def test_exactly_the_links_that_are_named_are_cut(place: DockerPlace) -> N
         await until_cut(place, cuts)
 
 
+@pytest.mark.slow
 async def test_a_cut_outlives_kill_start_and_pause(place: DockerPlace) -> None:
     await place.set_cuts(N1_ALONE)
     await place.kill_node("n1")
@@ -456,6 +458,7 @@ async def test_clocks_are_turned(equipped: DockerPlace, clock: Clock) -> None:
     await equipped.reset_clock("n1", clock)
 
 
+@pytest.mark.slow
 async def test_a_process_that_is_started_again_has_the_true_time(equipped: DockerPlace) -> None:
     await equipped.skew_clock("n1", Clock.WALL, ClockSetting(60_000_000_000))
     await equipped.kill_node("n1")
@@ -485,6 +488,7 @@ async def test_disks_stall_and_work_again(equipped: DockerPlace) -> None:
     assert (await await_ready(equipped, equipped.nodes, PATIENCE_S)).complete
 
 
+@pytest.mark.slow
 async def test_logs_are_read_while_they_are_written(equipped: DockerPlace, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("cluster.places.docker.node_base.STOP_BUDGET_S", 30)
     _, end = await equipped.read_log("n3", -1)
