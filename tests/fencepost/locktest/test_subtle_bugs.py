@@ -63,7 +63,8 @@ def test_try_accepts_a_blocking_lock_with_one_lease_per_client(tmp_path):
 
 @pytest.mark.parametrize("words", ["soft_file_lease", "soft_read_write --library-version 3.29.5"])
 def test_one_lease_per_key_raises_no_false_alarm(words, tmp_path):
-    result = result_of(tmp_path, f"{words} -k *-lease -k holder- -k waiter- -k contend-")
+    # `contend-expired` can show a true overlap: a client that breaks a stale file may rename its successor instead.
+    result = result_of(tmp_path, f"{words} -k *-lease -k holder- -k waiter- -k contend-free -k contend-waiting")
     assert {case["state"] for case in result["cases"] if case["name"] == "wait-past-lease"} == {"held"}
     # Leaving a `with` block does not report that the lock was lost. Threads that share an object are another matter.
     unshared = [one for one in result["failures"] if not all("same-object" in name for name in one["cases"])]
