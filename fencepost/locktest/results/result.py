@@ -271,9 +271,8 @@ class LockTestResult(msgspec.Struct, frozen=True):
                 yield f"{counted(len({one.name for one in cases}), 'case')} {phrase}"
         if self.left_out and not brief:
             yield f"{counted(sum(map(len, self.left_out.values())), 'case')} not run"
-        tried = {case.fault for case in self.cases}
-        if untested := [*self.unexercised, *(fault for fault in self.left_out if fault not in tried)]:
-            yield f"not tested: {', '.join(untested)}"
+        if faults := self.untested:
+            yield "not tested: " + (f"{len(faults)} kinds of fault" if brief and faults[2:] else ", ".join(faults))
         if self.only and brief:
             yield f"only -k {', '.join(self.only)}"
         if self.problems and not (brief and self.left_out and self.exit_code == Exit.VIOLATED):
@@ -313,6 +312,10 @@ class LockTestResult(msgspec.Struct, frozen=True):
             for fault, states in self.guarantees.items()
             if fault in tried and any(states.get(claim) is State.NOT_EXERCISED for claim in EXCLUSION)
         ]
+
+    @property
+    def untested(self) -> list[str]:
+        return [*self.unexercised, *(one for one in self.left_out if all(case.fault != one for case in self.cases))]
 
     @property
     def passed(self) -> bool:

@@ -51,9 +51,8 @@ def show(result: LockTestResult, console: Console, *, verbose: bool = False) -> 
 
 def show_confirmed(failure: Failure, console: Console) -> None:
     place = "".join(f"  {one.file}:{one.line}" for one in (failure.source.frames[:1] if failure.source else ()))
-    what = textwrap.shorten(
-        plain(f"{failure.kind}: {failure.title}"), max(WIDTH - 5 - len(place), WIDTH // 2), placeholder=" ..."
-    )
+    room = max(WIDTH - 5 - len(place), WIDTH // 2)
+    what = textwrap.shorten(plain(f"{failure.kind}: {failure.title}"), room, placeholder=" ...")
     console.print(Text.assemble(("FAIL ", "bold red"), indented(what + place)), soft_wrap=True)
 
 
@@ -135,6 +134,7 @@ def remarks(result: LockTestResult) -> dict[str, list[str]]:
         "Skipped": []
         if result.failures and not result.passed
         else _listed((one, one.reason) for one in skipped if not one.optional or one.fault in result.unexercised),
+        "Not tested": [", ".join(result.untested)] * bool(result.untested),
         "Notes": result.notes,
         "Incomplete": result.problems,
     }

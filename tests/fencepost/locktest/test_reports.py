@@ -96,3 +96,11 @@ def test_the_very_last_line_has_the_verdict_and_every_caveat(tmp_path):
     last = "\n".join(terminal.details(cut)).splitlines()[-1]
     assert last.startswith("INVALID")
     assert [one for one in (cut.tally, cut.parts[0].id, "failover", "SIGINT", *ONLY) if one not in last] == []
+
+
+def test_many_untested_faults_are_counted_in_the_last_line_and_named_above_it():
+    left_out = {fault: [fault] for fault in ("failover", "partition", "power cut")}
+    result = LockTestResult("mine", "redis", "valid", 0, 1, ".", {}, [], [], [], {}, [], left_out=left_out)
+    *above, last = terminal.details(result)
+    assert "not tested: 3" in last
+    assert all(fault in "".join(above) for fault in left_out)
