@@ -52,6 +52,8 @@ FIXES = {
     "check then act": "check and write in one server step: a script, a transaction or a condition",
     "release without an owner check": "store a random owner per acquire; compare and delete in one server step",
     "renewal without an owner check": "extend the lease only if the stored owner matches, in one server step",
+    "a refused acquire that writes": "change the lock and its expiry only if this acquire got it",
+    "a deleted lock file": "never delete the file, or compare fstat() with stat() of its path after locking",
     "blind retry": "turn the client's retries off, or make a retry recognize its own first attempt",
     "failing open": "let the error propagate, and report success only after an explicit yes",
     "client clocks": "let the server's clock decide when a lease has expired",

@@ -64,7 +64,8 @@ def _interleaved(blame: Blame) -> str | None:
     """Describe another client's grant between two different requests of the call at fault, if there was one."""
     if (call := blame.call) is None or not (is_safety(blame.finding.claim) or call.f == "renew"):
         return None
-    arrivals = [(time, one.label) for one in blame.requests(call) if (time := blame.arrival(one)) is not None]
+    executed = (one for one in blame.requests(call) if one.label != "MULTI" and blame.reply(one) != "QUEUED")
+    arrivals = [(time, one.label) for one in executed if (time := blame.arrival(one)) is not None]
     for other in blame.history.by_key[call.key]:
         if (other.f, other.outcome) != ("acquire", "ok") or blame.client(other) == blame.client(call):
             continue
@@ -79,11 +80,28 @@ def _token_outside_lock(blame: Blame) -> str | None:
     return _interleaved(blame) if blame.stale_token or blame.finding.claim == fencing.CLAIM else None
 
 
+def _deleted_file(blame: Blame) -> str | None:
+    late = blame.targeted
+    if late is None or not late.label.startswith(("flock ", "lockf ")) or blame.finding.claim not in EXCLUSION:
+        return None
+    meanwhile = (one.label for one in blame.wire if late.time < one.time < (blame.arrival(late) or 0))
+    removed = f"unlink {late.label.partition(' ')[2]}" in meanwhile
+    return f"{late.label} locked a file that another client had removed" if removed else None
+
+
 def _unchecked_release(blame: Blame) -> str | None:
     if (request := blame.foreign_release) is None or blame.call is None:
         return None
     sender, holder = blame.client(blame.call), blame.client(blame.grants[0])
     return f"{request.label} from client {sender} reached the server while client {holder} held the lock"
+
+
+def _refused_write(blame: Blame) -> str | None:
+    request, call, grants = blame.request, blame.call, blame.grants
+    if request is None or call is None or (call.f, call.outcome) != ("acquire", "fail") or len(grants) < 2:
+        return None
+    during = blame.finding.claim in EXCLUSION and end_of(grants[0]) < (blame.arrival(request) or 0) < end_of(grants[-1])
+    return f"the lock ended early after {request.label} of another client's refused acquire" if during else None
 
 
 def _unchecked_renewal(blame: Blame) -> str | None:
@@ -102,9 +120,11 @@ RULES: dict[str, Callable[[Blame], str | None]] = {
     "failing open": _failing_open,
     "blind retry": _blind_retry,
     "a token drawn outside the lock": _token_outside_lock,
+    "a deleted lock file": _deleted_file,
     "check then act": _interleaved,
     "release without an owner check": _unchecked_release,
     "renewal without an owner check": _unchecked_renewal,
+    "a refused acquire that writes": _refused_write,
 }
 
 

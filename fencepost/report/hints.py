@@ -26,7 +26,7 @@ _HINTS = (
     (EXCLUSION, r"^cluster\.", "confirm an acquire or renewal only once a majority of the servers has stored it"),
     (EXCLUSION, r"second release", "a release must free only the acquire that it belongs to, and only once"),
     (EXCLUSION, r"holding the lock: ", "a background renewal must survive an error, or tell the holder of the loss"),
-    (EXCLUSION, r"acquires again", "use a new owner for each acquire, so that a late release cannot match it"),
+    (EXCLUSION, r"acquires again", "use a new owner for each acquire, and compare and delete in one server step"),
     (EXCLUSION, r"lock that stays held", "a wait that runs out must fail, and never take the lock"),
     (EXCLUSION, r"at once", "seeing that the lock is free and taking it must be one atomic step"),
     (EXCLUSION, r"", "look for a step that frees, shortens or takes the lock without an atomic owner check"),
@@ -44,7 +44,7 @@ _HINTS = (
     (
         ("available",),
         r"killed|EXPIRE in acquire|grant did not end",
-        "set the expiry in the same step that takes the lock",
+        "set the expiry in the step that takes the lock, and never in a refused acquire",
     ),
     (
         ("available",),

@@ -55,6 +55,7 @@ MEANWHILE = {
     "nothing": "",
     "rival-holds": "another client acquires the lock",
     "rival-passes": "another client acquires and releases the lock",
+    "rival-returns": "another client acquires the lock a second time",
     "rival-reads": "another client acquires a read lock",
     "reacquires": "the client gives up and acquires again",
     "expiry": "the lease runs out",
@@ -148,12 +149,11 @@ def _possible(subject: LockUnderTest, one: Combination) -> bool:
         return one.fault == HOLD_REPLY and call and concurrent and "thread" in adapter.usages() and not subject.blocks
     if subject.blocks and one.meanwhile not in ("nothing", "expiry"):
         return False  # the others' acquires would block
+    delayed = one.situation.do if one.fault == HOLD_REQUEST else None
     if one.meanwhile == "reacquires":  # only a release that times out can harm a later grant of its own client
-        return subject.networked and (one.situation.do, one.situation.late, one.fault) == (
-            "release",
-            False,
-            HOLD_REQUEST,
-        )
+        return subject.networked and delayed == "release" and not one.situation.late
+    if one.meanwhile == "rival-returns":  # the path then names a new file, while the client has the old one open
+        return not subject.networked and delayed == "acquire" and not one.situation.contended
     if one.meanwhile in THREADS:
         usage = "reuse" if one.meanwhile == "same-object" else "thread"
         return "threads" in adapter.safe_for and usage in adapter.usages() and one.fault not in _OF_PROCESS
@@ -197,7 +197,7 @@ def _features(one: Combination) -> Iterator[Hashable]:
         yield ALIKE.get(one.fault, one.fault), meanwhile
         yield situation.do, situation.late, situation.blocks, situation.shared, meanwhile
     # A race is between two particular requests, so each of them has to be overtaken.
-    passes = meanwhile in ("rival-passes", "rival-reads", "reacquires")
+    passes = meanwhile in ("rival-passes", "rival-returns", "rival-reads", "reacquires")
     if one.fault == HOLD_REQUEST and passes and not situation.contended and not situation.late:
         yield situation, one.request, meanwhile
     # `request_cases` retries releases and abandons all other calls, and leaves out the calls on an expired grant.
@@ -403,8 +403,10 @@ def _meanwhile(script: Script, what: str, thread: Mapping[str, int]) -> None:
         script.acquire("thread", VICTIM, retry_s=script.expiry_s + EXPIRY_SLACK_S, **thread)
     elif what.startswith("rival"):
         script.take_over("rival", shared=what == "rival-reads")
-        if what == "rival-passes":
+        if what in ("rival-passes", "rival-returns"):
             script.release("rival")
+        if what == "rival-returns":
+            script.take_over("returned")
 
 
 def _reacquire(script: Script) -> None:

@@ -51,6 +51,7 @@ LOCKS = {
     "shared-session": f"{SUBTLE}/pg_pool.py:ReturnsConnection -k threads -k fork-",
     "Flock": f"{SUBTLE}/file_races.py:Flock -k flock-KEY. -k close-KEY.",
     "UnlinksFirst": f"{SUBTLE}/file_races.py:UnlinksFirst -k wait.flock-KEY.hold-request",
+    "ChecksPath": f"{SUBTLE}/file_races.py:ChecksPath -k acquire-flock-KEY.hold-request.rival-returns",
     "UnlinksLast": f"{SUBTLE}/file_races.py:UnlinksLast -k release.unlink-KEY.hold-request",
     "Lease": f"{SUBTLE}/file_races.py:Lease -k release.unlink -k renew.create-KEY. -k acquire.write",
     "ReleasesUnguarded": f"{SUBTLE}/file_races.py:ReleasesUnguarded -k release.unlink-KEY.hold-request",

@@ -65,6 +65,10 @@ OVERLAPS = {
         f"{EXPIRED}; 0 release k; held 0 DEL; {grant(1)}; delivered 0 DEL; 0 ok; {grant(2)}",
         ("DEL", "release", "release without an owner check"),
     ),
+    "a transaction that sets the expiry even if it is refused": (
+        f"0 acquire k; > 0 MULTI; > 0 PEXPIRE QUEUED; held 0 EXEC; {grant(1)}; delivered 0 EXEC; 0 fail; {grant(2)}",
+        ("EXEC", "acquire", "a refused acquire that writes"),
+    ),
     "exists, then set": (
         f"0 acquire k; > 0 EXISTS; held 0 SET; {grant(1)}; delivered 0 SET; 0 ok",
         ("SET", "acquire", "check then act"),

@@ -21,6 +21,7 @@ BUGS = {
     "soft-read-write": {"answers"},
     "async-file-lock": {"errors", "timely"},
     "UnlinksFirst": {EXCLUSION},
+    "ChecksPath": {EXCLUSION},
     "UnlinksLast": {EXCLUSION},
     "ReleasesUnguarded": {EXCLUSION},
     "RenewsUnguarded": {EXCLUSION},
@@ -77,6 +78,7 @@ def test_two_threads_with_one_session_are_prominent(tmp_path):
         ("GetThenExpire", EXCLUSION, "PEXPIRE in renew", "renew", "check then act"),
         ("ContenderCapsExpiry", EXCLUSION, "PEXPIRE in a contended acquire", "attempt", "check then act"),
         ("ReleasesUnguarded", EXCLUSION, "unlink KEY in release", "release", "check then act"),
+        ("ChecksPath", EXCLUSION, "flock KEY in acquire", "release", "a deleted lock file"),
         ("soft-state-file", "timely", "write KEY.state in acquire", "_write_lock_info", None),
     ],
 )

@@ -40,6 +40,14 @@ class UnlinksFirst(Flock):
         file.close()
 
 
+class ChecksPath(UnlinksFirst):
+    """Mistake: the path exists again, but as the next holder's file."""
+
+    def attempt(self, path, lease_s):
+        file = super().attempt(path, lease_s)
+        return file if file is None or path.exists() else file.close()
+
+
 class UnlinksLast(Flock):
     """Mistake: the next holder's file is removed."""
 
