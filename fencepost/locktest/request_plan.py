@@ -119,6 +119,8 @@ class RequestPlan:
         first = self._traces[ACQUIRE.name].attempt
         if first.state in (State.NOT_EXERCISED, State.ERROR) or (self._broken[ACQUIRE.name] and first.missed):
             return first.reason
+        if first.doubts and not any(one.outcome == "ok" for one in first.evidence.history.operations):
+            return first.reason
         unsafe = filter(self._overlaps, (ACQUIRE.name, contended.name))
         return next((self._traces[name].attempt.reason for name in unsafe), None)
 

@@ -21,7 +21,7 @@ from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest import root_causes
 from fencepost.locktest.agenda import Agenda
 from fencepost.locktest.attempt import Attempt
-from fencepost.locktest.cases.baseline_cases import Situation
+from fencepost.locktest.cases.baseline_cases import WAIT, Situation
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.cases.case_scenario import Case, Cause
 from fencepost.locktest.cases.contention_cases import CONTENTION
@@ -208,6 +208,8 @@ class Findings:
     @property
     def forks_differ(self) -> bool:
         """Whether forked clients share something, such as an owner ID, that makes a case fail again and again."""
+        if any(cause.safety for run in self.of(WAIT.name) if run.confirms for cause in run.causes):
+            return False  # a plain wait is unsafe without forks too, so any case can fail by chance
         return any(self._failed_forks(name) > 1 for name in {run.name for run in self.runs if run.confirms})
 
     def distrust_forks(self) -> None:
