@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import struct
 from pathlib import Path
+from types import MappingProxyType
 
 from cluster.systems.base import Address, Feature, Launch, NodeCounts, NodeStatus, NodeUnreachable, NodeView
 from cluster.systems.server import Server, hangs_up, program_here, shell
@@ -47,6 +48,8 @@ exec "$@"
 
 class ZooKeeper(Server):
     name = "zookeeper"
+    #: A session ends at the first tick after its timeout, and a tick may be half as long as the timeout.
+    limits = MappingProxyType({"expiry_factor": 1.5})
     node_counts = NodeCounts(3)
     tells_addresses = True
     features = frozenset({Feature.PORTS, Feature.DATA, Feature.NO_WALL_CLOCK})
