@@ -58,7 +58,6 @@ class Executor:
         self._starts_servers = subject.base.deployment is None and not needs_namespaces(subject.base)
         self._servers_used = ServersUsed()
         self._numbers = itertools.count(1)
-        self._tokens_span_keys = server.system.tokens_span_keys
         self._names: Counter[str] = Counter()
         self._running: dict[Path, tuple[Case, Scenario]] = {}
         # Dozens of threads would keep the interpreter from the event loop, which runs the proxies.
@@ -73,7 +72,7 @@ class Executor:
         scenario = case.prefixed(f"c{next(self._numbers)}-").scenario
         if not scenario.workload.wire:  # otherwise its own requests show which servers were used
             scenario = replace(scenario, connects_to=self._servers_used.shown)
-        rules = judging.rules_of(scenario, self._tokens_span_keys, self.promises)
+        rules = judging.rules_of(scenario, self._server.system.tokens_span_keys, self.promises)
         case_directories.prepare_case(scenario, rules, case.title, folder, self.folder)
         began, interrupts = time.monotonic(), Interrupts()
         self._running[folder.path] = case, scenario

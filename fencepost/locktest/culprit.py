@@ -17,6 +17,7 @@ from checker.history import Operation
 from cluster.wire.log import Record
 from fencepost.locktest.blame import Blame, end_of, start_of
 from fencepost.locktest.cases.baseline_requests import HANDSHAKE, INCIDENTAL
+from fencepost.locktest.cases.requirements import is_answered
 from nemesis.faults.clients import client_name
 
 #: Replies that say that a request changed nothing.
@@ -118,8 +119,7 @@ def _of_unreleased(blame: Blame, holder: Operation, asked: Operation, expiry: in
     requests = blame.requests(asked)
     if requests and requests[-1].time < expiry:
         later = (one for one in blame.history.by_key[asked.key] if start_of(one) > expiry)
-        answers = (one for one in later if one.outcome == "ok" or operations.refused(one))
-        if (answer := next(answers, None)) is None or answer.f != "acquire":
+        if (answer := next(filter(is_answered, later), None)) is None or answer.f != "acquire":
             return None
         if answer.outcome == "ok":
             return Culprit(asked, why="also after the holder's grant had ended", waited=True)

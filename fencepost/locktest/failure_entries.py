@@ -6,7 +6,7 @@ Grouping affects only the display: each failure keeps its signature, and is tole
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -167,7 +167,9 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
     suspects = (root_causes.suspect(run.attempt, run.causes[cause]) for run in first_runs if not cause.fault)
     labels = {one.label for one in suspects if one is not None}
     requests = _in_order(labels, findings) if cause.late is not None else ""
-    faultless = cause.faultless or (cause.late is not None and any(map(root_causes.is_faultless, _attempts(runs))))
+    faultless = cause.faultless or (
+        cause.late is not None and any(root_causes.is_faultless(run.attempt) for run in runs)
+    )
     # Another run may show the mistake more plainly.
     others = (root_causes.blame_of(run.attempt, run.causes[cause]) for run in runs)
     title = attempt.case.title + " (this fault did not take effect)" * root_causes.missed_fault(attempt)
@@ -200,10 +202,6 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
     entry.line = line.entry.frames[0] if line is not None and line.telling else None
     entry.short_lease = blame.short_lease is not None
     return entry
-
-
-def _attempts(runs: Iterable[Run]) -> Iterable[Attempt]:
-    return (run.attempt for run in runs)
 
 
 def _in_order(labels: set[str], findings: Findings) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from typing import Any
 
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.case_scenario import EXPIRY_SLACK_S, RIVAL, VICTIM, Case, Script
@@ -58,7 +59,7 @@ class Situation:
         *,
         retries: bool = True,
         wait_s: float = 0,
-        successor: Mapping[str, int] | None = None,
+        successor: Mapping[str, Any] | None = None,
     ) -> Script:
         """Return a script that sets up this lock state and starts the call under test, without awaiting it.
 
@@ -68,8 +69,7 @@ class Situation:
         script = Script(subject, lease_s, warm=self.warm)
         script.situation = self.name
         if self.before or self.contended:
-            script.acquire(BLOCKER, RIVAL)
-            script.require(requirements.granted(BLOCKER, "the first holder"))
+            script.hold(BLOCKER, RIVAL, "the first holder")
         if self.before == "released":
             script.release(BLOCKER)
         elif self.before == "expired":  # a reentrant lock would let a surviving holder in again
@@ -111,19 +111,17 @@ class Situation:
 def holding(subject: LockUnderTest, lease_s: float = 0) -> Script:
     """Return a script in which the client under test has acquired the lock."""
     script = Script(subject, lease_s)
-    script.acquire(OWN, VICTIM)
-    script.require(requirements.granted(OWN, "the tested client"))
+    script.hold(OWN, VICTIM, "the tested client")
     return script
 
 
 def held_by_rival(subject: LockUnderTest, lease_s: float = 0) -> Script:
     script = Script(subject, lease_s)
-    script.acquire(BLOCKER, RIVAL)
-    script.require(requirements.granted(BLOCKER, "the first holder"))
+    script.hold(BLOCKER, RIVAL, "the first holder")
     return script
 
 
-def _lose(script: Script, successor: Mapping[str, int] | None) -> None:
+def _lose(script: Script, successor: Mapping[str, Any] | None) -> None:
     """Add steps in which the tested client's grant expires, and another client or thread acquires the lock."""
     paused = script.subject.kept_alive
     if paused:
@@ -158,9 +156,8 @@ def situations_of(subject: LockUnderTest) -> Iterator[Situation]:
     lease, election = subject.promises.lease, subject.adapter.form == "election"
     if not election:  # a candidate's requests depend on how long it has watched the lease
         yield Situation("acquire-released", "acquiring a released lock", "acquire", before="released")
-        if lease in ("ends", "renewed"):
-            yield Situation("acquire-expired", "acquiring an expired lock", "acquire", before="expired")
     if lease in ("ends", "renewed") and not election:
+        yield Situation("acquire-expired", "acquiring an expired lock", "acquire", before="expired")
         yield Situation("late-release", "releasing an expired lock", "release", late=True)
         if subject.can("renew"):
             yield Situation("late-renew", "renewing an expired lock", "renew", late=True)

@@ -257,15 +257,7 @@ class Script:
         self.steps.append(replace(step, after=self.last, at_ns=step.at_ns + to_ns(self._delay_s)))
         self.last, self._delay_s = (step.id,), 0
 
-    def acquire(self, id: str, client: int, **options: Any) -> None:
-        """Add an acquire. `options` are those of `_acquire`."""
-        self.add(replace(self._acquire(id, client, **options), grant=id))
-
-    def take_turns(self, id: str, client: int, turns: int, hold_s: float, **options: Any) -> None:
-        """Add a step that acquires `turns` times, and releases each grant after `hold_s` seconds."""
-        self.add(self._acquire(id, client, turns=turns, hold_ns=to_ns(hold_s), **options))
-
-    def _acquire(
+    def acquire(
         self,
         id: str,
         client: int,
@@ -276,10 +268,24 @@ class Script:
         key: str = KEY,
         shared: bool = False,
         **usage: Any,
-    ) -> Step:
+    ) -> None:
         value = {"lease_ms": round((lease_s or self.lease_s) * 1000), "wait_ms": max(round(wait_s * 1000), UNLIMITED)}
         value |= {"shared": True} if shared else {}
-        return Step(0, client, "acquire", key, tuple(value.items()), id=id, retry_ns=to_ns(retry_s), **usage)
+        grant = None if "turns" in usage else id
+        self.add(Step(0, client, "acquire", key, tuple(value.items()), grant, id=id, retry_ns=to_ns(retry_s), **usage))
+
+    def hold(self, id: str, client: int, who: str, **options: Any) -> None:
+        """Add an acquire that must succeed. `who` names its client if it does not."""
+        self.acquire(id, client, **options)
+        self.require(requirements.granted(id, who))
+
+    def acquire_and_release(self, id: str, client: int, **options: Any) -> None:
+        self.acquire(id, client, **options)
+        self.release(id)
+
+    def take_turns(self, id: str, client: int, turns: int, hold_s: float, **options: Any) -> None:
+        """Add a step that acquires `turns` times, and releases each grant after `hold_s` seconds."""
+        self.acquire(id, client, turns=turns, hold_ns=to_ns(hold_s), **options)
 
     def use(self, do: str, grant: str, *, id: str | None = None, retry_s: float = 0, **usage: Any) -> None:
         acquire = next(step for step in self.steps if step.id == grant)
@@ -314,8 +320,7 @@ class Script:
 
     def probe(self, id: str, client: int, retry_s: float = 0, **options: Any) -> None:
         """Add steps in which `client` tries to acquire, retrying for `retry_s` seconds, and releases at once."""
-        self.acquire(id, client, retry_s=retry_s, **options)
-        self.release(id)
+        self.acquire_and_release(id, client, retry_s=retry_s, **options)
         if self.subject.blocks:  # its acquire blocks until the holder releases
             self._waiters += self.last
             self.last = (id + STARTED,)
@@ -421,14 +426,13 @@ class Script:
                 self.require(requirements.if_granted(self.holder, refused))
         self.release_all(held)
         self.join(*self._waiters)  # or the next acquires may overtake them
-        self.acquire("free-again", RIVAL, retry_s=self.expiry_s + STUCK_S)
-        self.release("free-again")
+        self.acquire_and_release("free-again", RIVAL, retry_s=self.expiry_s + STUCK_S)
         # No earlier grant is left, so a shorter lease can save time.
         short = subject.kept_alive and not self._fillers and subject.adapter.form != "election"
         lease_s = subject.lease_s if short else self.lease_s
-        self.acquire("works-again", VICTIM, retry_s=RECONNECT_S, lease_s=lease_s)
+        self.hold("works-again", VICTIM, "the tested client", retry_s=RECONNECT_S, lease_s=lease_s)
         self.refill()
-        self.require(requirements.granted("works-again", "the tested client"), self._one_too_many("last", lease_s))
+        self.require(self._one_too_many("last", lease_s))
         self.release_all(["works-again", *self._fillers.values()])
 
     def case(self, name: str, row: str, title: str, *, nodes: int | None = None, **fields: Any) -> Case:

@@ -39,7 +39,7 @@ from nemesis.step_signals import HEALED
 DISCONNECTED = "client disconnected"
 CLOCK_JUMP = "client clock jumps"
 
-JUMPS_NS = {"forward": 3600 * 10**9, "back": -3600 * 10**9}
+JUMP_NS = 3600 * 10**9
 #: A clock that is off by just over a lease. Some servers reject one that is off by minutes.
 SMALL_JUMP_S = 13
 CLIENT_CLOCKS = Waiver(OF_CLIENTS, "a client's clock jump", CLOCKS, (CLIENT_CLOCK,), usual=True)
@@ -56,8 +56,7 @@ def cases(subject: LockUnderTest) -> Iterator[Case]:
 def _holder_faults(subject: LockUnderTest) -> Iterator[Case]:
     script = holding(subject)
     script.release(OWN)  # renewals that go on after this would keep the next holder's lease alive
-    script.acquire(BLOCKER, RIVAL, retry_s=script.expiry_s + EXPIRY_SLACK_S)
-    script.require(requirements.granted(BLOCKER, "the holder"))
+    script.hold(BLOCKER, RIVAL, "the holder", retry_s=script.expiry_s + EXPIRY_SLACK_S)
     script.acquire(CALL, VICTIM, wait_s=script.expiry_s + LATE_S + 2)
     script.detach()
     script.sleep(QUEUE_S)
@@ -176,11 +175,10 @@ def _clocks(subject: LockUnderTest) -> Iterator[Case]:
         script = Script(subject, lease_s)
         script.probe("earlier", RIVAL)  # a token that is taken from the clock must not fall below this one
         script.fault("clock", CLIENT_CLOCK, client, options={"jump": jump_s * 10**9})
-        script.acquire(OWN, VICTIM, retry_s=1)
+        script.hold(OWN, VICTIM, "the holder", retry_s=1)
         script.probe("witness", RIVAL, retry_s=1)
         script.release(OWN)
         script.heal("clock")
-        script.require(requirements.granted(OWN, "the holder"))
         if not subject.blocks:
             script.require(requirements.refused("witness", "the competing client"))
         return script.case(

@@ -15,7 +15,7 @@ import random
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import product
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from checker.bounds import LATE_S, STUCK_S
 from checker.claims import availability
@@ -34,7 +34,7 @@ from fencepost.locktest.cases.case_scenario import (
     Script,
     Waiver,
 )
-from fencepost.locktest.cases.request_cases import FAULT, RequestFault
+from fencepost.locktest.cases.request_cases import FAULT
 from fencepost.locktest.cases.usage_cases import USAGE_WAIVERS
 from fencepost.locktest.lock_under_test import LockUnderTest
 from nemesis.kinds import (
@@ -265,12 +265,11 @@ def build(subject: LockUnderTest, one: Combination) -> Case:
 
 def _script(subject: LockUnderTest, one: Combination) -> Script:
     situation, threads = one.situation, one.meanwhile in THREADS
-    fault = None if one.fault is None else _FAULTS[one.fault]
     thread = {"thread": 1, "reuse": one.meanwhile == "same-object"} if threads else {}
     # An expired grant has a successor before its holder's call.
     script = situation.start(subject, retries=False, successor=thread)
     ends = () if situation.do is None or situation.blocks else (CALL,)
-    lasting = _disturb(script, one, fault)
+    lasting = _disturb(script, one)
     script.join(*(() if lasting else ends))
     if not (threads and situation.late):
         _meanwhile(script, one.meanwhile, thread)
@@ -297,8 +296,7 @@ def _outlast(script: Script) -> None:
 def mixed_leases(subject: LockUnderTest) -> Case:
     """Return the control of `_other_lease`. A lock may have one lease per client or key, so that is no violation."""
     script = Script(subject)
-    script.acquire("earlier", VICTIM)
-    script.release("earlier")
+    script.acquire_and_release("earlier", VICTIM)
     script.take_over(lease_s=2 * _long_s(subject))
     _outlast(script)
     case = script.case("mixed-leases", NO_FAULT, "one client asks for a longer lease than the others", optional=True)
@@ -309,7 +307,7 @@ def _other_lease(subject: LockUnderTest, one: Combination) -> Script:
     """Return a script in which a late request meets a lease that it must neither cut short nor stretch."""
     situation, longer = one.situation, one.meanwhile == "longer-lease"
     script = situation.start(subject, 0 if longer else _long_s(subject), retries=False)
-    _disturb(script, one, _FAULTS[HOLD_REQUEST])
+    _disturb(script, one)
     script.release_all(script.unreleased(RIVAL))
     # The first renewal, often after a third of the lease, would repair the damage.
     script.take_over("rival", lease_s=2 * _long_s(subject) if longer else subject.lease_s)
@@ -322,11 +320,8 @@ def _other_lease(subject: LockUnderTest, one: Combination) -> Script:
     return script
 
 
-def _hold(script: Script, one: Combination, seconds: float) -> None:
-    """Add the fault that holds the combination's message for a fixed time."""
-    assert one.request is not None
-    assert one.fault is not None
-    request_cases.intercept(script, one.situation, one.request, _FAULTS[one.fault])
+def _hold(script: Script, seconds: float) -> None:
+    """Make the latest fault hold its message for a fixed time."""
     script.faults[-1] = replace(script.faults[-1], for_ns=round(seconds * 1e9))
     script.timeout_s += seconds
 
@@ -340,21 +335,21 @@ def _past_deadline(subject: LockUnderTest, one: Combination) -> Script:
     lease_s = request_cases.ORPHAN_LEASE_S + WAIT_S * (one.fault == HOLD_REPLY)
     wait_s = WAIT_S if one.fault == HOLD_REPLY or one.situation.blocks else lease_s
     script = one.situation.start(subject, lease_s, wait_s=wait_s)
-    _hold(script, one, wait_s + OVERRUN_S - QUEUE_S * one.situation.blocks)
+    _disturb(script, one)
+    _hold(script, wait_s + OVERRUN_S - QUEUE_S * one.situation.blocks)
     script.join(FAULT + HEALED, CALL)
     script.release_all(script.unreleased())
-    script.acquire("rival", RIVAL, wait_s=lease_s, retry_s=STUCK_S)
-    script.release("rival")
+    script.acquire_and_release("rival", RIVAL, wait_s=lease_s, retry_s=STUCK_S)
     return script
 
 
 def _between(subject: LockUnderTest, one: Combination) -> Script:
     """Return a script in which another thread of the client makes a call while the first one's reply is under way."""
     script, same = one.situation.start(subject, LATE_S), one.meanwhile == "thread-same-key"
-    _hold(script, one, BETWEEN_S)
+    _disturb(script, one)
+    _hold(script, BETWEEN_S)
     if not same:
-        script.acquire("other", RIVAL, key=OTHER_KEY)
-        script.require(requirements.granted("other", "the holder of the other lock"))
+        script.hold("other", RIVAL, "the holder of the other lock", key=OTHER_KEY)
     reuse = same and "threads" in subject.adapter.safe_for and "reuse" in subject.adapter.usages()
     script.acquire("thread", VICTIM, key=KEY if same else OTHER_KEY, thread=1, reuse=reuse)
     script.require(requirements.overlapped([(CALL, "thread")]))
@@ -370,16 +365,16 @@ def _waiver(subject: LockUnderTest, one: Combination) -> Waiver:
     )
 
 
-def _disturb(script: Script, one: Combination, fault: RequestFault | None) -> tuple[str, ...]:
+def _disturb(script: Script, one: Combination) -> tuple[str, ...]:
     """Add the fault, and return the ids of the faults that last until they are healed."""
-    if fault is not None and one.request is not None:
-        request_cases.intercept(script, one.situation, one.request, fault)
+    if one.fault is not None and one.request is not None:
+        request_cases.intercept(script, one.situation, one.request, _FAULTS[one.fault])
     elif one.situation.blocks:
         script.sleep(QUEUE_S)
     elif one.situation.do is not None:
         script.join(CALL)
     if one.fault not in _OF_PROCESS:
-        return () if fault is None or fault.kind in FAILURES else (FAULT,)
+        return () if one.fault is None or one.fault in FAILURES else (FAULT,)
     killed = one.fault == "kill"
     script.fault("process", CLIENT_KILL if killed else CLIENT_PAUSE, for_s=0.5 * killed)
     if one.request is not None:
@@ -387,11 +382,10 @@ def _disturb(script: Script, one: Combination, fault: RequestFault | None) -> tu
     return () if killed else ("process",)
 
 
-def _meanwhile(script: Script, what: str, thread: Mapping[str, int]) -> None:
+def _meanwhile(script: Script, what: str, thread: Mapping[str, Any]) -> None:
     if what == "expiry":
         script.sleep(script.expiry_s + QUEUE_S)
-        script.acquire("meanwhile", RIVAL, key=OTHER_KEY)  # a fault can end only at a step
-        script.release("meanwhile")
+        script.acquire_and_release("meanwhile", RIVAL, key=OTHER_KEY)  # a fault can end only at a step
         script.holder = None
     elif what == "reacquires":
         _reacquire(script)
@@ -411,9 +405,7 @@ def _meanwhile(script: Script, what: str, thread: Mapping[str, int]) -> None:
 
 def _reacquire(script: Script) -> None:
     """Add steps in which the client acquires again after its delayed release has timed out, if it ever does."""
-    hold_s = request_cases.TIMEOUT_S + script.lease_s + EXPIRY_SLACK_S
-    script.faults[-1] = replace(script.faults[-1], for_ns=round(hold_s * 1e9))
-    script.timeout_s += hold_s
+    _hold(script, request_cases.TIMEOUT_S + script.lease_s + EXPIRY_SLACK_S)
     script.join(CALL)
     script.acquire("reacquired", VICTIM, retry_s=script.expiry_s + EXPIRY_SLACK_S)
     script.require(requirements.granted_in_fault("reacquired", "the tested client"))

@@ -7,6 +7,7 @@ a trace cannot predict.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import Any
 
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.baseline_cases import OWN, QUEUE_S, WAIT_S
@@ -74,8 +75,7 @@ def take_turns(script: Script, clients: Sequence[int], turns: int, wait_s: float
 def connect(script: Script, clients: Sequence[int]) -> None:
     """Add a first call for each client, because the time that it takes to connect would keep the clients apart."""
     for place in script.in_parallel(len(clients)):
-        script.acquire(f"warm-{place}", clients[place], key=f"k{place + 3}")
-        script.release(f"warm-{place}")
+        script.acquire_and_release(f"warm-{place}", clients[place], key=f"k{place + 3}")
 
 
 def _round(script: Script, number: int, clients: Sequence[int], key: str = KEY) -> list[str]:
@@ -91,7 +91,7 @@ def _round(script: Script, number: int, clients: Sequence[int], key: str = KEY) 
     for place in script.in_parallel(len(clients)):
         delay_ms = FILE_DELAYS_MS[number % len(FILE_DELAYS_MS)][place] if slow else 0
         shared = subject.promises.shared and (number + place) % 3 == 0
-        options = {"key": key, "shared": shared, "slow_files_ms": delay_ms}
+        options: dict[str, Any] = {"key": key, "shared": shared, "slow_files_ms": delay_ms}
         if subject.blocks:
             script.take_turns(grants[place], clients[place], 1, BLOCKING_HOLD_S, **options)
         else:

@@ -72,8 +72,7 @@ def _leases(subject: LockUnderTest) -> Iterator[Case]:
         key = KEY if subject.promises.permits > 1 else "k4"  # the ending's lease differs, and a key may have only one
         script.acquire(OWN, VICTIM, lease_s=lease_s, key=key)
         script.question(OWN)
-        script.acquire("waiter", RIVAL, wait_s=script.lease_s + LATE_S, lease_s=lease_s, key=key)
-        script.release("waiter")
+        script.acquire_and_release("waiter", RIVAL, wait_s=script.lease_s + LATE_S, lease_s=lease_s, key=key)
         script.probe("witness", WITNESS, lease_s=lease_s, key=key)  # if the waiter slept, was there a lock to take?
         # A release would exempt a waiter that slept until then. Without one, the process may refuse to acquire again.
         script.fault("kill", CLIENT_KILL, for_s=0.5)
@@ -101,9 +100,8 @@ def _sharing(subject: LockUnderTest) -> Iterator[Case]:
         return
     for name, title in (("first", "the first reader releases"), ("second", "the second reader releases")):
         script = Script(subject, 0 if subject.kept_alive else LATE_S)
-        script.acquire("first", VICTIM, shared=True)
-        script.acquire("second", RIVAL, shared=True, retry_s=STUCK_S)
-        script.require(requirements.granted("first", "a reader"), requirements.granted("second", "a second reader"))
+        script.hold("first", VICTIM, "a reader", shared=True)
+        script.hold("second", RIVAL, "a second reader", shared=True, retry_s=STUCK_S)
         script.release(name)
         (script.holder,) = script.unreleased()
         yield script.case(f"readers-{name}-leaves", NO_FAULT, f"{title}, and the other stays", event="readers")

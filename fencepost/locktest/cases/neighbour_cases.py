@@ -10,7 +10,7 @@ from __future__ import annotations
 from checker.bounds import LATE_S
 from fencepost.locktest.cases.baseline_cases import NO_FAULT, OWN, holding
 from fencepost.locktest.cases.case_scenario import PAST_LEASE_S, VICTIM, Case, Script
-from fencepost.locktest.cases.client_fault_cases import CLIENT_CLOCKS, CLOCK_JUMP, JUMPS_NS
+from fencepost.locktest.cases.client_fault_cases import CLIENT_CLOCKS, CLOCK_JUMP, JUMP_NS
 from fencepost.locktest.lock_under_test import LockUnderTest
 from nemesis.kinds import CLIENT_CLOCK
 
@@ -31,7 +31,7 @@ def neighbour(subject: LockUnderTest) -> Case:
     script = Script(subject)
     script.sleep(subject.lease_s + PAST_LEASE_S)
     script.probe("later", VICTIM)
-    script.fault("clock", CLIENT_CLOCK, options={"jump": JUMPS_NS["forward"]})
+    script.fault("clock", CLIENT_CLOCK, options={"jump": JUMP_NS})
     script.probe("ahead", VICTIM)
     script.heal("clock")
     title = "a client of another lock has a short lease, and a clock that is ahead"

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from functools import partial
 
 from checker.bounds import CALL_S, STUCK_S
 from checker.claims import availability
@@ -62,38 +63,10 @@ def intercept(script: Script, situation: Situation, request: Request, fault: Req
     script.fault(FAULT, fault.kind, step=step, options={"request": request.label, "nth": request.nth})
 
 
-class _Run:
-    """Builds the steps of a test case, up to the point where the proxy intercepts the targeted request or reply."""
-
-    def __init__(self, subject: LockUnderTest, situation: Situation, request: Request, fault: RequestFault) -> None:
-        self.situation = situation
-        hold_s = THOROUGH_TIMEOUT_S if subject.thorough else TIMEOUT_S
-        lease_s = 0.0
-        if fault.course is _lost and situation.do is not None:
-            lease_s = ORPHAN_LEASE_S if fault.kind in FAILURES else hold_s + STUCK_S
-        elif situation.blocks and subject.promises.lease == "ends" and fault.course is not _killed:
-            # An attempt may start its lease before the delay. The ending must not fall on that lease's last moments.
-            lease_s = subject.lease_s + EXPIRY_SLACK_S
-        script = self.script = situation.start(subject, lease_s)
-        script.host_names = fault is KILL_ELSEWHERE
-        intercept(script, situation, request, fault)
-        if fault.course is _lost and fault.kind not in FAILURES:
-            script.timeout_s = hold_s + (CALL_S if situation.blocks else script.timeout_s)
-            script.faults[-1] = replace(script.faults[-1], until=(TIMEOUT,), for_ns=round(hold_s * 1e9))
-        if fault.then is not None:
-            script.fault(SECOND, fault.then, step=script.faults[-1].step, options={"request": request.label})
-
-    @property
-    def blocked(self) -> bool:
-        """Whether the rival still holds the lock that it held before the call."""
-        return BLOCKER in self.script.unreleased()
-
-
-def _lost(run: _Run) -> None:
+def _lost(script: Script, situation: Situation) -> None:
     """Add the steps after a lost, rejected or stalled message: wait for the call to end."""
-    script, situation = run.script, run.situation
     script.join(FAULT + HEALED)
-    if situation.blocks and run.blocked:
+    if situation.blocks and BLOCKER in script.unreleased():
         script.sleep(QUEUE_S)
     elif situation.do is not None:
         script.join(CALL)
@@ -109,13 +82,12 @@ def _lost(run: _Run) -> None:
         script.probe("witness", RIVAL)
 
 
-def _overtaken(run: _Run, faults: tuple[str, ...] = (FAULT,)) -> None:
+def _overtaken(script: Script, situation: Situation, faults: tuple[str, ...] = (FAULT,)) -> None:
     """Add steps in which the competing client acquires the lock, and only then is the delayed message delivered.
 
     If the competing client holds the lock from the start, it releases the lock before the message is delivered.
     """
-    script, situation = run.script, run.situation
-    if run.blocked:
+    if BLOCKER in script.unreleased():
         script.sleep(QUEUE_S)
         script.release(BLOCKER)
         if situation.blocks:
@@ -137,19 +109,15 @@ def _overtaken(run: _Run, faults: tuple[str, ...] = (FAULT,)) -> None:
         script.give_back(situation.grant)
 
 
-def _paused(run: _Run) -> None:
-    run.script.fault("pause", CLIENT_PAUSE)
-    run.script.heal(FAULT)
-    _overtaken(run, ("pause",))
+def _paused(script: Script, situation: Situation) -> None:
+    script.fault("pause", CLIENT_PAUSE)
+    script.heal(FAULT)
+    _overtaken(script, situation, ("pause",))
 
 
-def _killed(run: _Run) -> None:
-    run.script.fault("kill", CLIENT_KILL, for_s=0.5)
-    run.script.heal(FAULT)
-
-
-def _retry_overtaken(run: _Run) -> None:
-    _overtaken(run, (SECOND,))
+def _killed(script: Script, _situation: Situation) -> None:
+    script.fault("kill", CLIENT_KILL, for_s=0.5)
+    script.heal(FAULT)
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,7 +133,7 @@ class RequestFault:
     row: str
     title: str
     kind: str
-    course: Callable[[_Run], None]
+    course: Callable[[Script, Situation], None]
     then: str | None = None
 
     @property
@@ -223,7 +191,7 @@ THOROUGH_FAULTS = (
         PAIRS_ROW,
         "the reply to {} is lost and the retry delayed",
         DROP_REPLY,
-        _retry_overtaken,
+        partial(_overtaken, faults=(SECOND,)),
         HOLD_REQUEST,
     ),
 )
@@ -241,13 +209,27 @@ def faults(subject: LockUnderTest, request: Request) -> list[RequestFault]:
 
 
 def case(subject: LockUnderTest, situation: Situation, request: Request, fault: RequestFault) -> Case:
-    run = _Run(subject, situation, request, fault)
-    fault.course(run)
+    hold_s = THOROUGH_TIMEOUT_S if subject.thorough else TIMEOUT_S
+    lease_s = 0.0
+    if fault.course is _lost and situation.do is not None:
+        lease_s = ORPHAN_LEASE_S if fault.kind in FAILURES else hold_s + STUCK_S
+    elif situation.blocks and subject.promises.lease == "ends" and fault.course is not _killed:
+        # An attempt may start its lease before the delay. The ending must not fall on that lease's last moments.
+        lease_s = subject.lease_s + EXPIRY_SLACK_S
+    script = situation.start(subject, lease_s)
+    script.host_names = fault is KILL_ELSEWHERE
+    intercept(script, situation, request, fault)
+    if fault.course is _lost and fault.kind not in FAILURES:
+        script.timeout_s = hold_s + (CALL_S if situation.blocks else script.timeout_s)
+        script.faults[-1] = replace(script.faults[-1], until=(TIMEOUT,), for_ns=round(hold_s * 1e9))
+    if fault.then is not None:
+        script.fault(SECOND, fault.then, step=script.faults[-1].step, options={"request": request.label})
+    fault.course(script, situation)
     if situation.blocks:
         # A stall or an expiry falls within the long wait. A waiter that never wakes is the slowest case of all.
-        run.script.timeout_s = max(CALL_S, run.script.timeout_s - WAIT_S)
+        script.timeout_s = max(CALL_S, script.timeout_s - WAIT_S)
     where, title = ("wake", "waking up") if request.woken else (situation.name, situation.title)
-    return run.script.case(
+    return script.case(
         f"{where}.{request.slug}.{fault.name}",
         fault.row,
         f"{title}: {fault.title.format(request.name)}",

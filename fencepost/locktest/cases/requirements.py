@@ -111,16 +111,20 @@ def _why_free(grant: Operation, history: History) -> str | None:
     return "the holder's lease had ended" if ended else None
 
 
+def is_answered(call: Operation) -> bool:
+    return call.outcome == "ok" or operations.refused(call)
+
+
 def answered(step: str, who: str) -> Requirement:
     """Require that an acquire was granted or refused, rather than ended by an exception or a timeout."""
-    return _of_last_call(step, who, "got no answer", lambda call: call.outcome == "ok" or operations.refused(call))
+    return _of_last_call(step, who, "got no answer", is_answered)
 
 
 def blocked(step: str, who: str) -> Requirement:
     """Require that an acquire was refused or had to wait."""
 
     def reached(call: Operation) -> bool:
-        waited = call.completion is not None and call.completion.time - call.invoke.time >= BLOCKED_NS
+        waited = call.last_time - call.invoke.time >= BLOCKED_NS
         return operations.refused(call) or (call.outcome == "ok" and waited)
 
     return _of_last_call(step, who, "did not have to wait", reached)
@@ -141,8 +145,7 @@ def timed(step: str) -> Requirement:
     """Require that an acquire waited for most of its limit, and that `timely` was not kept from judging a call."""
 
     def reached(call: Operation) -> bool:
-        assert call.completion is not None
-        return operations.refused(call) and call.completion.time - call.invoke.time > call.value["wait_ms"] * 5e5
+        return operations.refused(call) and call.last_time - call.invoke.time > call.value["wait_ms"] * 5e5
 
     waited = _of_last_call(step, "the waiter", "did not wait until its limit", reached)
 
@@ -192,7 +195,7 @@ def contended(steps: Sequence[str]) -> Requirement:
 
     def unmet(evidence: Evidence) -> str | None:
         calls = [one for step in steps for one in evidence.calls(step) if one.f == "acquire" and one.completion]
-        served = [one for one in calls if one.outcome == "ok" or operations.refused(one)]
+        served = [one for one in calls if is_answered(one)]
         for one, other in permutations(served, 2):
             if one.outcome == "ok" and one.key == other.key and _together(one, other):
                 return None

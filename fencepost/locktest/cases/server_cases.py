@@ -11,7 +11,7 @@ from cluster.systems.base import node_counts
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.baseline_cases import OWN, holding
 from fencepost.locktest.cases.case_scenario import OF_CLIENTS, OTHER_KEY, RIVAL, VICTIM, Case, Script, Waiver
-from fencepost.locktest.cases.client_fault_cases import JUMPS_NS
+from fencepost.locktest.cases.client_fault_cases import JUMP_NS
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
 from fencepost.scenario import Scenario, fault_plan
 from nemesis.kinds import CLOCK, KILL
@@ -46,8 +46,7 @@ def _all_servers(subject: LockUnderTest) -> Iterator[Case]:
     base = subject.base
     script = holding(subject, LEASE_S)
     script.release(OWN)  # a second grant exposes a token counter that the restart resets
-    script.acquire("second", VICTIM)
-    script.require(requirements.granted("second", "the holder"))
+    script.hold("second", VICTIM, "the holder")
     script.fault("restart", KILL, "all", for_s=0.5)
     script.join("restart" + HEALED)
     _compete(script, "second")
@@ -57,7 +56,7 @@ def _all_servers(subject: LockUnderTest) -> Iterator[Case]:
 
     if Capability.TURN_WALL_CLOCKS in fault_plan.capabilities(base):
         script = holding(subject, LEASE_S)
-        script.fault("clock", CLOCK, "all", options={"clock": "wall", "jump": JUMPS_NS["forward"]})
+        script.fault("clock", CLOCK, "all", options={"clock": "wall", "jump": JUMP_NS})
         _compete(script, OWN)
         script.heal("clock")
         title = "the server's clock jumps forward by an hour"
@@ -73,15 +72,13 @@ def _server_down(subject: LockUnderTest) -> Case:
     script.acquire(OWN, VICTIM)
     script.heal("outage")
     script.release(OWN)
-    script.acquire("reconnect", RIVAL, key=OTHER_KEY, retry_s=RECONNECT_S)
-    script.release("reconnect")
+    script.acquire_and_release("reconnect", RIVAL, key=OTHER_KEY, retry_s=RECONNECT_S)
     return script.case("server-down", FAILOVER, "a client acquires while one server is down", nodes=subject.base.nodes)
 
 
 def _compete(script: Script, grant: str) -> None:
     """Add steps in which a second client waits for the server to recover, then tries to acquire the held lock."""
-    script.acquire("reconnect", RIVAL, key=OTHER_KEY, retry_s=RECONNECT_S)
-    script.release("reconnect")
+    script.acquire_and_release("reconnect", RIVAL, key=OTHER_KEY, retry_s=RECONNECT_S)
     script.acquire("takeover", RIVAL, retry_s=1)
     script.require(requirements.granted("reconnect", "the competing client"))
     script.late_release(grant)

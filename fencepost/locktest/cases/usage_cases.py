@@ -56,8 +56,7 @@ def cases(subject: LockUnderTest) -> Iterator[Case]:
 def _callback(subject: LockUnderTest) -> Case:
     """Return a case in which the leader's callback raises. The library may step down or lead on, but not in between."""
     script = Script(subject)
-    script.acquire(OWN, VICTIM, callback_raises=True)
-    script.require(requirements.granted(OWN, "the tested candidate"))
+    script.hold(OWN, VICTIM, "the tested candidate", callback_raises=True)
     script.take_over()
     script.sleep(script.lease_s + EXPIRY_SLACK_S)
     script.release(OWN)
@@ -75,11 +74,10 @@ def _names(subject: LockUnderTest) -> Iterator[Case]:
         ("prefix", "", f"{KEY}0", "one lock's name is the start of another's"),
     ):
         script = Script(subject, 0 if subject.kept_alive else 2 * LATE_S)
-        script.acquire("other", RIVAL, key=other)
-        script.acquire(OWN, VICTIM, retry_s=STUCK_S)
-        script.release(OWN)
+        script.hold("other", RIVAL, "the first holder", key=other)
+        script.acquire_and_release(OWN, VICTIM, retry_s=STUCK_S)
         script.probe("witness", WITNESS, key=other)
-        script.require(requirements.granted("other", "the first holder"), requirements.granted(OWN, "the second one"))
+        script.require(requirements.granted(OWN, "the second one"))
         yield script.case(f"names-{name}", NO_FAULT, title, event="names").prefixed(prefix)
 
 
@@ -95,11 +93,10 @@ def _several_locks(subject: LockUnderTest) -> Iterator[Case]:
         script = Script(subject, 0 if subject.kept_alive else LATE_S)
         script.acquire(BLOCKER, RIVAL, key="k3")
         for grant in grants:
-            script.acquire(grant, VICTIM, key=KEY if grant == OWN else OTHER_KEY)
+            script.hold(grant, VICTIM, "the holder of two locks", key=KEY if grant == OWN else OTHER_KEY)
         script.probe("third", VICTIM, key="k3")
         script.release("other")
         script.holder = OWN
-        script.require(*(requirements.granted(grant, "the holder of two locks") for grant in grants))
         title = f"a client holds two locks, tries a third, and releases the {name} one"
         yield script.case(f"two-locks-{name}", USAGE, title, event="two locks")
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import Any
 
 from checker.bounds import LATE_S
 from checker.operations import UNLIMITED
@@ -44,16 +45,20 @@ def cases(subject: LockUnderTest) -> Iterator[Case]:
         yield _unlimited_waits(subject)
 
 
+def _release_after(script: Script, seconds: float) -> None:
+    script.detach()
+    script.sleep(seconds)
+    script.release(BLOCKER)
+    script.join(CALL)
+
+
 def _blocked_waits(subject: LockUnderTest) -> Iterator[Case]:
     """Yield cases in which an acquire without a limit outlasts a hidden one, and must not enter without the lock."""
     for wait_s in (LONG_S, *(THOROUGH_LONG_S if subject.thorough else ())):
         script = held_by_rival(subject, 0 if subject.kept_alive else wait_s + LATE_S)
         script.timeout_s += wait_s
         script.acquire(CALL, VICTIM)
-        script.detach()
-        script.sleep(wait_s)
-        script.release(BLOCKER)
-        script.join(CALL)
+        _release_after(script, wait_s)
         script.require(requirements.blocked(CALL, "the waiter"))
         yield script.case(f"wait-{wait_s}s", NO_FAULT, f"a client waits {wait_s} s for a lock that stays held")
 
@@ -79,10 +84,7 @@ def _waits(subject: LockUnderTest) -> Iterator[Case]:
     fixed = subject.promises.lease == "ends"
     script = held_by_rival(subject, 2 * subject.lease_s * fixed)
     script.acquire(CALL, VICTIM, wait_s=script.lease_s + EXPIRY_SLACK_S + LATE_S)
-    script.detach()
-    script.sleep(0.7 * script.lease_s if fixed else script.lease_s + EXPIRY_SLACK_S)
-    script.release(BLOCKER)
-    script.join(CALL)
+    _release_after(script, 0.7 * script.lease_s if fixed else script.lease_s + EXPIRY_SLACK_S)
     script.require(requirements.blocked(CALL, "the waiter"))
     if fixed:
         script.refill()
@@ -97,8 +99,7 @@ def _waits(subject: LockUnderTest) -> Iterator[Case]:
     for place in script.in_parallel(len(waits)):
         client = list(waits)[place]
         script.sleep(0.3 * place)
-        script.acquire(f"waiter-{client}", client, wait_s=waits[client])
-        script.release(f"waiter-{client}")
+        script.acquire_and_release(f"waiter-{client}", client, wait_s=waits[client])
     script.require(requirements.timed(f"waiter-{VICTIM}"))
     yield script.case("queue-gives-up", NO_FAULT, "the waiters ahead of a client give up one by one")
 
@@ -119,14 +120,11 @@ def _waits(subject: LockUnderTest) -> Iterator[Case]:
 def _unlimited_waits(subject: LockUnderTest) -> Case:
     """Return a case that shows whether the adapter can wait without a limit, followed by cases that rely on it."""
 
-    def waits(name: str, title: str, seconds: float, holder: int = RIVAL, **usage: int) -> Case:
+    def waits(name: str, title: str, seconds: float, holder: int = RIVAL, **usage: Any) -> Case:
         script = Script(subject, 0 if subject.kept_alive else seconds + LATE_S)
         script.acquire(BLOCKER, holder)
         script.acquire(CALL, VICTIM, wait_s=UNLIMITED, **usage)
-        script.detach()
-        script.sleep(seconds)
-        script.release(BLOCKER)
-        script.join(CALL)
+        _release_after(script, seconds)
         # Once the adapter has shown that it can wait so, giving up violates `timely`, unless that is unpromised.
         excuse = _NO_UNLIMITED_WAIT if name == "wait-unlimited" else _UNTIMELY
         script.require(requirements.kept_waiting(CALL, excuse))

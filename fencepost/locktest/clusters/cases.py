@@ -189,7 +189,7 @@ class Plan:
 
     def _placements(self, fault: ClusterFault) -> list[Placement]:
         if fault.outage is not None:  # one lock from before the other writes, and one from after them
-            late = fault.outage.call is None and fault.outage.phase is faults.Phase.SERVING
+            late = fault.outage.call is None and not fault.outage.catching_up
             return [Placement(lock_states.HELD, inside=True)] * (1 + late)
         if fault is disk_faults.STALL:  # its victims may be the clients of the other nodes
             kept = (one for one in self.placements if one.state is lock_states.HELD or not self.subject.kept_alive)
@@ -233,7 +233,7 @@ class Plan:
         fault, aim = self._fault(planned, pace), self.aim(planned.target, roles)
         timing = self.timing(fault, pace, follows=aim.follows)
         script = ClusterScript(self._lock(fault, pace), self.base, timing, fresh=fresh)
-        round = script.add_round(fault, aim, self._placements(fault), kind=_kind(fault))
+        round = script.add_round(fault, aim, self._placements(fault))
         own = round.requirements() if isinstance(round, PowerRound) else self._requirements(round, roles.get(aim.node))
         requires = list(own)
         if planned.target in self.roles and roles.get(aim.node) != planned.target:
@@ -290,7 +290,7 @@ class Plan:
             aims, who = [self.aim(node, {}) for node in order or self.nodes], "each node in turn"
         script = ClusterScript(self._lock(fault, pace), self.base, self.timing(fault, pace))
         for aim in aims:
-            script.add_round(fault, aim, placements, kind=_kind(fault))
+            script.add_round(fault, aim, placements)
         state = "locks are in use" if placement is None else placement.state.title
         name = f"{PREFIX}.{fault.name}.{'all' if placement is None else placement.state.name}.alone"
         return self._case(fault, f"{state}, and {fault.title.format(who)}", script, script.scenario(name))
@@ -321,16 +321,7 @@ class Plan:
         if round.fault.fails_over:
             unreachable = round.fault.silences or round.fault.row == faults.CLIENTS_SPLIT
             yield partial(failovers.unmet, round, _is_sharded(self.base) and role == PRIMARY and unreachable)
-        if self.subject.blocks:
-            yield requirements.blocked(held[0].id("rival"), "the competing client")
-            return
-        # The fault may rightly end a lock that its client must keep alive.
-        ended = requirements.answered if self.subject.kept_alive else requirements.refused
-        yield ended(held[0].id(lock_states.ASK_AFTER), "after the fault, the competing client")
-
-
-def _kind(fault: ClusterFault) -> type[Round]:
-    return kind_of(fault) if fault.outage is None else PowerRound
+        yield held[0].excludes(lock_states.ASK_AFTER, "after the fault, the competing client")
 
 
 def _cause(fault: ClusterFault, script: ClusterScript, claim: str, key: str | None) -> Cause:

@@ -10,13 +10,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from checker import operations
 from checker.operations import OPEN
 from cluster import systems
-from fencepost.locktest.cases.requirements import BLOCKED_NS, Evidence, Requirement, granted
+from fencepost.locktest.cases.requirements import BLOCKED_NS, Evidence, Requirement, granted, is_answered
 from fencepost.locktest.clusters.faults import ISOLATE, ClusterFault
-from fencepost.locktest.clusters.quiet_rounds import SNAPSHOT_S, QuietRound
-from fencepost.locktest.clusters.rounds import SNAPSHOT_TURNS, Key, Lane
+from fencepost.locktest.clusters.quiet_rounds import QuietRound
+from fencepost.locktest.clusters.rounds import SNAPSHOT_S, SNAPSHOT_TURNS, Key, Lane
 from fencepost.locktest.lock_under_test import LockUnderTest
 from nemesis.kinds import KILL
 from nemesis.spec import FaultSpec
@@ -51,11 +50,7 @@ class DeposedRound(QuietRound):
         for call in (one for step in self._stale for one in evidence.calls(step) if one.index < healing):
             if call.completion is None or call.outcome == "info" or call.end > healing:
                 return None
-            if (
-                call.outcome != "ok"
-                and not operations.refused(call)
-                and call.completion.time - call.invoke.time >= BLOCKED_NS
-            ):
+            if not is_answered(call) and call.completion.time - call.invoke.time >= BLOCKED_NS:
                 return None
         return f"the isolated {self.aim.node} left no write unanswered"
 

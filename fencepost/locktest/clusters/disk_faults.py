@@ -18,14 +18,15 @@ from dataclasses import replace
 from checker.faults.exemptions import POWER_LOSS, RENEWED_WITH_LEFT
 from checker.promises import EVERYTHING, Promises
 from checker.timeline import NANOSECONDS, Timeline
-from cluster.faulty.power import CREATE, RENAME, SYNC, UNLINK, WRITE, Keeps
+from cluster.faulty.power import CREATE, RENAME, SYNC, UNLINK, WRITE
 from cluster.places import fuse_mount
 from cluster.places.base import Capability
 from fencepost.locktest.cases.case_scenario import OF_CLIENTS, Waiver
-from fencepost.locktest.clusters.faults import Aim, ClusterFault, Outage, Phase
+from fencepost.locktest.clusters.faults import Aim, ClusterFault, Outage
+from fencepost.locktest.clusters.power_rounds import PowerRound, power_spec
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.scenario import Scenario, container_fields, fault_plan
-from nemesis.kinds import COMMAND, DISK_STALL, PARTITION, POWER_CUT, Value
+from nemesis.kinds import COMMAND, DISK_STALL, PARTITION, POWER_CUT
 from nemesis.spec import FaultSpec
 
 #: The rows that these faults add to the table of guarantees.
@@ -39,25 +40,8 @@ ADVICE = (
 CALLS_MAX = 20
 #: `--thorough` cuts before each of this many occurrences of a call.
 OCCURRENCES_MAX = 3
-#: How long a node may react to a failed call before it loses power.
-ERROR_MS = 500
 #: A quarter of the shortest covers the usual election of one or two seconds. The stall lasts for the whole lease.
 STALL_LEASE_S_MIN, STALL_LEASE_S_MAX = 12, 24
-
-
-def power_spec(nodes: tuple[str, ...], outage: Outage | None = None) -> FaultSpec:
-    """Return the power cut of these nodes.
-
-    What a container's scripts write at its first start is kept, as the kernel would long have written it back. A cut
-    before a call also keeps the directory changes so far, so that each call gives a different state, unless the call
-    is the one that would have made them durable.
-    """
-    options: dict[str, Value] = {"keeps": Keeps.SETUP.value}
-    if outage is not None and outage.call is not None:
-        options |= {"before": outage.call, "nth": outage.nth, "within": (outage.within_ms, outage.within_ms)}
-        options |= {} if outage.call.endswith("/") else {"keeps": Keeps.NAMES.value}
-        options |= {"error": (ERROR_MS, ERROR_MS)} if outage.fails else {}
-    return FaultSpec(POWER_CUT, nodes, options=tuple(sorted(options.items())))
 
 
 def _with_partitions(aim: Aim) -> list[FaultSpec]:
@@ -81,19 +65,20 @@ ONE = ClusterFault(
     _with_partitions,
     restarts=True,
     on_disk=True,
-    outage=Outage(Phase.SERVING),
+    outage=Outage(),
+    round=PowerRound,
 )
 MAJORITY = replace(
     ONE,
     name="power-majority",
     title="a majority with {} loses power, and must then serve alone",
-    outage=Outage(Phase.SERVING, majority=True),
+    outage=Outage(majority=True),
 )
 CATCH_UP = replace(
     ONE,
     name="power-catch-up",
     title="{} loses power after it has caught up, and the majority then depends on it",
-    outage=Outage(Phase.CATCHING_UP),
+    outage=Outage(catching_up=True),
 )
 STALL = ClusterFault(
     "disk-stall",
@@ -112,7 +97,7 @@ def in_command(name: str) -> ClusterFault:
         ONE,
         name=f"power-command-{name}",
         title=f"{{}} loses power after the command {name}, and the majority then depends on it",
-        outage=Outage(Phase.SERVING, command=name),
+        outage=Outage(command=name),
     )
 
 
@@ -189,7 +174,7 @@ def cuts_before(
 ) -> Iterator[ClusterFault]:
     """Yield the variants of a recording fault that strike at a call, which it has seen `count` times."""
     assert parent.outage is not None
-    doing = "catching up" if parent.outage.phase is Phase.CATCHING_UP else "serving"
+    doing = "catching up" if parent.outage.catching_up else "serving"
     doing = doing if parent.outage.command is None else f"running the command {parent.outage.command}"
     variants = [(nth, False) for nth in range(1, min(count, OCCURRENCES_MAX) + 1)] + [(1, True)]
     for nth, fails in variants if thorough else variants[:1]:

@@ -6,9 +6,9 @@ import math
 from collections.abc import Sequence
 
 from checker.faults.fault_scope import FOREVER, nanoseconds
-from checker.operations import Operation, refused
+from checker.operations import Operation
 from checker.timeline import NANOSECONDS
-from fencepost.locktest.cases.requirements import Evidence
+from fencepost.locktest.cases.requirements import Evidence, is_answered
 from fencepost.locktest.clusters import lock_states
 from fencepost.locktest.clusters.pace import Failover
 from fencepost.locktest.clusters.rounds import Placement, Round
@@ -102,8 +102,7 @@ def _elected(round: Round, evidence: Evidence, start: int, healing: int) -> int:
 
 def _answered(calls: Sequence[Operation]) -> int:
     """Return when (ns) one of the calls was first granted or refused; FOREVER if none was."""
-    answers = (one.completion for one in calls if one.outcome == "ok" or refused(one))
-    return next((one.time for one in answers if one is not None), FOREVER)
+    return next((one.last_time for one in calls if is_answered(one)), FOREVER)
 
 
 def _interrupted(calls: Sequence[Operation], settled: Sequence[Operation]) -> bool:

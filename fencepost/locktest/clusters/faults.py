@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from enum import Enum, auto
 from typing import NamedTuple
 
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
@@ -80,20 +79,15 @@ def aim_at(node: str, nodes: Sequence[str], replicas: Sequence[str] = ()) -> Aim
 Specs = Callable[[Aim], list[FaultSpec]]
 
 
-class Phase(Enum):
-    SERVING = auto()
-    CATCHING_UP = auto()
-
-
 @dataclass(frozen=True, slots=True)
 class Outage:
-    """A power cut of the target, or of a `majority` with it, in one of its phases. See `power_rounds`.
+    """A power cut of the target, or of a `majority` with it, while it serves or is `catching_up`. See `power_rounds`.
 
     With a `call`, it comes just before the `nth` such disk call, or after that call `fails`, if it occurs `within_ms`.
     With a `command`, it comes during or after that command.
     """
 
-    phase: Phase
+    catching_up: bool = False
     majority: bool = False
     call: str | None = None
     nth: int = 1
@@ -159,7 +153,7 @@ def _links(aim: Aim, group: Sequence[str]) -> list[tuple[str, str]]:
 
 
 def isolation(aim: Aim, group: Sequence[str]) -> FaultSpec:
-    """Return the partition between some of the nodes and the others."""
+    """Return the partition between a group of nodes or services and the other nodes."""
     return _cut(_links(aim, group))[0]
 
 
@@ -248,14 +242,13 @@ LAGGING = replace(
     # The kernel of a killed node would still deliver what it had sent.
     throughout=lambda aim: _cut(link for link in _links(aim, aim.lagging) if aim.node in link),
 )
-STOPPED = ClusterFault(
-    "pause",
-    PAUSED,
-    "{} is paused",
-    lambda aim: [FaultSpec(PAUSE, (aim.node,))],
-    deposes=True,
-    fails_over=True,
-    silences=True,
+STOPPED = replace(
+    KILLED,
+    name="pause",
+    row=PAUSED,
+    title="{} is paused",
+    specs=lambda aim: [FaultSpec(PAUSE, (aim.node,))],
+    restarts=False,
 )
 SLOWED = ClusterFault(
     "slow", SLOW, "{} is slow", lambda aim: [FaultSpec(DELAY, (aim.node,), options=(("delay", (DELAY_MS, DELAY_MS)),))]

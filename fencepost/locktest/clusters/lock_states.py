@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 from fencepost.locktest.clusters.rounds import ClusterScript, Key, LockState, Placement
 from fencepost.locktest.lock_under_test import LockUnderTest
@@ -34,17 +35,10 @@ def _held(key: Key) -> None:
     key.release(own, asked)
 
 
-def _renewed(key: Key) -> None:
+def _kept(do: str, key: Key) -> None:
     own = key.set_up()
-    renewals = key.keep_renewing(own)
-    key.release(key.compete("rival", key.rival), (renewals,))
-    key.release(own, key.round.healed)
-
-
-def _checked(key: Key) -> None:
-    own = key.set_up()
-    checks = key.keep_checking(own)
-    key.release(key.compete("rival", key.rival), (checks,))
+    calls = key.keep(do, own)
+    key.release(key.compete("rival", key.rival), (calls,))
     key.release(own, key.round.healed)
 
 
@@ -116,10 +110,8 @@ def _healed(key: Key) -> None:
 
 
 def _latest(key: Key) -> None:
-    round = key.round
-    own = key.acquire("own", key.holder, tuple(round.prepared) or round.warm, retry_s=key.recovery_s)
-    round.prepared.append(own)
-    key.release(own, (key.ask(ASK_AFTER, key.rival, round.healed),))
+    own = key.set_up(key.round.prepared)
+    key.release(own, (key.ask(ASK_AFTER, key.rival, key.round.healed),))
 
 
 def _missed(key: Key) -> None:
@@ -161,7 +153,9 @@ def _past_recovery_s(script: ClusterScript) -> float:
 
 HELD = LockState("held", "a lock is held", _held, lease_s=_past_recovery_s, outlasts=True)
 GRANTED = LockState("granted", "a lock is being granted", _granted, _can_refuse, lease_s=_past_failover_s)
-RENEWED = LockState("renewed", "a lock is renewed", _renewed, lambda lock: _expires(lock) and lock.can("renew"))
+RENEWED = LockState(
+    "renewed", "a lock is renewed", partial(_kept, "renew"), lambda lock: _expires(lock) and lock.can("renew")
+)
 EXPIRING = LockState("expiring", "a lock expires", _expiring, _expires)
 LATE = LockState("late", "a lock is released after its lease", _released_late, _expires)
 RELEASED = LockState("released", "a lock is being released", _released, _can_refuse, lease_s=_past_failover_s)
@@ -181,12 +175,7 @@ HEALED = LockState("healed", "a lock is acquired after the fault", _healed, _can
 #: Only the power cut of all nodes has it, as its last key. A snapshot may have synced the earlier grants by chance.
 LATEST = LockState("latest", "a lock has just been granted", _latest, _can_refuse, True, _past_recovery_s)
 #: Only the case that keeps locks alive has it. A call may extend a lease, or take the place of a heartbeat.
-CHECKED = LockState(
-    "checked",
-    "a holder keeps asking whether it holds a lock",
-    _checked,
-    _can_check,
-)
+CHECKED = LockState("checked", "a holder keeps asking whether it holds a lock", partial(_kept, "lost"), _can_check)
 #: Only quiet rounds have it. The target learns of its grant when it returns.
 MISSED = LockState(
     "missed", "a lock is granted while a node is away", _missed, _can_refuse, lease_s=_past_recovery_s, outlasts=True

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cache
 
 from cluster.container_spec import Role, Tier
-from fencepost.locktest.clusters.faults import Aim, ClusterFault
+from fencepost.locktest.clusters.faults import ClusterFault, isolation
 from fencepost.scenario import Scenario
-from nemesis.kinds import KILL, PARTITION
+from nemesis.kinds import KILL
 from nemesis.spec import FaultSpec
 
 #: The rows that these faults add to the table of guarantees.
@@ -49,7 +48,7 @@ def _of_tier(tier: Tier, thorough: bool) -> tuple[ClusterFault, ...]:
         name=f"service-cut.{name}",
         row=CUT_OFF,
         title=f"{who} {verb} cut off from the nodes",
-        specs=lambda aim: [FaultSpec(PARTITION, cuts=tuple(sorted(_links(services, aim))))],
+        specs=lambda aim: [isolation(aim, services)],
         for_s=long_s or OUTAGE_S,
         min_s=long_s,
         restarts=False,
@@ -62,7 +61,3 @@ def _of_member(kill: ClusterFault, member: str) -> ClusterFault:
     """Return a kill that lasts until the rest of the tier has served for a lease."""
     specs = [FaultSpec(KILL, (member,))]
     return replace(kill, name=f"service-kill.{member}", title=f"{member} is killed", specs=lambda _: specs, for_s=0)
-
-
-def _links(services: Sequence[str], aim: Aim) -> Iterator[tuple[str, str]]:
-    return (link for service in services for node in aim.nodes for link in ((service, node), (node, service)))

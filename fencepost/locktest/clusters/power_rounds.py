@@ -17,20 +17,35 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from cluster.faulty.power import Keeps
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.requirements import Requirement
-from fencepost.locktest.clusters import disk_faults, operator_commands
-from fencepost.locktest.clusters.faults import Phase
+from fencepost.locktest.clusters import operator_commands
+from fencepost.locktest.clusters.failing_links import TURNS_MAX
+from fencepost.locktest.clusters.faults import Outage
 from fencepost.locktest.clusters.lock_states import ASK_AFTER
-from fencepost.locktest.clusters.rounds import SNAPSHOT_TURNS, Key, Placement, Round
-from nemesis.kinds import KILL
+from fencepost.locktest.clusters.rounds import SNAPSHOT_S, SNAPSHOT_TURNS, Key, Placement, Round
+from nemesis.kinds import KILL, POWER_CUT, Value
 from nemesis.spec import FaultSpec
 from nemesis.step_signals import HEALED, STARTED
 
-#: Many services decide on a timer whether to take a snapshot, and a restarted node is not contacted at once.
-SETTLE_S = 1.2
-#: The writes that wait for a call of the target end with its power cut, not with this count.
-TURNS_MAX = 2000
+#: How long a node may react to a failed call before it loses power.
+ERROR_MS = 500
+
+
+def power_spec(nodes: tuple[str, ...], outage: Outage | None = None) -> FaultSpec:
+    """Return the power cut of these nodes.
+
+    What a container's scripts write at its first start is kept, as the kernel would long have written it back. A cut
+    before a call also keeps the directory changes so far, so that each call gives a different state, unless the call
+    is the one that would have made them durable.
+    """
+    options: dict[str, Value] = {"keeps": Keeps.SETUP.value}
+    if outage is not None and outage.call is not None:
+        options |= {"before": outage.call, "nth": outage.nth, "within": (outage.within_ms, outage.within_ms)}
+        options |= {} if outage.call.endswith("/") else {"keeps": Keeps.NAMES.value}
+        options |= {"error": (ERROR_MS, ERROR_MS)} if outage.fails else {}
+    return FaultSpec(POWER_CUT, nodes, options=tuple(sorted(options.items())))
 
 
 class PowerRound(Round):
@@ -49,41 +64,36 @@ class PowerRound(Round):
             key.witness = key.rival
         self.warm = tuple(key.warm_up(self._previous) for key in (*self.keys, spare))
         self._isolation = self._id("isolation")
-        self.struck = self._catch_up() if outage.phase is Phase.CATCHING_UP else self._serve()
+        self.struck = self._catch_up(outage) if outage.catching_up else self._serve(outage)
         served = spare.turns("served", spare.witness, self.struck, retry_s=script.recovery_s)
         self.healed = (self.over, self._isolation + HEALED)
         for key in self.keys:
             self._ask(key)
             key.release_fillers()
-        last = spare.turns("over", spare.witness, (served, *self.awaited), at_s=1 if self._blocks else 0)
+        last = spare.turns("over", spare.witness, (served, *self.awaited), at_s=1 if script.subject.blocks else 0)
         spare.turns("recovered", self._writer, (*self.healed, last), retry_s=script.recovery_s)
 
     def requirements(self) -> Iterator[Requirement]:
         yield requirements.all_faults_took_effect
         for key in self.keys:
             yield requirements.granted(key.id("own"), "the holder")
-            if self._blocks:
-                yield requirements.blocked(key.id("rival"), "the competing client")
-            else:
-                ended = requirements.answered if self.script.subject.kept_alive else requirements.refused
-                yield ended(key.id(ASK_AFTER), "after the power cut, the competing client")
+            yield key.excludes(ASK_AFTER, "after the power cut, the competing client")
         yield requirements.granted(self.served, "after the power cut, a client of the new majority")
 
-    def _serve(self) -> tuple[str, ...]:
+    def _serve(self, outage: Outage) -> tuple[str, ...]:
         """Add the steps up to the isolation of the partners, and return the signals that the new majority exists."""
-        outage, power, early, late = self.fault.outage, self._id("power"), self.keys[:1], self.keys[1:]
-        assert outage is not None
+        power, early, late = self._id("power"), self.keys[:1], self.keys[1:]
         lag = () if outage.majority else (self._cut("lag", self._rest, self.warm, until=self._isolation),)
         victims = (self.aim.node, *self._rest) if outage.majority else (self.aim.node,)
         if outage.command is not None:
             ready = self._command(outage.command, self._hold(self.keys, (self._write("writes", lag),)))
         elif outage.call is None:
             writes = self._write("writes", self._hold(early, lag or self.warm))
-            ready = self._hold(late, (writes,), at_s=SETTLE_S) or (writes,)
+            ready = self._hold(late, (writes,), at_s=SNAPSHOT_S) or (writes,)
         else:
             ready = self._hold(self.keys, lag)
             self._write("writes", (power + STARTED,), TURNS_MAX, until=(power,))
-        self._add("power", disk_faults.power_spec(victims, outage), ready, until=self._isolation)
+        self._add("power", power_spec(victims, outage), ready, until=self._isolation)
         self._cut("isolation", self._lost_nodes, (power,), until=self.over)
         return tuple(id + HEALED for id in (power, *lag))
 
@@ -97,20 +107,19 @@ class PowerRound(Round):
         self._write("more-writes", (command + STARTED,), TURNS_MAX, until=(power,))
         return after if watched else (command,)
 
-    def _catch_up(self) -> tuple[str, ...]:
+    def _catch_up(self, outage: Outage) -> tuple[str, ...]:
         """Do the same for a target that has to catch up."""
-        outage, spare, power, recovery_s = self.fault.outage, self._spare, self._id("power"), self.script.recovery_s
-        assert outage is not None
+        spare, power, recovery_s = self._spare, self._id("power"), self.script.recovery_s
         # The target needs a state of its own to fall back to.
         aged = (self._write("ageing", self.warm),) if self.script.fresh and not self._previous else ()
         back = (power if outage.call else self._id("back")) + STARTED
         kill = FaultSpec(KILL, (self.aim.node,))
-        down = self._add("down", kill, aged or self.warm, at_s=SETTLE_S * len(aged), until=back)
+        down = self._add("down", kill, aged or self.warm, at_s=SNAPSHOT_S * len(aged), until=back)
         writes = self._write("writes", self._hold(self.keys, (down,)))
         if outage.call is None:
-            spare.turns("back", self._writer, (writes,), at_s=SETTLE_S)
+            spare.turns("back", self._writer, (writes,), at_s=SNAPSHOT_S)
             writes = spare.turns("rejoined", self._own, (down + HEALED, self._id("back")), retry_s=recovery_s)
-        self._add("power", disk_faults.power_spec((self.aim.node,), outage), (writes,), at_s=SETTLE_S)
+        self._add("power", power_spec((self.aim.node,), outage), (writes,), at_s=SNAPSHOT_S)
         lag = self._cut("lag", self._rest, (power + HEALED,), until=self._isolation)
         ahead = spare.turns("ahead", self._own, (lag,), retry_s=recovery_s)
         self._cut("isolation", self._lost_nodes, (ahead,), until=self.over)
@@ -124,15 +133,10 @@ class PowerRound(Round):
 
     def _ask(self, key: Key) -> None:
         own = key.id("own")
-        if self._blocks:
+        if key.subject.blocks:  # the rival waits until the lock is released
             rival = key.acquire("rival", key.rival, self.struck, retry_s=key.recovery_s, until=(self.over,))
             key.release(own, self.healed, at_s=1)
             key.release(rival, ())
         else:
             self.awaited.append(key.ask(ASK_AFTER, key.rival, self.struck))
             key.release(own, self.healed)
-
-    @property
-    def _blocks(self) -> bool:
-        """Whether a rival's acquire waits until the lock is released."""
-        return self.script.subject.blocks

@@ -7,11 +7,8 @@ snapshot come before the fault, the fault ends as soon as the other nodes have g
 from __future__ import annotations
 
 from fencepost.locktest.clusters import lock_states
-from fencepost.locktest.clusters.rounds import Placement, Round
+from fencepost.locktest.clusters.rounds import SNAPSHOT_S, Placement, Round
 from fencepost.locktest.lock_under_test import LockUnderTest
-
-#: Many services decide on a timer whether to take a snapshot.
-SNAPSHOT_S = 1.2
 
 
 class QuietRound(Round):

@@ -5,12 +5,14 @@ from __future__ import annotations
 import random
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 
 from cluster.faulty.power import CALLS
 from fencepost.locktest.clusters import disk_faults, failing_links, faults, operator_commands, restarts, sequences
 from fencepost.locktest.clusters.cases import Plan, usable
-from fencepost.locktest.clusters.faults import Aim, Outage, Phase, Specs
+from fencepost.locktest.clusters.faults import Aim, Outage, Specs
 from fencepost.locktest.clusters.pace import FAILOVER_S, GIVE_UP_S, Pace, Timing
+from fencepost.locktest.clusters.power_rounds import power_spec
 from fencepost.locktest.clusters.rounds import ClusterScript, Placement
 from fencepost.locktest.clusters.sequences import Move
 from fencepost.scenario import Scenario, adapters
@@ -97,13 +99,10 @@ def _kinds(plan: Plan, draws: random.Random) -> Iterator[Specs]:
     yield disk_faults.STALL.specs
     promises = plan.subject.promises
     if "restart" in promises.survives and promises.fsync != "deferred":
-        yield lambda aim: [disk_faults.power_spec(aim.nodes[: draws.randint(1, len(aim.nodes))])]
-        yield _before_call(draws)
+        yield lambda aim: [power_spec(aim.nodes[: draws.randint(1, len(aim.nodes))])]
+        yield partial(_before_call, draws)
 
 
-def _before_call(draws: random.Random) -> Specs:
-    def specs(aim: Aim) -> list[FaultSpec]:
-        outage = Outage(Phase.SERVING, call=draws.choice(CALLS), fails=draws.random() < 0.25, within_ms=WITHIN_MS)
-        return [disk_faults.power_spec((aim.node,), outage)]
-
-    return specs
+def _before_call(draws: random.Random, aim: Aim) -> list[FaultSpec]:
+    outage = Outage(call=draws.choice(CALLS), fails=draws.random() < 0.25, within_ms=WITHIN_MS)
+    return [power_spec((aim.node,), outage)]

@@ -17,8 +17,8 @@ from fencepost.locktest.cases.requirements import Evidence, Requirement
 from fencepost.locktest.clusters.failing_links import keep_writing, met_writes
 from fencepost.locktest.clusters.faults import KILLED, ClusterFault
 from fencepost.locktest.clusters.pace import Timing
-from fencepost.locktest.clusters.quiet_rounds import SNAPSHOT_S, QuietRound
-from fencepost.locktest.clusters.rounds import MARGIN_S, Key, Round
+from fencepost.locktest.clusters.quiet_rounds import QuietRound
+from fencepost.locktest.clusters.rounds import MARGIN_S, SNAPSHOT_S, Key, Round
 from nemesis import kinds
 from nemesis.spec import FaultSpec
 from nemesis.step_signals import HEALED
@@ -47,6 +47,8 @@ class RollingRound(Round):
     A node stays down until another has granted a lock. The next follows once it has granted one itself.
     """
 
+    sequential = True
+
     @classmethod
     def timing(cls, usual: Timing, nodes: int) -> Timing:
         each_s = usual.failover_s + usual.restart_s
@@ -57,9 +59,6 @@ class RollingRound(Round):
             yield requirements.granted(self._id(f"without{number}"), f"while {node} was down, a client of another node")
             yield requirements.granted(self._id(f"back{number}"), f"after the restart of {node}, its client")
         yield from super().requirements()
-
-    def _opening(self) -> list[str]:
-        return self.fault_ids[:1]
 
     def _outlast(self, spare: Key) -> str:
         script, nodes = self.script, self.aim.nodes

@@ -43,7 +43,9 @@ from workloads.spec import ANSWER, Step
 
 #: Each turn is two writes. That is enough for a service that is configured to take a snapshot every 100.
 SNAPSHOT_TURNS = 60
-#: The keys that share those turns. One alone would need half a minute if the service commits on a timer.
+#: Many services decide on a timer whether to take a snapshot, and a restarted node is not contacted at once.
+SNAPSHOT_S = 1.2
+#: The keys that share the turns for a snapshot. One alone would need half a minute if the service commits on a timer.
 WRITERS = 5
 #: The writes stop after this long if a node is cut off meanwhile, which may make each wait for a timeout.
 LAG_S = 8
@@ -121,16 +123,9 @@ class ClusterScript:
         """The most that a round's fault lasts. `timing` may change between rounds."""
         return self.timing.patience_s + self.expiry_s + 2
 
-    def add_round(
-        self,
-        fault: ClusterFault,
-        aim: Aim,
-        placements: Sequence[Placement],
-        delay_s: float = 0,
-        kind: type[Round] | None = None,
-    ) -> Round:
+    def add_round(self, fault: ClusterFault, aim: Aim, placements: Sequence[Placement], delay_s: float = 0) -> Round:
         """Add a round after the previous one. Its fault starts `delay_s` seconds after the locks are set up."""
-        added = (kind or kind_of(fault))(self, fault, aim, self.rounds[-1].ends() if self.rounds else ())
+        added = kind_of(fault)(self, fault, aim, self.rounds[-1].ends() if self.rounds else ())
         added.write(placements, delay_s)
         self.rounds.append(added)
         self._faults_s.append(self.fault_s)
@@ -177,6 +172,8 @@ class Round:
 
     #: Whether the fault goes on for a lease once the other nodes serve.
     outlasts_lease = True
+    #: Whether its specs follow one another, so that the fault is in effect with the first rather than the last.
+    sequential = False
 
     def __init__(self, script: ClusterScript, fault: ClusterFault, aim: Aim, previous: tuple[str, ...]) -> None:
         self.script, self.fault, self.aim = script, fault, aim
@@ -231,10 +228,8 @@ class Round:
         if not self.fault.target_answers:
             return
         yield from self._depended_on_target()
-        subject = self.script.subject
-        ended = requirements.answered if subject.kept_alive else requirements.refused
-        for key in () if subject.blocks else self._held():
-            yield ended(key.id(ASK_TARGET), f"in the end, a competing client of {self.aim.node}")
+        for key in () if self.script.subject.blocks else self._held():
+            yield key.excludes(ASK_TARGET, f"in the end, a competing client of {self.aim.node}")
 
     def _depended_on_target(self) -> Iterator[Requirement]:
         yield requirements.granted(self._id("ahead"), f"while {self.aim.node} was needed for a majority, its client")
@@ -245,14 +240,11 @@ class Round:
 
     def lane(self, offset: int, *, process: bool = False) -> Lane:
         """Return a new lane `offset` seats after the target's. With `process`, it is a process of its own."""
-        seats = len(self.script.seats)
-        if "thread" not in self.script.subject.adapter.usages():
-            self._lanes[seat := (self.seat + offset) % seats] += 1
-            return Lane(seat + seats * (self._lanes[seat] - 1))
-        if process:
+        seats, threads = len(self.script.seats), "thread" in self.script.subject.adapter.usages()
+        if threads and process:
             return Lane(seats)
         self._lanes[seat := (self.seat + offset) % seats] += 1
-        return Lane(seat, self._lanes[seat] - 1)
+        return Lane(seat, self._lanes[seat] - 1) if threads else Lane(seat + seats * (self._lanes[seat] - 1))
 
     def lane_after_failover(self, usual: Lane) -> Lane:
         """Return the lane of a caller that the other nodes can serve, which is the `usual` one if that will do.
@@ -273,10 +265,7 @@ class Round:
 
     def write(self, placements: Sequence[Placement], delay_s: float) -> None:
         script, fault = self.script, self.fault
-        copies: Counter[Placement] = Counter()
-        for placement in placements:
-            copies[placement] += 1
-            self.keys.append(Key(self, placement, copies[placement]))
+        self.keys = [Key(self, one, placements[:place].count(one)) for place, one in enumerate(placements, 1)]
         spare = Key(self, None, 1)
         self.warm = tuple(key.warm_up(self._previous) for key in (*self.keys, spare))
         early = []
@@ -300,7 +289,8 @@ class Round:
             )
         begin = f"begin{self.suffix}"
         # A leader that has lost its majority may step down sooner than a partition can be verified.
-        self.struck = tuple(id + STARTED for id in self._opening()) or (begin,)
+        opening = self.fault_ids[:1] if self.sequential else self.fault_ids[-1:]
+        self.struck = tuple(id + STARTED for id in opening) or (begin,)
         self.replaced = (self.fault_ids[-1] + REPLACED,) if self.awaits_leader else self.struck
         self.healed = (self.over, *(id + HEALED for id in (*early, *self.fault_ids)))
         healed = self.healed
@@ -326,10 +316,6 @@ class Round:
             healed, inside = self.healed, self._lane_at(self.aim.sides().dropped[0])
         spare.served_by("recovered", inside, (*healed, last))
         self._strike(prepared, delay_s)
-
-    def _opening(self) -> list[str]:
-        """Return the id of the spec with whose start the fault is in effect, if it has any."""
-        return self.fault_ids[-1:]
 
     def _depend_on_target(self, spare: Key, lane: Lane, after: tuple[str, ...]) -> str:
         """Add the steps in which only the target has the latest write, and return the last. `lane` is on the target."""
@@ -411,11 +397,12 @@ def kind_of(fault: ClusterFault) -> type[Round]:
 
 
 class Key:
-    """One key of a round, with its three callers. Each method adds a step or a fault, and returns its id."""
+    """One key of a round, with its three callers. Most methods add a step or a fault, and return its id."""
 
     def __init__(self, round: Round, placement: Placement | None, copy: int) -> None:
         self.round, self.placement = round, placement
         self.subject, self.recovery_s = round.script.subject, round.script.recovery_s
+        self._past_fault_s = round.script.fault_s + self.recovery_s
         self.name = round.script.new_key(placement)
         #: A delay that differs between keys, so that their pollers meet an expiry at different moments.
         self.phase_s = len(round.script.keys) * 0.618 % 1
@@ -432,6 +419,12 @@ class Key:
     def id(self, name: str) -> str:
         return f"{self._prefix}{name}{self.round.suffix}"
 
+    def excludes(self, ask: str, who: str) -> Requirement:
+        """Require that the step `ask` found the lock held. A fault may rightly end one that must be kept alive."""
+        if self.subject.blocks:
+            return requirements.blocked(self.id("rival"), "the competing client")
+        return (requirements.answered if self.subject.kept_alive else requirements.refused)(self.id(ask), who)
+
     def warm_up(self, after: tuple[str, ...]) -> str:
         """Add a turn for each caller, and take all but one permit of a semaphore."""
         for number, lane in enumerate(dict.fromkeys((self.holder, self.rival, self.witness)), 1):
@@ -445,11 +438,13 @@ class Key:
         for filler in self._fillers:
             self.release(filler, (*self.round.healed, self._last))
 
-    def _add(self, name: str, lane: Lane, do: str, after: Sequence[str], at_s: float = 0, **fields: Any) -> str:
+    def _add(
+        self, name: str, lane: Lane, do: str, after: Sequence[str], at_s: float = 0, retry_s: float = 0, **fields: Any
+    ) -> str:
         self._last = id = self.id(name)
-        usage: dict[str, Any] = {"thread": lane.thread or None, "instance": lane.thread * (do == "acquire")}
-        step = Step(to_ns(at_s), lane.client, do, self.name, id=id, after=tuple(after), **usage, **fields)
-        self.round.script.steps.append(step)
+        fields |= {"thread": lane.thread or None, "instance": lane.thread * (do == "acquire")}
+        fields |= {"after": tuple(after), "retry_ns": to_ns(retry_s)}
+        self.round.script.steps.append(Step(to_ns(at_s), lane.client, do, self.name, id=id, **fields))
         return id
 
     def _terms(self, wait_s: float = 0) -> tuple[tuple[str, int], ...]:
@@ -458,45 +453,26 @@ class Key:
         lease_s = self.subject.lease_s if self.subject.kept_alive or not lease_s else lease_s
         return ("lease_ms", round(lease_s * 1000)), ("wait_ms", round(wait_s * 1000))
 
-    def acquire(
-        self,
-        name: str,
-        lane: Lane,
-        after: Sequence[str],
-        *,
-        at_s: float = 0,
-        wait_s: float = 0,
-        retry_s: float = 0,
-        until: tuple[str, ...] = (),
-    ) -> str:
-        """Add an acquire whose grant is kept."""
+    def acquire(self, name: str, lane: Lane, after: Sequence[str], *, wait_s: float = 0, **options: Any) -> str:
+        """Add an acquire whose grant is kept. `options` are those of `_add`."""
         self._grants[id := self.id(name)] = lane
-        fields = {"value": self._terms(wait_s), "grant": id, "retry_ns": to_ns(retry_s), "until": until}
-        return self._add(name, lane, "acquire", after, at_s, **fields)
+        return self._add(name, lane, "acquire", after, value=self._terms(wait_s), grant=id, **options)
 
     def turns(
-        self,
-        name: str,
-        lane: Lane,
-        after: Sequence[str],
-        count: int = 1,
-        *,
-        at_s: float = 0,
-        hold_s: float = 0,
-        retry_s: float = 0,
-        until: tuple[str, ...] = (),
+        self, name: str, lane: Lane, after: Sequence[str], count: int = 1, *, hold_s: float = 0, **options: Any
     ) -> str:
         """Add `count` acquires whose grants are released."""
-        fields = {"turns": count, "hold_ns": to_ns(hold_s), "retry_ns": to_ns(retry_s), "until": until}
-        return self._add(name, lane, "acquire", after, at_s, value=self._terms(), **fields)
+        return self._add(
+            name, lane, "acquire", after, value=self._terms(), turns=count, hold_ns=to_ns(hold_s), **options
+        )
 
     def served_by(self, name: str, lane: Lane, after: Sequence[str], within_s: float = 0) -> str:
         """Add a step that waits until the lane's node grants the lock, by default as long as a recovery may take."""
         return self.turns(name, lane, after, retry_s=within_s or self.recovery_s)
 
-    def set_up(self) -> str:
+    def set_up(self, after: Sequence[str] = ()) -> str:
         """Add the step in which the holder acquires the lock before the fault."""
-        id = self.acquire("own", self.holder, self.round.warm, retry_s=self.recovery_s)
+        id = self.acquire("own", self.holder, after or self.round.warm, retry_s=self.recovery_s)
         self.round.prepared.append(id)
         return id
 
@@ -519,28 +495,24 @@ class Key:
         if self.round.can_be_served(lane):
             self.round.awaited.append(step)
 
-    def keep_renewing(self, grant: str) -> str:
-        return self._keep("renew", grant, self._terms()[:1])
+    def _use(self, name: str, do: str, grant: str, after: Sequence[str], **options: Any) -> str:
+        lease = self._terms()[:1] if do == "renew" else ()
+        return self._add(name, self._grants[grant], do, after, grant=grant, value=lease, **options)
 
-    def keep_checking(self, grant: str) -> str:
-        """Add a step that calls `held` until the fault ends or the lock is lost."""
-        return self._keep("lost", grant, ())
-
-    def _keep(self, do: str, grant: str, value: tuple[tuple[str, int], ...]) -> str:
-        retry_ns, until = to_ns(self.round.script.fault_s + self.recovery_s), (self.round.over,)
-        return self._add(do, self._grants[grant], do, (), value=value, grant=grant, retry_ns=retry_ns, until=until)
+    def keep(self, do: str, grant: str) -> str:
+        """Add a step that renews or checks a grant until the fault ends or the lock is lost."""
+        return self._use(do, do, grant, (), retry_s=self._past_fault_s, until=(self.round.over,))
 
     def question(self, grant: str, after: Sequence[str]) -> None:
         """Add steps in which the holder checks its grant with `held` and `renew`, if the adapter has them."""
-        for do, call, value in (("lost", "held", ()), ("renew", "renew", self._terms()[:1])):
+        for do, call in (("lost", "held"), ("renew", "renew")):
             if self.subject.can(call):
-                self._add(do, self._grants[grant], do, after, grant=grant, value=value)
+                self._use(do, do, grant, after)
 
     def release(self, grant: str, after: Sequence[str], *, at_s: float = 0) -> str:
         name = f"release-{grant.removeprefix(self._prefix).removesuffix(self.round.suffix)}"
-        retry_ns = to_ns(self.round.script.fault_s + self.recovery_s)
         until = (self.round.recovered,)
-        return self._add(name, self._grants[grant], "release", after, at_s, grant=grant, retry_ns=retry_ns, until=until)
+        return self._use(name, "release", grant, after, at_s=at_s, retry_s=self._past_fault_s, until=until)
 
     def kill(self, lane: Lane) -> str:
         """Kill a caller's process once the round's fault is in effect."""

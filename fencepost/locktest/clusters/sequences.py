@@ -33,13 +33,12 @@ class Move(NamedTuple):
 class SequenceRound(BusyRound):
     """A round whose specs have their own `at_ns` and `for_ns`. A client of the first target writes throughout."""
 
+    sequential = True
+
     @classmethod
     def timing(cls, usual: Timing, nodes: int) -> Timing:
         longer_s = usual.failover_s + SEQUENCE_S_MAX
         return replace(usual, patience_s=longer_s, restart_s=usual.restart_s + SEQUENCE_S_MAX)
-
-    def _opening(self) -> list[str]:
-        return self.fault_ids[:1]
 
     def _outlast(self, spare: Key) -> str:
         self._keep_busy()
