@@ -75,7 +75,9 @@ def summarize(
         left_out={row: [case.name for case in cases] for row, cases in _left_out(findings).items()},
     )
     result, incomplete = tolerance.apply(result), worst(code for code, _ in problems)
-    code = decide(result, incomplete, tolerant=True, safety_only=tolerance.safety_only).exit_code
+    # If the lock does not work at all, that is the answer, and its failed calls add no doubt.
+    safety_only = tolerance.safety_only or findings.unusable is not None
+    code = decide(result, incomplete, tolerant=True, safety_only=safety_only).exit_code
     return replace(result, verdict=decide(result, incomplete).verdict.value, exit_code=int(code), summary="")
 
 
@@ -170,8 +172,8 @@ def _table(subject: LockUnderTest, cases: Sequence[CaseResult], missing: dict[st
 
 def _unexercised_rows(findings: Findings) -> Iterator[tuple[str, str]]:
     """Yield each row that shows nothing, and why: none of its cases happened, or an essential one did not."""
-    rows: dict[str, list[Attempt]] = {}
     left_out = _left_out(findings)
+    rows: dict[str, list[Attempt]] = {row: [] for row in left_out}
     for attempt in findings.attempts:
         rows.setdefault(attempt.case.row, []).append(attempt)
     for row, attempts in rows.items():
