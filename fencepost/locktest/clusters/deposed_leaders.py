@@ -40,7 +40,9 @@ class DeposedRound(QuietRound):
         script = self.script
         shipped = script.base.deployment is None and script.base.system in systems.names()
         many = _can_crowd(script.subject) and (script.subject.thorough or not shipped)
-        numbers = range(1, 1 + (self.stale_writes if many else FEW_WRITES))
+        # Sessions stay connected, and more of them would fill a server's connection limit for the rest of the case.
+        crowd = DeposedRound if script.subject.promises.lease == "session" else self
+        numbers = range(1, 1 + (crowd.stale_writes if many else FEW_WRITES))
         self._stale = [key.turns(f"stale{one}", self.lane(0), self.struck) for one in numbers]
         return super()._outlast(spare)
 

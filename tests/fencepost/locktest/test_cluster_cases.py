@@ -167,3 +167,10 @@ def test_the_suggested_lease_is_long_enough_that_the_outage_exempts_nothing():
 def test_connections_get_as_long_again_to_recover_from_the_long_partition():
     short, long = (Pace().timing(one).recovery_s for one in (faults.SPLIT, faults.LONG_SPLIT))
     assert long - short == faults.LONG_S
+
+
+def test_no_case_opens_more_sessions_than_zookeeper_allows_one_address():
+    plan = plan_of("kazoo", thorough=True)
+    for planned in {one.fault: one for one in plan.planned()}.values():
+        steps = plan.shared(planned, {}).case.scenario.workload.steps
+        assert len({(step.client, step.instance) for step in steps}) <= 60, planned.name
