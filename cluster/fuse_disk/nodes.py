@@ -28,11 +28,12 @@ class Nodes:
         self._lookups: Counter[int] = Counter()
 
     def __getitem__(self, node: int) -> int:
-        """Return a descriptor of the node, which is valid until the next `add`."""
+        """Return a descriptor of the node. A file's is valid until another file is added or asked for."""
         if (descriptor := self._files.get(node) or self._directories.get(node)) is not None:
             return descriptor
         with contextlib.suppress(FileNotFoundError):
             if os.lstat(self._paths[node]).st_ino == node:
+                self._make_room()  # the kernel opens a cached name without a lookup
                 return self._files.setdefault(node, os.open(self._paths[node], os.O_PATH | os.O_NOFOLLOW))
         raise OSError(errno.ESTALE, os.strerror(errno.ESTALE))
 
@@ -40,10 +41,7 @@ class Nodes:
         """Count a lookup, take over the descriptor that it has found, and return the file's status."""
         status = os.fstat(descriptor)
         self._close(status.st_ino)  # the new descriptor has a current name
-        if len(self._files) > self._files_max:
-            for node in set(list(self._files)[: self._files_max // 2]).difference(self.opened.values()):
-                self._paths[node] = os.readlink(f"/proc/self/fd/{self._files[node]}")
-                os.close(self._files.pop(node))
+        self._make_room()
         (self._directories if stat.S_ISDIR(status.st_mode) else self._files)[status.st_ino] = descriptor
         self._lookups[status.st_ino] += 1
         return status
@@ -56,6 +54,12 @@ class Nodes:
         del self._lookups[node]
         self._close(node)
         return True
+
+    def _make_room(self) -> None:
+        if len(self._files) > self._files_max:
+            for node in set(list(self._files)[: self._files_max // 2]).difference(self.opened.values()):
+                self._paths[node] = os.readlink(f"/proc/self/fd/{self._files[node]}")
+                os.close(self._files.pop(node))
 
     def _close(self, node: int) -> None:
         self._paths.pop(node, None)
