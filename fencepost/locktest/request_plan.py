@@ -29,7 +29,7 @@ from fencepost.locktest.cases.baseline_cases import ACQUIRE, REFUSED, WAIT, Situ
 from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.next_cases import RUNS_MAX, Done, Job, Value
-from fencepost.locktest.results.result import State
+from fencepost.locktest.results.result import UNUSABLE, State
 from fencepost.locktest.run_log import Findings, Run
 
 
@@ -93,7 +93,7 @@ class RequestPlan:
         contended = REFUSED if REFUSED.name in self._situations else WAIT
         if not self.works and self._traces.keys() >= {ACQUIRE.name, contended.name}:
             if (reason := self._unusable(contended)) is not None:
-                findings.unusable = f"the lock does not work without faults: {reason}"
+                findings.unusable = f"{UNUSABLE}: {reason}"
                 return
             self.works = True
             self._add_all([*standard_cases.cases(subject), *server_cases.cases(subject)])

@@ -75,9 +75,7 @@ def summarize(
         left_out={row: [case.name for case in cases] for row, cases in _left_out(findings).items()},
     )
     result, incomplete = tolerance.apply(result), worst(code for code, _ in problems)
-    # If the lock does not work at all, that is the answer, and its failed calls add no doubt.
-    safety_only = tolerance.safety_only or findings.unusable is not None
-    code = decide(result, incomplete, tolerant=True, safety_only=safety_only).exit_code
+    code = decide(result, incomplete, tolerant=True, safety_only=tolerance.safety_only).exit_code
     return replace(result, verdict=decide(result, incomplete).verdict.value, exit_code=int(code), summary="")
 
 

@@ -23,6 +23,7 @@ from fencepost.run_folder import RunFolder
 FILE = "test.json"
 #: Stands for both the fault and the claim in the checks of `fencepost try`.
 BASICS = "basic use"
+UNUSABLE = "the lock does not work without faults"
 UNCONFIRMED = "seen, but not again when it ran alone"
 
 
