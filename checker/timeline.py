@@ -61,6 +61,7 @@ class LoggedFault(msgspec.Struct):
     """A fault as the nemesis reported it, even if it was skipped before it began. Reports list these.
 
     `end_ns` is when it was healed or skipped. `evidence` is what showed its effect or, if it was `skipped`, the reason.
+    An `inapplicable` fault was skipped because the system gave it nothing to act on.
     """
 
     id: str
@@ -76,6 +77,7 @@ class LoggedFault(msgspec.Struct):
     injected_at: int | None = None
     healed_at: int | None = None
     cuts: tuple[tuple[str, str], ...] = ()
+    inapplicable: bool = False
 
 
 class Ready(msgspec.Struct, frozen=True):
@@ -236,6 +238,7 @@ class TimelineBuilder:
             fault.injected_at = event.index
         elif action == "skipped" and not fault.injected:
             fault.skipped, fault.evidence, fault.end_ns = True, str(value.get("reason") or ""), event.time
+            fault.inapplicable = value.get("inapplicable") is True
         elif action == "healed":
             fault.end_ns, fault.healing_evidence = event.time, str(value.get("evidence") or "")
             fault.healed_at = event.index

@@ -22,6 +22,10 @@ class Skipped(Exception):
     """The fault was not applied, or there is no evidence that it took effect."""
 
 
+class Inapplicable(Skipped):
+    """The system under test gave the fault nothing to act on, such as the request or the disk call that it awaited."""
+
+
 @dataclass(frozen=True, slots=True)
 class Fault:
     """A planned fault whose targets have been chosen.

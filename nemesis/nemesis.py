@@ -28,7 +28,15 @@ from cluster.places.base import Place
 from nemesis.fault_ledger import Entry, Ledger
 from nemesis.faults.clocks import EXACT, ClockBound
 from nemesis.faults.registry import built_in
-from nemesis.injector import Fault, FaultInjector, NeedsLookahead, Skipped, SupportsClientTimeout, SupportsLateEvidence
+from nemesis.injector import (
+    Fault,
+    FaultInjector,
+    Inapplicable,
+    NeedsLookahead,
+    Skipped,
+    SupportsClientTimeout,
+    SupportsLateEvidence,
+)
 from nemesis.kinds import FAILURES, MESSAGE_FAULTS
 from nemesis.leader_replacement import LeaderReplacement
 from nemesis.schedule import PlannedFault
@@ -267,7 +275,7 @@ class Nemesis:
         try:
             fault = await injector.prepare(planned)
         except (Skipped, PlaceError) as reason:
-            self._record_action(planned.id, planned.spec.fault, "skipped", reason=str(reason))
+            self._record_action(planned.id, planned.spec.fault, "skipped", reason=str(reason), **_marks(reason))
             return None
         return fault if await self._change(self._apply(injector, fault)) else None
 
@@ -280,7 +288,7 @@ class Nemesis:
                 evidence = await injector.apply(fault)
         except (Skipped, PlaceError, TimeoutError) as problem:
             reason = str(problem) or f"the fault was not applied within {STEP_BUDGET_S:g} s"
-            self._record_fault(fault, "skipped", reason=reason)
+            self._record_fault(fault, "skipped", reason=reason, **_marks(problem))
             with contextlib.suppress(PlaceError):  # `_inject_and_heal` retries
                 await self._heal([fault])
             return False
@@ -347,7 +355,7 @@ class Nemesis:
 
     # ---- recording
 
-    def _record_fault(self, fault: Fault, action: Action, **more: str) -> None:
+    def _record_fault(self, fault: Fault, action: Action, **more: Any) -> None:
         extra: dict[str, Any] = {"breaks": list(fault.breaks)} if fault.breaks else {}
         detail = dict(fault.detail)
         if fault.id in self._moments:
@@ -363,6 +371,10 @@ class Nemesis:
         at_ns = min(_whole_ms(done.start_ns - self._started_ns), self._time_limit_ns - FOR_NS_MIN)
         lasted_ns = min(lasted_ns, self._time_limit_ns - at_ns)
         return replace(done.spec, at_ns=at_ns, every_ns=None, for_ns=lasted_ns, when=None)
+
+
+def _marks(problem: Exception) -> dict[str, bool]:
+    return {"inapplicable": True} if isinstance(problem, Inapplicable) else {}
 
 
 def _whole_ms(ns: int) -> int:

@@ -101,6 +101,8 @@ class AdapterChecks:
         self._tokens: list[int] = []
         self._acquired = False
         self._crowd = 0
+        #: The latest time at which `_free_after` saw a lock held.
+        self._refused_s = 0.0
         self.lease: str | None = None
 
     async def run(self) -> AsyncIterator[CheckResult]:
@@ -310,6 +312,7 @@ class AdapterChecks:
         await self._client(1)
         before = time.monotonic()
         await self._clients.kill([CLIENTS[0]])
+        killed = time.monotonic()
         budget_s = max(
             SESSION_S, (self._promises.session_timeout_s or 0) * (self._promises.expiry_factor or 1) + LATE_S
         )
@@ -321,8 +324,9 @@ class AdapterChecks:
             self.lease = "never"
             yield self._promised(what, f"stays held, even {budget_s:g} s after its client is killed")
         else:
-            # A renewed lock has part of its lease left. One that ends at once was tied to its connection.
-            seems: Lease = "session" if free < self._short_s * RENEWED_WITH_LEFT else "renewed"
+            # A renewed lock has part of its lease left. One that ends at once was tied to its connection. Only a
+            # refusal shows that it lasted: a busy machine can delay the kill and the grant.
+            seems: Lease = "session" if self._refused_s - killed < self._short_s * RENEWED_WITH_LEFT else "renewed"
             self.lease = self._promises.lease if self._promises.lease in ("renewed", "session") else seems
             yield self._promised(
                 what, f"stays while its client lives, and ends {free:.1f} s after the client is killed"
@@ -359,7 +363,10 @@ class AdapterChecks:
         while True:
             left_s = since + budget_s - time.monotonic()
             timeout_s = max(BLOCKED_S, left_s - BLOCKED_S) if may_block else TIMEOUT_S
-            outcome, _ = await self._acquire(1, key, timeout_s=timeout_s)
+            outcome, took_s = await self._acquire(1, key, timeout_s=timeout_s)
+            # An acquire that can only block is refused for as long as it waits.
+            if may_block or self._election or outcome.type != "ok":
+                self._refused_s = time.monotonic() - took_s * (outcome.type != "ok")
             if may_block and (outcome.value or {}).get(REASON) == Reason.NO_ANSWER:
                 outcome = Outcome("info", error=GAVE_UP)
             seconds = time.monotonic() - since

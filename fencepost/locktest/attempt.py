@@ -8,18 +8,22 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from checker import COVERAGE, Finding, History, Results, Verdict
+from checker import COVERAGE, Finding, History, Promises, Results, Verdict
+from checker.claims import node_exits
 from checker.claims.catalog import EXCLUSION
 from checker.faults.exemptions import SERVER_CLOCK
 from checker.severity import is_safety, worst_first
 from checker.timeline import NANOSECONDS
 from checker.verdict import ASSUMPTION_BROKEN
+from cluster import systems
 from fencepost.locktest.cases.case_scenario import KEY, Case
 from fencepost.locktest.cases.requirements import Evidence
 from fencepost.locktest.results.result import State
+from fencepost.runs.results import judging
 from fencepost.runs.results.outcome import Outcome
 
 #: A case that passed with more CPU starvation than this may have missed its violation.
@@ -90,6 +94,22 @@ class Attempt:
         floor = () if self.violated else results.below_floor  # it counts on the final phase, which a violation skips
         idle = "nothing was checked" if results.nothing_judged or not results.claims else None
         return self.error or next(iter(floor), None) or self.unmet or idle
+
+    @property
+    def misfired(self) -> bool:
+        """Whether a fault did not take effect although it applied. Those after a missed one may have depended on it."""
+        missed = (one for one in self.evidence.timeline.logged if one.skipped or not one.evidence)
+        return not next((one.inapplicable for one in missed), True)
+
+    def is_suspect_under(self, promises: Promises, claims: Iterable[str]) -> bool:
+        """Return whether the run shows a node's exit, or is unsafe or doubtful under these promises and claims too."""
+        if self.history is None or not (self.violations or self.doubts):
+            return False
+        scenario = replace(self.outcome.scenario, checks=tuple(filter(is_safety, claims)))
+        rules = judging.rules_of(scenario, systems.create(scenario.system).tokens_span_keys, promises)
+        results = judging.judge(self.history, rules, self.evidence.wire, parts=False)
+        again = replace(self, outcome=replace(self.outcome, results=results))
+        return bool(again.violations or again.doubts) or node_exits.CLAIM in self.violated
 
     @cached_property
     def starved(self) -> bool:

@@ -29,7 +29,7 @@ from fencepost.locktest.cases.baseline_cases import ACQUIRE, REFUSED, WAIT, Situ
 from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.next_cases import RUNS_MAX, Done, Job, Value
-from fencepost.locktest.results.result import UNUSABLE, State
+from fencepost.locktest.results.result import State
 from fencepost.locktest.run_log import Findings, Run
 
 
@@ -78,7 +78,7 @@ class RequestPlan:
         unrepeated = any(map(is_safety, disputed))
         for name in [one for one in self.new if one not in unsettled]:
             run, later = self.new.pop(name), self.jobs[name].case.then
-            shared = () if run.attempt.case.own_server else run.causes
+            shared = (one for each in findings.of(name) if not each.attempt.case.own_server for one in each.causes)
             unrepeated |= any(one.safety and not findings.is_repeated(one) for one in shared)
             if name in self._situations and name not in self._traces:
                 self._read_trace(self._situations[name], run)
@@ -93,7 +93,7 @@ class RequestPlan:
         contended = REFUSED if REFUSED.name in self._situations else WAIT
         if not self.works and self._traces.keys() >= {ACQUIRE.name, contended.name}:
             if (reason := self._unusable(contended)) is not None:
-                findings.unusable = f"{UNUSABLE}: {reason}"
+                findings.unusable = reason
                 return
             self.works = True
             self._add_all([*standard_cases.cases(subject), *server_cases.cases(subject)])

@@ -26,7 +26,6 @@ from fencepost.locktest.run_log import BasicCheck, Findings, Run
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.runs.results.caveats import caveats
 from fencepost.scenario.adapters import wall_clock_limit
-from nemesis import kinds
 
 
 def summarize(
@@ -70,6 +69,7 @@ def summarize(
         reruns=list(runs.values()),
         unconfirmed=unconfirmed,
         skipped=findings.skipped,
+        unusable=findings.unusable is not None,
         only=subject.spec.only,
         limits=_known_limits(subject, findings),
         left_out={row: [case.name for case in cases] for row, cases in _left_out(findings).items()},
@@ -169,26 +169,21 @@ def _table(subject: LockUnderTest, cases: Sequence[CaseResult], missing: dict[st
 
 
 def _unexercised_rows(findings: Findings) -> Iterator[tuple[str, str]]:
-    """Yield each row that shows nothing, and why: none of its cases happened, or an essential one did not."""
+    """Yield each untested row, and why: none of its cases happened, an essential one did not, or a fault failed."""
     left_out = _left_out(findings)
     rows: dict[str, list[Attempt]] = {row: [] for row in left_out}
     for attempt in findings.attempts:
         rows.setdefault(attempt.case.row, []).append(attempt)
     for row, attempts in rows.items():
         missed = [one for one in attempts if one.gap and not one.error]
-        needed = [one for one in missed if not one.case.optional and one.case.waiver.claims.isdisjoint(EXCLUSION)]
-        for one in [one for one in needed if _is_essential(one) or len(missed) == len(attempts)][:1]:
-            yield row, f"'{row}' was not tested: when {one.case.title}, {one.gap}"
+        for one in (one for one in missed if one.case.waiver.claims.isdisjoint(EXCLUSION)):
+            needed = not one.case.optional and (one.case.essential or len(missed) == len(attempts))
+            if needed or one.misfired:
+                yield row, f"'{row}' was not tested: when {one.case.title}, {one.gap}"
+                break
         if not any(one.case.essential for one in attempts):
             for case in [one for one in left_out.get(row, ()) if one.essential][:1]:
                 yield row, f"'{row}' was not tested: {case.name} was left out"
-
-
-def _is_essential(attempt: Attempt) -> bool:
-    """Return whether no other case makes up for a run's gap. These faults need no request that a lock may not send."""
-    sure = (kinds.KILL, kinds.PAUSE, kinds.PARTITION, kinds.CLIENT_KILL, kinds.CLIENT_PAUSE)
-    missed = {one.kind for one in attempt.evidence.timeline.logged if one.skipped or not one.evidence}
-    return attempt.case.essential or (bool(missed) and missed.issubset(sure) and attempt.case.request is None)
 
 
 def _left_out(findings: Findings) -> dict[str, list[Case]]:
@@ -207,7 +202,7 @@ def _gaps(
     states = (state for case in cases for claim, state in case.guarantees.items() if claim in EXCLUSION)
     traces = {one.name for one in findings.protocol}
     if findings.unusable is not None:
-        yield findings.unusable
+        yield f"the lock does not work without faults: {findings.unusable}"
         return
     if not findings.protocol.get(baseline_cases.ACQUIRE) and subject.networked:
         yield "an acquire sent nothing to the server address given to the adapter, so no request was tested"

@@ -89,6 +89,12 @@ def precedes_faults(attempt: Attempt, finding: Finding) -> bool:
     return bool(finding.operations) and all(one.end is not None and one.end < first for one in finding.operations)
 
 
+def may_be_race(attempt: Attempt) -> bool:
+    """Return whether a run's clients contended freely, or two concurrent acquires both succeeded."""
+    shapes = (blame_of(attempt, one).shape for one in attempt.violations)
+    return attempt.case.event == CONTENTION or "race" in shapes
+
+
 def is_faultless(attempt: Attempt) -> bool:
     """Return whether a run needed neither a fault nor an unusual way to use the lock."""
     return NO_FAULT in (attempt.case.row, attempt.case.event) or missed_fault(attempt)

@@ -4,7 +4,8 @@ Runs are only ever appended. The scheduler reads the list to choose the next run
 result from all of it. A later run changes what an earlier one means only by these rules:
 
 1. A safety violation or a node's exit is a failure at once. Any other violation is one once a rerun repeats it.
-2. A violation is cleared only if an experiment shows its innocent cause. Failing to recur is not enough.
+2. A violation is cleared only if an experiment shows its innocent cause. Failing to recur is not enough. If such a
+   cause exists, but was not shown for this violation, the violation is a doubt.
 3. A doubt is settled only by a repeat that exercised the case and lacked the doubt's cause.
 """
 
@@ -91,8 +92,9 @@ class Findings:
     notes: list[str] = field(default_factory=list)
     #: Whether the clients of first runs are forks of one process, which the lock does not promise to allow.
     forks: bool = False
-    #: The runs that failed because of that.
+    #: The runs that were shown to fail because of that, and those that may have.
     forked: list[Run] = field(default_factory=list)
+    perhaps_forked: list[Run] = field(default_factory=list)
     #: The runs that relied on a promise that the lock does not keep.
     misjudged: set[Run] = field(default_factory=set)
     #: The cases that the scheduler decided against, each with the reason, and whether that leaves the test incomplete.
@@ -202,8 +204,10 @@ class Findings:
         return any(map(self.confirmation, siblings))
 
     def is_confirmed(self, cause: Cause) -> bool:
-        """Return whether a cause is a failure."""
-        return cause.proves_itself or self.is_repeated(cause)
+        """Return whether a cause is a failure. It is a doubt if an innocent cause is known that may explain it."""
+        unclear = {*self.perhaps_forked, *self._failed_only_beside_others()}
+        shown = any(cause in run.causes for run in self.runs if run not in unclear)
+        return (shown and cause.proves_itself) or self.is_repeated(cause)
 
     @property
     def forks_differ(self) -> bool:
@@ -213,9 +217,13 @@ class Findings:
         return any(self._failed_forks(name) > 1 for name in {run.name for run in self.runs if run.confirms})
 
     def distrust_forks(self) -> None:
-        """Void the violations that forked clients showed, and the basic checks, which all run again."""
-        runs = (run for run in self.runs if run.confirms is None and run.attempt.case.forks and run.causes)
-        self.forks, self.forked = False, [run for run in runs if node_exits.CLAIM not in run.attempt.violated]
+        """Void the violations whose cause forked clients showed each time, and the basic checks, which run again."""
+        runs = [run for run in self.runs if run.confirms is None and run.attempt.case.forks and run.causes]
+        shown = {cause for run in runs if self._failed_forks(run.name) > 1 for cause in run.causes}
+        for run in (run for run in runs if node_exits.CLAIM not in run.attempt.violated):
+            explained = all(cause in shown for cause in run.causes if cause.safety)
+            (self.forked if explained else self.perhaps_forked).append(run)
+        self.forks = False
         self.misjudged.update(self.forked)
         self.log = [one for one in self.log if isinstance(one, Run) or self.contradiction]
 
@@ -247,7 +255,10 @@ class Findings:
         return any(cause.safety for run in provoked for cause in run.causes) and self.passed_alone(BESIDE_OTHERS)
 
     def disturbed_runs(self) -> set[Run]:
-        """Return the runs whose violations came from other cases on their server."""
+        """Return the runs whose violations came from other cases on their server. A race needs no such help."""
+        return {run for run in self._failed_only_beside_others() if not root_causes.may_be_race(run.attempt)}
+
+    def _failed_only_beside_others(self) -> set[Run]:
         shared = (
             run for run in self.runs if run.causes and not (run.attempt.case.own_server or run.attempt.case.alone)
         )

@@ -1,7 +1,8 @@
 """Runs a test's cases. `next_cases` chooses them from the two plans, and `Load` says when there is room for one.
 
 It adds every run to `Findings`, and judges none. If the basic checks contradict a promise, the cases start over under
-the observed behaviour, because their scripts and their verdicts both depend on the promises.
+the observed behaviour, because their scripts and their verdicts both depend on the promises. Of the earlier runs, those
+remain that are suspect under that behaviour too.
 """
 
 from __future__ import annotations
@@ -13,8 +14,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
-from checker.claims import mutual_exclusion, node_exits
-from checker.claims.catalog import EXCLUSION
+from checker.claims import mutual_exclusion
 from checker.promises import OF_SEVERAL, missing
 from cluster.libraries.fork_launcher import shared_launcher
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
@@ -48,34 +48,32 @@ class Scheduler:
 
     async def run(self, stop_server: Callable[[], Awaitable[object]] | None = None) -> None:
         """Run all cases. `stop_server` is called once no case needs the shared server any more."""
+        subject, findings = self._subject, self._findings
         try:
             async with asyncio.TaskGroup() as group:
                 await self._dispatch(group, stop_server)
-                for task in self._running:
-                    task.cancel()
         finally:
             if self._clusters:
                 await self._clusters.close()
-        if (observed := self._observed()) is not self._subject:
-            findings, self._executor.promises = self._findings, observed.promises
-            # A lock that outlasts its promise explains no second holder, and no promise explains a node's exit.
-            explains = any(one.answer.promise and one.answer.claim in EXCLUSION for one in findings.basics)
-            kept = {node_exits.CLAIM, *(() if explains else EXCLUSION)}
-            if observed.forks != self._subject.forks:
-                findings.distrust_forks()
-                self._load.stop_forking()
-            findings.misjudged |= {run for run in findings.runs if kept.isdisjoint(run.attempt.violated)}
-            findings.not_run, findings.skipped = [], 0
-            self._agenda.clear()
-            async with contextlib.nullcontext() if observed.forks else shared_launcher(fork=False):
-                await Scheduler(observed, self._executor, findings, self._jobs).run(stop_server)
+        if (observed := self._observed()) is not subject:
+            promises = self._executor.promises = observed.promises
+            kept = {run for run in findings.runs if run.attempt.is_suspect_under(promises, observed.base.checks)}
+            findings.misjudged |= set(findings.runs) - kept
+        elif findings.forks_differ:
+            observed = replace(subject, spec=replace(subject.spec, fork=False))
+            findings.distrust_forks()
+            self._load.stop_forking()
+        else:
+            return
+        findings.not_run, findings.skipped, findings.unusable = [], 0, None
+        self._agenda.clear()
+        async with contextlib.nullcontext() if observed.forks else shared_launcher(fork=False):
+            await Scheduler(observed, self._executor, findings, self._jobs).run(stop_server)
 
     def _observed(self) -> LockUnderTest:
         wrong = (one.answer for one in self._findings.basics if one.confirmed and one.answer.observed is not None)
         changes: dict[str, Any] = {one.promise: one.observed for one in wrong if one.promise}
         subject, promises = self._subject, replace(self._subject.promises, **changes)
-        if self._findings.forks_differ:
-            subject = replace(subject, spec=replace(subject.spec, fork=False))
         if promises == subject.promises:
             return subject
         claims = dict.fromkeys((*subject.base.checks, mutual_exclusion.CLAIM, *OF_SEVERAL))
@@ -84,11 +82,14 @@ class Scheduler:
 
     async def _dispatch(self, group: asyncio.TaskGroup, stop_server: Callable[[], Awaitable[object]] | None) -> None:
         unchecked = self._subject.spec.selects("try") and not self._findings.basics
-        while self._basics or self._observed() is self._subject:
-            waiting = self._choose()
+        while True:
+            waiting, contradicted = self._choose(), self._observed() is not self._subject
+            if again := contradicted or self._findings.forks_differ:
+                # All cases will start over. Until then, only reruns can show which failures the forks explain.
+                waiting = [job for job in waiting if job.question not in (None, STARVED) and not contradicted]
             if unchecked and self._requests.works:
                 unchecked, self._basics = False, group.create_task(self._check_basics())
-            needed = self._basics or not all(job.on_cluster for job in (*waiting, *self._running.values()))
+            needed = again or self._basics or not all(job.on_cluster for job in (*waiting, *self._running.values()))
             if self._server_runs and not needed:
                 self._server_runs = False
                 if stop_server is not None:

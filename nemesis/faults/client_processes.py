@@ -5,7 +5,7 @@ from __future__ import annotations
 from cluster.concurrency import all_of
 from cluster.places.base import ClockSetting, ProcessState
 from nemesis.faults.clients import ClientFaults, client_number
-from nemesis.injector import Fault, Skipped
+from nemesis.injector import Fault, Inapplicable, Skipped
 from nemesis.kinds import CLIENT_CLOCK, CLIENT_KILL
 
 
@@ -50,7 +50,7 @@ class ClientClocks(ClientFaults):
         try:
             if unreachable := [one.name for one in processes if one.starts_programs]:
                 names = ", ".join(unreachable)
-                raise Skipped(f"{names} starts a new program for each call, which a clock shift cannot reach")
+                raise Inapplicable(f"{names} starts a new program for each call, which a clock shift cannot reach")
             offsets_ns = await all_of(one.shift_clock(ClockSetting(step_ns)) for one in processes)
         finally:
             self._clients.thaw([client_number(name) for name in fault.targets])  # a holder is frozen when chosen

@@ -19,7 +19,7 @@ from cluster.plurals import counted
 from nemesis import step_signals
 from nemesis.faults.power_cuts import require_data_on_disks
 from nemesis.faults.processes import ProcessFaults, ProcessOwners
-from nemesis.injector import Fault, Skipped
+from nemesis.injector import Fault, Inapplicable, Skipped
 from nemesis.kinds import DISK_ERROR, DISK_FULL, DISK_LOSE_UNSYNCED, DISK_SLOW, DISK_STALL
 from nemesis.schedule import PlannedFault
 
@@ -90,7 +90,7 @@ class Disks(ProcessFaults):
         await all_of(disks.break_disk(node, MODES[self.kind], slow_ms) for node in targets)
         wrote = [node for node, met in zip(targets, await all_of(map(self._writes, targets)), strict=True) if met]
         if not wrote:
-            raise Skipped(f"{', '.join(targets)} wrote nothing within {WRITE_BUDGET_S:g} s")
+            raise Inapplicable(f"{', '.join(targets)} wrote nothing within {WRITE_BUDGET_S:g} s")
         return f"disk syncs on {', '.join(wrote)} were slowed to {slow_ms} ms"
 
     async def _writes(self, node: str) -> bool:
@@ -110,7 +110,7 @@ class Disks(ProcessFaults):
         begun = asyncio.Event()
         lost = dict(zip(targets, await all_of(self._kill_dirty(fault, node, begun) for node in targets), strict=True))
         if not any(lost.values()):
-            raise Skipped(f"{', '.join(targets)} had no unsynced data to lose when killed")
+            raise Inapplicable(f"{', '.join(targets)} had no unsynced data to lose when killed")
         return "; ".join(f"{node} was killed with {count} unsynced bytes" for node, count in lost.items())
 
     async def _kill_dirty(self, fault: Fault, node: str, begun: asyncio.Event) -> int:
@@ -158,7 +158,7 @@ class Disks(ProcessFaults):
             if shown(report):
                 return report
             await asyncio.sleep(WRITE_POLL_S)
-        raise Skipped(f"{node} wrote nothing within {WRITE_BUDGET_S:g} s")
+        raise Inapplicable(f"{node} wrote nothing within {WRITE_BUDGET_S:g} s")
 
     async def _end_of(self, node: str) -> str:
         clock = asyncio.get_running_loop().time

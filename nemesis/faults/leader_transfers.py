@@ -16,7 +16,7 @@ from cluster.places.base import Place, ProcessState, SupportsCommands
 from cluster.plurals import counted
 from cluster.systems.base import MovesLeadership
 from nemesis.faults.task_registry import BackgroundTasks, sleep_random
-from nemesis.injector import Fault, Skipped
+from nemesis.injector import Fault, Inapplicable, Skipped
 from nemesis.kinds import TRANSFER
 from nemesis.schedule import PlannedFault
 from nemesis.targets import Leader, NoTargetError, ask_all, choose, find_leader
@@ -59,7 +59,7 @@ class Transfers:
         except NoTargetError as problem:
             raise Skipped(str(problem)) from problem
         if not chosen and tuple(target) == (leader.node,):
-            raise Skipped(f"{leader.node} {ALREADY_LEADS}")
+            raise Inapplicable(f"{leader.node} {ALREADY_LEADS}")
         if not chosen:
             raise Skipped(f"{leader.node} is the leader, and none of {', '.join(target)} is a running voter")
         return leader, chosen[0]

@@ -24,7 +24,7 @@ from nemesis.faults.cut_tracker import CutLinks
 from nemesis.faults.link_probes import PASS_TIMEOUT_S, Probes, listing
 from nemesis.faults.link_selection import links_of, select_links
 from nemesis.faults.task_registry import BackgroundTasks, sleep_random
-from nemesis.injector import Fault, Skipped
+from nemesis.injector import Fault, Inapplicable, Skipped
 from nemesis.kinds import RESET
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
@@ -195,7 +195,7 @@ class Resets:
         await self._probes.require_no_bypass(links)
         count = self._counts[fault.id] = await _capable(self._place).reset_links(links)
         if count == 0:
-            raise Skipped(f"there was no connection to reset on the fault's {counted(len(links), 'link')}")
+            raise Inapplicable(f"there was no connection to reset on the fault's {counted(len(links), 'link')}")
         self._background.start(fault.id, self._reset(fault))
         return f"{counted(count, 'connection')} reset at the start of the fault"
 

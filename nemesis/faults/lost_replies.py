@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from cluster.places.base import Place
 from cluster.places.proxies.client_proxies import ClientProxies
-from nemesis.injector import Fault, Skipped
+from nemesis.injector import Fault, Inapplicable, Skipped
 from nemesis.kinds import LOSE_REPLY
 from nemesis.schedule import PlannedFault
 from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, nodes_in_role
@@ -54,7 +54,7 @@ class LostReplies:
         deadline = clock() + REPLY_BUDGET_S
         while waiting := [node for node in fault.targets if proxies.replies_lost(node) == before[node]]:
             if clock() > deadline:
-                raise Skipped(f"{', '.join(waiting)} sent no reply to any client within {REPLY_BUDGET_S:g} s")
+                raise Inapplicable(f"{', '.join(waiting)} sent no reply to any client within {REPLY_BUDGET_S:g} s")
             await asyncio.sleep(REPLY_POLL_S)
         return f"a reply from {', '.join(fault.targets)} was dropped, and the client's connection was reset"
 

@@ -19,7 +19,7 @@ from cluster.places.base import MountedDisk, Place, ProcessState, SupportsPowerC
 from cluster.plurals import counted
 from nemesis import step_signals
 from nemesis.faults.processes import ProcessFaults, ProcessOwners
-from nemesis.injector import Fault, Skipped
+from nemesis.injector import Fault, Inapplicable
 from nemesis.kinds import POWER_CUT
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
@@ -37,7 +37,7 @@ async def require_data_on_disks(place: Place, nodes: Sequence[str]) -> None:
     mounted = [node for node in nodes if node in disks]
     written = dict(zip(mounted, await all_of(disks[node].written_elsewhere() for node in mounted), strict=True))
     if paths := sorted({path for paths in written.values() for path in paths}):
-        raise Skipped(
+        raise Inapplicable(
             f"{', '.join(filter(written.get, written))} wrote to {', '.join(paths)}, {OFF_DISK}: list every directory"
             " that a node keeps in `data`, and mount a tmpfs on the others"
         )
@@ -69,7 +69,7 @@ class PowerCuts(ProcessFaults):
         activities = dict(zip(disks, await all_of(disk.activity() for disk in disks.values()), strict=True))
         if not found and not any(activity.used for activity in activities.values()):
             await require_data_on_disks(self._place, fault.targets)
-            raise Skipped(f"{', '.join(disks)} {UNUSED_DISK}")
+            raise Inapplicable(f"{', '.join(disks)} {UNUSED_DISK}")
         if not all(activity.receives_syncfs for activity in activities.values()):
             found["syncfs"] = False
         calls = {node: activity.calls for node, activity in activities.items()}
@@ -88,7 +88,7 @@ class PowerCuts(ProcessFaults):
                 if activity.trapped is not None:
                     return activity.trapped
             await asyncio.sleep(TRAP_POLL_S)
-        raise Skipped(f"{', '.join(disks)} did not {trap.call} within {within_s:g} s")
+        raise Inapplicable(f"{', '.join(disks)} did not {trap.call} within {within_s:g} s")
 
     async def apply(self, fault: Fault) -> str:
         options, when = dict(fault.explicit.options), ""

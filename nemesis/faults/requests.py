@@ -9,7 +9,7 @@ from dataclasses import replace
 from cluster.wire.proxy import HeldMessage, WireProxy
 from cluster.wire.trap import Held, Trap
 from nemesis.faults.clients import ClientControl, ClientFaults, client_number
-from nemesis.injector import Fault, Skipped
+from nemesis.injector import Fault, Inapplicable, Skipped
 from nemesis.kinds import CLIENT_DISCONNECT, DROP_REPLY, DROPS, ERROR_REPLY, HOLD_REPLY
 from nemesis.schedule import PlannedFault
 from nemesis.step_signals import Signals
@@ -79,19 +79,19 @@ class MessageFaults(_ProxyFaults):
         request = f"{label} request number {nth}".strip()
         missing = f"sent no {request}" if trap.request is None else f"got no reply to {request}"
         when = f"within {budget_s:g} s" if spec.step is None else f"during step {spec.step}"
-        raise Skipped(f"{', '.join(clients)} {missing} {when}")
+        raise Inapplicable(f"{', '.join(clients)} {missing} {when}")
 
     async def apply(self, fault: Fault) -> str:
         held = self._held[fault.id]
         message = f"{'the reply to ' * self._reply}{held.request.label} from {held.request.client}"
         if self.kind in DROPS:
             if not isinstance(held, HeldMessage):
-                raise Skipped(f"{message} cannot be lost, since it is a file operation; use {ERROR_REPLY}")
+                raise Inapplicable(f"{message} cannot be lost, since it is a file operation; use {ERROR_REPLY}")
             held.drop()
             return f"{message} was dropped and the connection reset"
         if self.kind == ERROR_REPLY:
             if held.error is None:
-                raise Skipped(f"the proxy knows no error reply to {message}")
+                raise Inapplicable(f"the proxy knows no error reply to {message}")
             held.reject()
             return f"{message} was not executed, and was answered with an error"
         return f"{message} is held in the {'client' if held.request.file else 'proxy'}"

@@ -95,14 +95,20 @@ class Waiver(NamedTuple):
         return NO_WAIVER if promised else self
 
     def covers(self, finding: Finding, evidence: Evidence, steps: Sequence[Step]) -> bool:
-        """Return whether a finding came after the event. No fault explains an overlap of grants made after its end."""
+        """Return whether a finding came after the event, and can follow from it.
+
+        No fault explains an overlap of grants that were made after its end. A step may leave its own client confused
+        for good, but not the others.
+        """
         if finding.claim not in self.claims:
             return False
         calls, ids = finding.operations, {one.id for one in steps if one.grant in self.after or one.do in self.after}
         first_s = min((one.invoked_s for one in calls if finding.claim in EXCLUSION), default=0) - SETTLE_NS / 1e9
         faults = (one for one in evidence.timeline.faults if one.kind in self.after or not self.after)
         starts = [one.start for one in faults if one.took_effect and first_s <= (one.end_s or math.inf)]
-        starts += [one.index for one in evidence.history.events if (one.value or {}).get(STEP) in ids]
+        used = [one for one in evidence.history.operations if one.value.get(STEP) in ids]
+        users, victims = ({evidence.timeline.client(one.process) for one in group} for group in (used, calls))
+        starts += [one.index for one in used if users & victims or first_s <= used[-1].last_time / 1e9]
         return min(starts, default=math.inf) < max((one.end or math.inf for one in calls), default=math.inf)
 
 

@@ -23,7 +23,6 @@ from fencepost.run_folder import RunFolder
 FILE = "test.json"
 #: Stands for both the fault and the claim in the checks of `fencepost try`.
 BASICS = "basic use"
-UNUSABLE = "the lock does not work without faults"
 UNCONFIRMED = "seen, but not again when it ran alone"
 
 
@@ -224,6 +223,8 @@ class LockTestResult(msgspec.Struct, frozen=True):
     left_out: dict[str, list[str]] = {}
     limits: list[KnownLimit] = []
     only: tuple[str, ...] = ()
+    #: Whether the lock failed so plainly without faults that none were tried.
+    unusable: bool = False
 
     def __post_init__(self) -> None:
         force_setattr(self, "summary", self.summary or "; ".join([self.news, *self.caveats]))

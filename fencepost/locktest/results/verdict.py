@@ -11,7 +11,7 @@ from typing import NamedTuple
 from checker import Verdict
 from checker.severity import is_safety
 from fencepost.exits import Exit, worst
-from fencepost.locktest.results.result import UNCONFIRMED, UNUSABLE, CaseResult, Failure, LockTestResult, State
+from fencepost.locktest.results.result import UNCONFIRMED, CaseResult, Failure, LockTestResult, State
 
 
 class Gap(NamedTuple):
@@ -45,7 +45,7 @@ def decide(
     A `tolerant` decision leaves out the failures that are marked as tolerated. With `safety_only`, the claims about
     availability need no verdict. Nor do they if the lock does not work at all.
     """
-    safety_only |= any(problem.startswith(UNUSABLE) for problem in result.problems)
+    safety_only |= result.unusable
 
     def counts(failure: Failure) -> bool:
         return not tolerant or failure.tolerated is None

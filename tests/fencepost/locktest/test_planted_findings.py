@@ -27,8 +27,6 @@ KINDS = ("overlap", "crash", "doubt", "missed fault", "harness failure")
 SAMPLE = ("CorrectRenew", "WatchdogDies", "shared-session", "etcd-lock")
 EVERY = sorted(path.name.removesuffix(".json.xz") for path in replay.RECORDINGS.iterdir())
 CLUSTERS = ("etcd-lock", "lockd-in-compose", "patroni", "pysyncobj", "rabbitmq")
-#: The faults that take effect whatever the lock sends.
-SURE = {"kill", "pause", "partition", "client-kill", "client-pause"}
 
 
 def injections(run):
@@ -122,9 +120,9 @@ def check(name, kind, draw, folder):
         assert (accepted.exit_code != 1, all(one.id in accepted.summary for one in planted)) == (True, True), told
     elif kind == "missed fault":
         assert all(one.state is not State.HELD for one in rows), told
-        needs_traffic = {line["f"] for line in own[0]["history"][0] if "fault" in (line.get("value") or {})} - SURE
-        named = first.optional or limited or others or "skipped" in result.summary
-        assert result.exit_code or (named and (needs_traffic or first.optional)), told
+        attempts = [run.attempt for run in summarize.call_args.args[1].of(case)]
+        waived = all(not one.case.waiver.claims.isdisjoint(EXCLUSION) for one in attempts)
+        assert result.exit_code or (waived and ("skipped" in result.summary or limited or first.optional)), told
     elif undecided or kind == "harness failure":
         assert (undecided, result.exit_code in (2, 255), bool([*result.caveats])) == (True, True, True), told
     elif kind == "doubt":
