@@ -100,7 +100,7 @@ def row(
     return [f"`{mutant}`", *(f"{figure:.0f}" for figure in figures), failures], names
 
 
-def _selecting(names: Sequence[str]) -> list[str]:
+def selecting(names: Sequence[str]) -> list[str]:
     """Return the options that select these cases. The basic checks, `try.1` and so on, are selected as one."""
     return [f"-k{name}" for name in dict.fromkeys("try" if one.startswith("try.") else one for one in names)]
 
@@ -127,7 +127,7 @@ def compare() -> None:
 
         for mutant in options.mutants:
             if earlier is not None and (names := measure(options.against, earlier, mutant)) and not options.only:
-                measure("this checkout, those cases", baseline.ROOT, mutant, _selecting(names))
+                measure("this checkout, those cases", baseline.ROOT, mutant, selecting(names))
             measure("this checkout", baseline.ROOT, mutant)
 
 

@@ -2,8 +2,8 @@
 
 python -m bench.harness [library] [busy] [cluster] --against REVISION [--store DIR]
 
-`library` tests celery-once, `busy` does so beside four busy loops, and `cluster` tests lockd as a black box. Each
-revision runs all its cases, and the table counts those of the earlier one that this checkout lacks.
+`library` tests celery-once, `busy` does so beside four busy loops, and `cluster` tests lockd as a black box. This
+checkout runs the cases of the earlier revision, and the table counts those that it lacks.
 
 CPU time is that of the whole machine, less the servers', the loops' and this program's, so it includes Docker and the
 kernel. Run nothing else meanwhile. A test takes minutes, so this has no `main` and is not part of `make bench`.
@@ -110,12 +110,14 @@ def compare() -> None:
     with baseline.checkout(options.against) as earlier, tempfile.TemporaryDirectory() as scratch:
         trees = ({options.against: earlier} if earlier else {}) | {"this checkout": baseline.ROOT}
         for work in options.work:
-            store, first = (options.store or Path(scratch)).resolve() / work, None
+            store = (options.store or Path(scratch)).resolve() / work
+            first: Cost | None = None
             with prepared(work) as (adapter, variables):
                 for code, tree in trees.items():
                     if work != "busy":  # installs the library and builds the images
                         measure(tree, [adapter, f"--store={scratch}/warm-up", "-k", "nested"], variables)
-                    cost = measure(tree, [adapter, f"--store={store}"], variables)
+                    same = clusters.selecting(sorted(first.cases)) if first else []
+                    cost = measure(tree, [adapter, f"--store={store}", *same], variables)
                     first = first or cost
                     times = (f"{now:.0f} | {now / then:.2f}" for now, then in zip(cost[:2], first[:2], strict=True))
                     counts = len(cost.cases), len(first.cases - cost.cases), cost.exit_code

@@ -82,6 +82,7 @@ class _Worker:
     client: LockClient | None = None
     backed: ProcessBackedClient | None = None
     tagged: TagsRequests | None = None
+    watched: KnowsConnection | None = None
     refused: int = 0
     call: asyncio.Task[None] | None = None
     limit: asyncio.TimerHandle | None = None
@@ -435,6 +436,7 @@ class Interpreter:
                 worker.client.report_losses(self._notice)
             worker.backed = worker.client if isinstance(worker.client, ProcessBackedClient) else None
             worker.tagged = worker.client if isinstance(worker.client, TagsRequests) else None
+            worker.watched = worker.client if isinstance(worker.client, KnowsConnection) else None
         if op.f == "acquire" and self._inherits(op) and isinstance(worker.client, SupportsDetach):
             # A reentrant library would grant the lock to this process again, which would look like two holders.
             return _Completion(op.thread, Outcome("fail", error=NOT_CONNECTED), BACKOFF_MS_MIN, outdated=True)
@@ -442,7 +444,8 @@ class Interpreter:
             # The tag links the nodes' own records to the history.
             worker.tagged.tag = str(invoked.index)
         outcome = await (_ask(worker.client, op) if op.fate is None else _call_with_fault(worker.client, op))
-        if outcome.type == "fail" and (outcome.error == NOT_CONNECTED or _is_cut_off(worker.client)):
+        cut_off = worker.watched is not None and not worker.watched.connected
+        if outcome.type == "fail" and (outcome.error == NOT_CONNECTED or cut_off):
             # Every further call on this client would fail immediately.
             self._disconnect(worker)
         return _Completion(op.thread, outcome)
@@ -450,14 +453,11 @@ class Interpreter:
     def _disconnect(self, worker: _Worker) -> None:
         """Close the worker's client without waiting for it."""
         client, worker.client, worker.tagged, worker.backed = worker.client, None, None, None
+        worker.watched = None
         if client is not None:
             closing = asyncio.create_task(_close(client))
             self._closing.add(closing)
             closing.add_done_callback(self._closing.discard)
-
-
-def _is_cut_off(client: LockClient | None) -> bool:
-    return isinstance(client, KnowsConnection) and not client.connected
 
 
 async def _ask(client: LockClient, op: Op) -> Outcome:

@@ -29,7 +29,7 @@ from cluster.libraries.runtime.call_dispatch import Message
 from cluster.places.base import ClockSetting, Process, ProcessState
 from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.node_process import NodeProcess
-from cluster.places.processes.reaper import kill_marked
+from cluster.reaping import kill_marked
 from cluster.redaction import StreamRedactor
 from cluster.systems.base import Launch
 from cluster.ticks import TICK_S, each_tick

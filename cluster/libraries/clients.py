@@ -40,9 +40,10 @@ from cluster.libraries.program_adapter import Program, prepare
 from cluster.libraries.runtime import file_operations, host_name, line_trace
 from cluster.places import ownership_markers
 from cluster.places.base import Directory, HostsClients, Place, Process, SupportsClientAdoption
-from cluster.places.processes.reaper import MARK_VARIABLE, Reaper
+from cluster.places.processes.reaper import Reaper
 from cluster.places.proxies.streams import ProxyListener
 from cluster.proxy_bypass import bypassing
+from cluster.reaping import MARK_VARIABLE
 from cluster.systems.base import UNABLE, Address, NodeUnreachable, Outcome
 from cluster.systems.credentials import Access
 

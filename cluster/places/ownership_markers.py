@@ -14,7 +14,7 @@ from pathlib import Path
 
 import psutil
 
-from cluster.places.processes.process_identity import identify, is_start, start_of
+from cluster.process_identity import identify, is_start, start_of
 
 #: Environment variables that mark each local process of a place with its run directory and its harness.
 FOLDER_VARIABLE = "FENCEPOST_FOLDER"

@@ -1,24 +1,20 @@
 """Cleans up when the harness dies: saves the logs of the run's containers, then removes the containers.
 
-Run as `python -m cluster.places.docker.reaper MARK RUN FOLDER`, by `cluster.places.processes.reaper.Reaper`.
+`cluster.reaping` calls `main`.
 """
 
 import contextlib
-import sys
 import time
 from pathlib import Path
 
 from cluster.errors import PlaceError
-from cluster.places.processes.reaper import SWEEPS_AFTER_CRASH, reap
+from cluster.places.docker import engine
+from cluster.reaping import SWEEPS_AFTER_CRASH
 
 SWEEP_INTERVAL_S = 3.0
 
 
-def main(mark: str, run: str, folder: str) -> None:
-    if reap(mark):
-        return
-    from cluster.places.docker import engine  # slow to import, and needed only after a crash
-
+def main(run: str, folder: str) -> None:
     client = engine.connect()
     # Several sweeps, because the engine may still be creating a container that the harness requested.
     for sweep in range(SWEEPS_AFTER_CRASH):
@@ -28,7 +24,3 @@ def main(mark: str, run: str, folder: str) -> None:
             for left in engine.resources(client, run):
                 engine.collect_logs(left, Path(folder))
             engine.remove(client, run)
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])

@@ -19,8 +19,9 @@ import psutil
 from cluster.errors import PlaceError
 from cluster.places.base import LOOPBACK, Capability, Link, LinkCounts, PortCut, Process, Shaping
 from cluster.places.networks.async_process import PipedProcess, start_piped_process
-from cluster.places.processes.reaper import MARK_VARIABLE, Reaper
+from cluster.places.processes.reaper import Reaper
 from cluster.places.proxies.port_links import PortLinks
+from cluster.reaping import MARK_VARIABLE
 from cluster.systems.base import MAIN_PORT, Address, Port
 
 with contextlib.suppress(ImportError):  # POSIX only; checks and simulations do not use it

@@ -10,7 +10,7 @@ import psutil
 import pytest
 
 from cluster.places.ownership_markers import Harness
-from cluster.places.processes.process_identity import start_of
+from cluster.process_identity import start_of
 
 
 def test_this_process_lives() -> None:

@@ -32,7 +32,7 @@ def test_heal_ends_the_nodes_of_a_run_that_lost_its_harness_and_its_reaper(tmp_p
         assert f"the run is still alive (process {process.pid})" in stderr
         # First the reaper, which would end the nodes.
         for child in psutil.Process(process.pid).children():
-            if "cluster.places.processes.reaper" in child.cmdline():
+            if "cluster.reaping" in child.cmdline():
                 child.kill()
     finally:
         process.kill()

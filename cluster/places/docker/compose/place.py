@@ -42,7 +42,7 @@ from cluster.places.docker.compose.node_disks import NodeDisks
 from cluster.places.docker.container_settings import Containers
 from cluster.places.docker.node_base import ContainerNode
 from cluster.places.docker.place_base import AGENT, ContainerPlace
-from cluster.places.processes.reaper import MARK_VARIABLE
+from cluster.reaping import MARK_VARIABLE
 from cluster.redaction import redact
 from cluster.systems.base import Address, NodeStatus, NodeUnreachable, System
 from cluster.systems.server import ask

@@ -10,7 +10,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from cluster.places.processes.process_identity import identify, is_start, start_of
+from cluster.process_identity import identify, is_start, start_of
 from tests.needed import needs
 
 
