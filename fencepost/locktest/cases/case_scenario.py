@@ -102,13 +102,14 @@ class Waiver(NamedTuple):
         """
         if finding.claim not in self.claims:
             return False
-        calls, ids = finding.operations, {one.id for one in steps if one.grant in self.after or one.do in self.after}
+        calls, timeline = finding.operations, evidence.timeline
         first_s = min((one.invoked_s for one in calls if finding.claim in EXCLUSION), default=0) - SETTLE_NS / 1e9
-        faults = (one for one in evidence.timeline.faults if one.kind in self.after or not self.after)
+        faults = (one for one in timeline.faults if one.kind in self.after or not self.after)
         starts = [one.start for one in faults if one.took_effect and first_s <= (one.end_s or math.inf)]
-        used = [one for one in evidence.history.operations if one.value.get(STEP) in ids]
-        users, victims = ({evidence.timeline.client(one.process) for one in group} for group in (used, calls))
-        starts += [one.index for one in used if users & victims or first_s <= used[-1].last_time / 1e9]
+        users = {one.id: one.client for one in steps if one.grant in self.after or one.do in self.after}
+        used = [one for one in evidence.history.events if (one.value or {}).get(STEP) in users]
+        own = any(timeline.client(one.process) in users.values() for one in calls)
+        starts += [one.index for one in used if own or first_s <= used[-1].time / 1e9]
         return min(starts, default=math.inf) < max((one.end or math.inf for one in calls), default=math.inf)
 
 
