@@ -53,6 +53,13 @@ class Summary:
         return worst([doubt, *(entry.exit for entry in self.entries)])
 
     @property
+    def verdict(self) -> Verdict:
+        """The word that the last line starts with. As in a test, a tolerated violation is still INVALID."""
+        if self.count(Status.VIOLATION) or self.exit is Exit.VIOLATED:
+            return Verdict.INVALID
+        return Verdict.VALID if self.exit is Exit.VALID and not self.gaps else Verdict.UNKNOWN
+
+    @property
     def gaps(self) -> list[str]:
         """Why the suite may have missed a violation. It is complete if there is no such reason."""
         runs = (f"{counted(self.count(status), 'run')} {what}" for status, what in _GAPS.items() if self.count(status))

@@ -61,7 +61,8 @@ def summary_table(summary: Summary, news: str | None = None) -> RenderableType:
 
 def headline(summary: Summary, news: str | None = None) -> Text:
     style = {Exit.VALID: "bold", Exit.VIOLATED: "bold red"}.get(summary.exit, "bold yellow")
-    return Text(escape_controls("; ".join(filter(None, (summary.headline, news)))), style)
+    line = "; ".join(filter(None, (summary.headline, news)))
+    return Text(escape_controls(f"{summary.verdict.upper()}: {line}"), style)
 
 
 def _caveats(entry: Entry) -> list[str]:
