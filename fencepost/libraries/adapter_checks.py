@@ -317,16 +317,20 @@ class AdapterChecks:
             SESSION_S, (self._promises.session_timeout_s or 0) * (self._promises.expiry_factor or 1) + LATE_S
         )
         free, answer = await self._free_after(before, key, budget_s)
+        lasted_s = self._refused_s - killed  # unlike `free`, a busy machine cannot lengthen this
         await self._clients.restart([CLIENTS[0]])
         if unclear := _unclear(what, first, answer):
             yield unclear
         elif free is None:
             self.lease = "never"
             yield self._promised(what, f"stays held, even {budget_s:g} s after its client is killed")
+        elif self._promises.lease == "renewed" and not self._election and lasted_s > late_s:
+            self.lease = "renewed"
+            found = f"was still held {lasted_s:.1f} s after its client was killed; its renewals may add up"
+            yield CheckResult(what, found, CheckStatus.WRONG)
         else:
-            # A renewed lock has part of its lease left. One that ends at once was tied to its connection. Only a
-            # refusal shows that it lasted: a busy machine can delay the kill and the grant.
-            seems: Lease = "session" if self._refused_s - killed < self._short_s * RENEWED_WITH_LEFT else "renewed"
+            # A renewed lock has part of its lease left. One that ends at once was tied to its connection.
+            seems: Lease = "session" if lasted_s < self._short_s * RENEWED_WITH_LEFT else "renewed"
             self.lease = self._promises.lease if self._promises.lease in ("renewed", "session") else seems
             yield self._promised(
                 what, f"stays while its client lives, and ends {free:.1f} s after the client is killed"

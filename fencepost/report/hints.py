@@ -35,6 +35,7 @@ _HINTS = (
     (("answers",), r"", "return what the server did for this owner, and raise if that is unknown"),
     (("available",), r"^cluster\.", "see in `fencepost explain` whether the nodes or the clients failed to recover"),
     (("available",), r": raised ", "replace a connection that has failed, and reset the client's state with it"),
+    (("available",), r"renewals may add up", "a renewal must set the expiry to one lease, and never add to it"),
     (("available",), r"cancelled", "release the lock if the acquire is cancelled after it has taken it"),
     (
         ("available",),

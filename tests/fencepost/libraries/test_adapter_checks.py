@@ -60,6 +60,7 @@ class Clients:
     renew = lost
 
     async def kill(self, names: Collection[str]) -> None:
+        await asyncio.sleep(vars(self).get("kill_s", 0))
         self.until = {key: min(until, self.now() + self.outlives_s) for key, until in self.until.items()}
 
     async def restart(self, names: Collection[str]) -> None:
@@ -137,6 +138,16 @@ def test_a_contradicted_promise_is_wrong(unreleased, promised, lasts_s, outlives
 )
 def test_a_kept_promise_is_fine(unreleased, promised, lasts_s, outlives_s):
     assert unreleased(promised, lasts_s, outlives_s).mark is CheckStatus.FINE
+
+
+@pytest.mark.parametrize(("outlives_s", "mark"), [(3, CheckStatus.FINE), (10, CheckStatus.WRONG)])
+def test_a_renewed_lock_outlives_its_client_by_one_lease_at_most(unreleased, outlives_s, mark):
+    answer = unreleased("renewed", math.inf, outlives_s)
+    assert (answer.mark, answer.claim, answer.promise) == (mark, "available", None)
+
+
+def test_a_slow_kill_does_not_make_a_session_look_renewed(unreleased):
+    assert unreleased("ends", math.inf, 0, kill_s=2).observed == "session"
 
 
 def test_a_lock_with_one_lease_per_key_is_fine(unreleased):
