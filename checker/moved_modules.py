@@ -15,7 +15,6 @@ from types import ModuleType
 #: (old package, new package): the modules that moved between them.
 _MOVES = {
     ("checker.claims", "checker.faults"): ("affected_clients", "exemptions", "fault_scope", "faults_during_calls"),
-    ("cluster.places.processes", "cluster"): ("process_identity",),
     ("fencepost.runs", "fencepost.runs.provenance"): ("source_files", "tested_code", "versions"),
     ("fencepost.runs", "fencepost.runs.results"): (
         "analysis",

@@ -132,6 +132,8 @@ def _known_limits(subject: LockUnderTest, findings: Findings) -> list[KnownLimit
         seen += [(attempt.excuse(one), one.claim) for one in attempt.waived if one.claim in attempt.violated]
         for reason, claim in seen:
             one = limits.get(reason) or _limit(reason, attempt.case, subject)
+            if (lease := findings.observed.get("lease")) and reason not in (*WITHDRAWN_BY, attempt.case.waiver.reason):
+                one = replace(one, declared=f"the lock behaves like one with lease: {lease}")
             claims, cases = sorted({*one.claims, claim}, key=worst_first), sorted({*one.cases, attempt.case.name})
             limits[reason] = replace(one, claims=tuple(claims), cases=tuple(cases))
     if forked := findings.forked:

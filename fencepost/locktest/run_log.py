@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import Any
 
 from checker import Finding
 from checker.claims import node_exits
@@ -174,9 +175,10 @@ class Findings:
         return checks
 
     @property
-    def contradiction(self) -> CheckResult | None:
-        """The first basic check that contradicts one of the adapter's promises."""
-        return next((one.answer for one in self.basics if one.confirmed and one.answer.promise), None)
+    def observed(self) -> dict[str, Any]:
+        """The promises that the basic checks contradict, each with the value that it has in fact."""
+        wrong = (one.answer for one in self.basics if one.confirmed and one.answer.observed is not None)
+        return {one.promise: one.observed for one in wrong if one.promise}
 
     def by_cause(self) -> dict[Cause, list[Run]]:
         """Return the runs that show each cause, except those that other cases disturbed."""
@@ -225,7 +227,7 @@ class Findings:
             (self.forked if explained else self.perhaps_forked).append(run)
         self.forks = False
         self.misjudged.update(self.forked)
-        self.log = [one for one in self.log if isinstance(one, Run) or self.contradiction]
+        self.log = [one for one in self.log if isinstance(one, Run) or self.observed]
 
     def _failed_forks(self, name: str) -> int:
         """Count the forked runs of a case that is no race, if all were unsafe and it passed without forks."""

@@ -12,7 +12,6 @@ import contextlib
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
-from typing import Any
 
 from checker.claims import mutual_exclusion
 from checker.promises import OF_SEVERAL, missing
@@ -71,9 +70,7 @@ class Scheduler:
             await Scheduler(observed, self._executor, findings, self._jobs).run(stop_server)
 
     def _observed(self) -> LockUnderTest:
-        wrong = (one.answer for one in self._findings.basics if one.confirmed and one.answer.observed is not None)
-        changes: dict[str, Any] = {one.promise: one.observed for one in wrong if one.promise}
-        subject, promises = self._subject, replace(self._subject.promises, **changes)
+        subject, promises = self._subject, replace(self._subject.promises, **self._findings.observed)
         if promises == subject.promises:
             return subject
         claims = dict.fromkeys((*subject.base.checks, mutual_exclusion.CLAIM, *OF_SEVERAL))

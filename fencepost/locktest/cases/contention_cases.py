@@ -6,6 +6,7 @@ a trace cannot predict.
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Iterator, Sequence
 from typing import Any
 
@@ -13,6 +14,7 @@ from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.baseline_cases import OWN, QUEUE_S, WAIT_S
 from fencepost.locktest.cases.case_scenario import EXPIRY_SLACK_S, KEY, RIVAL, VICTIM, WITNESS, Case, Script
 from fencepost.locktest.lock_under_test import LockUnderTest
+from nemesis.faults.clients import client_name
 from nemesis.kinds import CLIENT_KILL
 
 CONTENTION = "contention"
@@ -25,7 +27,7 @@ BLOCKING_HOLD_S = 0.15
 ROUNDS, CONTENDERS = 40, 6
 #: Rounds take far longer with slowed files, with acquires that block, or with candidates.
 SLOW_ROUNDS, ELECTION_ROUNDS = 8, 4
-#: Each session lock may take a connection of its holder's pool.
+#: Each session lock may take a connection of its holder's pool, which may have only 4. So two clients hold these.
 SESSION_KEYS = 6
 #: The contenders' delays before each change to a file, round by round. A stale check does harm if its client acts after
 #: the winner, and which speeds bring that about depends on the number of changes that the lock makes.
@@ -124,9 +126,11 @@ def _expired(subject: LockUnderTest) -> Case:
     rounds = SESSION_KEYS if subject.promises.lease == "session" else _rounds(subject)
     # One lock for each round, so that they all expire together. Only the first has its other permits taken.
     keys = [KEY, *(f"k{number}" for number in range(2, 1 + rounds) if subject.promises.permits == 1)]
-    for key in keys:
-        script.acquire(f"left-{key}", VICTIM, key=key)
-    script.fault("kill", CLIENT_KILL, for_s=0.5)
+    holders = (VICTIM, max(clients) + 1) if subject.promises.lease == "session" and keys[1:] else (VICTIM,)
+    for key, holder in zip(keys, itertools.cycle(holders)):
+        script.acquire(f"left-{key}", holder, key=key)
+        script.abandon(f"left-{key}")
+    script.fault("kill", CLIENT_KILL, tuple(map(client_name, holders)), for_s=0.5)
     script.await_expiry()
     script.refill()
     steps = [grant for number, key in enumerate(keys) for grant in _round(script, number, clients, key)]
