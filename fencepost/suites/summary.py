@@ -82,7 +82,9 @@ class Summary:
         if self.gaps:
             parts.insert(len(parts) if unsafe else 0, "incomplete")
         if test is not None:
-            parts += [f"{counted(len(test.cases), 'case')} ran", *test.caveats]
+            parts += [f"{counted(len(test.cases), 'case')} ran", *test.caveats, *["filtered with -k"] * bool(test.only)]
+        if known := sum(entry.known is not None for entry in self.entries):
+            parts.append(f"{counted(known, 'failure')} tolerated")
         return "; ".join(dict.fromkeys(parts))
 
     @property

@@ -93,6 +93,7 @@ def test_a_new_availability_problem_beside_a_safety_violation(unsafe, known, opt
         night(tmp_path, run)
     summary, found = night(tmp_path, with_claim(run, "available", "invalid"), **options)
     assert summary.exit == code
+    assert (summary.verdict, "tolerated" in summary.headline) == ("invalid", code == 0)
     lead = "unsafe" if unsafe else "no safety violation"
     [[case]] = JUnitXml.fromfile(str(reported(tmp_path, summary, found) / "j.xml"))
     for text in (summary.headline, case.result[0].message, (tmp_path / "m.md").read_text().partition(": ")[2]):
