@@ -79,7 +79,7 @@ def _of_overlap(blame: Blame) -> Culprit | None:
     own = [one for one in between if blame.client(one) == blame.client(first) and one.f in ("release", "renew")]
     if own and start_of(own[-1]) > since and (refusals or own[-1].f == "release"):
         return Culprit(own[-1], why="the holder's last call before the second grant")
-    if not refusals and not faults:
+    if (not refusals and not faults) or any(_overrides(blame, second, one) for one in refusals):
         return Culprit(second)
     name = client_name(blame.client(first))
     if any(name not in one.targets for one in faults):
@@ -90,6 +90,12 @@ def _of_overlap(blame: Blame) -> Culprit | None:
         return Culprit(None, renewals[-1], "the holder's last request before it lost the lock")
     renewed = [one for one in own if one.f == "renew"]
     return None if faults else Culprit((first, *renewed)[-1], why="whose lease ended early")
+
+
+def _overrides(blame: Blame, grant: Operation, refusal: Operation) -> bool:
+    """Return whether an acquire got the reply that ended a refused one, and then took the lock in another way."""
+    own, refused = ([(one.label, blame.reply(one)) for one in blame.requests(call)] for call in (grant, refusal))
+    return bool(refused) and own[-2:-1] == refused[-1:] and own[-1][0] not in dict(refused)
 
 
 def _of_stuck_lock(blame: Blame) -> Culprit | None:

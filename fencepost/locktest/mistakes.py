@@ -66,12 +66,13 @@ def _interleaved(blame: Blame) -> str | None:
         return None
     executed = (one for one in blame.requests(call) if one.label != "MULTI" and blame.reply(one) != "QUEUED")
     arrivals = [(time, one.label) for one in executed if (time := blame.arrival(one)) is not None]
-    for other in blame.history.by_key[call.key]:
+    # A waiter polls while other clients come and go, so only the grants of the overlap matter.
+    for other in blame.grants if blame.finding.claim in EXCLUSION else blame.history.by_key[call.key]:
         if (other.f, other.outcome) != ("acquire", "ok") or blame.client(other) == blame.client(call):
             continue
         before = [label for time, label in arrivals if time < start_of(other)]
         after = [label for time, label in arrivals if time > end_of(other)]
-        if before and after and before[-1] != after[0]:
+        if before and after and before[-1] != after[0] and len(before + after) == len(arrivals):
             return f"client {blame.client(other)} acquired the lock between {before[-1]} and {after[0]} of one {call.f}"
     return None
 

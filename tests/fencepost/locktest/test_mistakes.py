@@ -208,3 +208,16 @@ def test_only_a_lease_that_ends_in_its_last_second_by_itself_is_short(tenths, me
 def test_a_check_that_follows_a_failed_request_is_blamed_for_its_answer(then, blamed):
     found = culprit.find(blame("mutual-exclusion", f"{grant(1)}; 0 acquire k; lost 0 SET; {then}; 0 ok"))
     assert found.request.label == blamed
+
+
+def test_an_acquire_that_overrides_its_refusal_is_blamed_and_not_the_lease():
+    refused = "1 acquire k; > 1 EVAL nil; 1 fail held"
+    for second, blamed in (("> 2 EVAL nil; > 2 SET OK", 2), ("> 2 EVAL nil; > 2 EVAL OK", 0)):
+        found = blame("mutual-exclusion", f"{grant(0)}; {refused}; 2 acquire k; {second}; 2 ok")
+        assert culprit.find(found).call.process == blamed
+
+
+def test_a_grant_that_came_and_went_during_a_wait_is_no_check_then_act():
+    passing = f"{grant(1)}; 1 release k; > 1 DEL; 1 ok"
+    text = f"0 acquire k; > 0 EVAL nil; {passing}; 2 acquire k lease_ms=9000; > 0 PTTL; > 2 SET; 2 ok; > 0 PSETEX; 0 ok"
+    assert mistakes.recognize(blame("mutual-exclusion", text)) is None
