@@ -212,6 +212,12 @@ class Blame:
         in_time = max(lease_ns / 2, lease_ns - ROUNDING_NS) < lasted_ns < lease_ns
         return first if in_time and not waited and not renewed else None
 
+    @property
+    def intrusion(self) -> Record | None:
+        """The last request of the overlapping grant that the server made last."""
+        overlap = self.finding.claim in EXCLUSION and self.grants[1:] and not self.stale_token
+        return self.last_request(max(self.grants, key=self._decided)) if overlap else None
+
     def _decided(self, call: Operation) -> int:
         """Return when the server answered a call's last request; without one, when the call ended."""
         request = self.last_request(call)

@@ -6,9 +6,10 @@ Grouping affects only the display: each failure keeps its signature, and is tole
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
+from itertools import combinations
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -65,7 +66,7 @@ def entries(findings: Findings, folder: Path, root: Path) -> tuple[list[Failure]
     sure = [findings.is_confirmed(one.cause) for one in found] + [one.confirmed for one in checks]
     found += map(_of_check, checks)
     for entry in found:
-        entry.failure = replace(entry.failure, former=_former(entry, found))
+        entry.failure = replace(entry.failure, former=(*_former(entry, found), *_wider(entry, findings)))
     bugs: list[list[_Entry]] = []
     for entry in sorted((one for one, confirmed in zip(found, sure, strict=True) if confirmed), key=_rank):
         near = (bug for bug in bugs if not any(_differ(one.failure, entry.failure) for one in bug))
@@ -171,7 +172,8 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
         cause.late is not None and any(root_causes.is_faultless(run.attempt) for run in runs)
     )
     # Another run may show the mistake more plainly.
-    others = (root_causes.blame_of(run.attempt, run.causes[cause]) for run in runs)
+    others = (mistakes.recognize(root_causes.blame_of(run.attempt, run.causes[cause])) for run in runs)
+    elsewhere = (replace(one, seen=f"in another run, {one.seen}") for one in others if one is not None)
     title = attempt.case.title + " (this fault did not take effect)" * root_causes.missed_fault(attempt)
     if cause.origin == NO_FAULT != attempt.case.row and root_causes.precedes_faults(attempt, finding):
         title += " (before this fault)"
@@ -188,7 +190,7 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
         relative(attempt, folder),
         _trigger(cause, requests, faultless=faultless),
         source=line and source_lines.describe(line, blame, traces, root),
-        mistake=mistakes.recognize(blame) or next(filter(None, map(mistakes.recognize, others)), None),
+        mistake=mistakes.recognize(blame) or next(elsewhere, None),
         stale_token=blame.stale_token,
     )
     if blame.request is not None:
@@ -229,8 +231,8 @@ def _trigger(cause: Cause, requests: str, *, faultless: bool) -> Trigger:
         fault = "request delayed" if cause.late else "request failed"
         return Trigger(NO_FAULT if faultless else fault, cause.origin, requests, fault="")
     if not faultless:
-        return Trigger(cause.origin, fault=cause.fault)
-    return Trigger(NO_FAULT if cause.origin == NO_FAULT else f"{NO_FAULT}: {cause.origin}", fault="")
+        return Trigger(cause.origin, request=cause.won_by, fault=cause.fault)
+    return Trigger(NO_FAULT if cause.origin == NO_FAULT else f"{NO_FAULT}: {cause.origin}", "", cause.won_by, "")
 
 
 def _former(entry: _Entry, found: Sequence[_Entry]) -> tuple[tuple[str, Trigger], ...]:
@@ -239,13 +241,27 @@ def _former(entry: _Entry, found: Sequence[_Entry]) -> tuple[tuple[str, Trigger]
     triggers = [(one.cause.claim, one.failure.trigger) for one in roots]
     if not entry.runs and entry.cause.claim == acquire_timeouts.CLAIM:  # a waiter that hung counted as this claim
         triggers.append((availability.CLAIM, entry.failure.trigger))
-    former = [(claim, replace(one, fault=None)) for claim, one in triggers if one is not None]
+    # No release named the request of a race in free contention, which has no call.
+    named = [(claim, one if one.call else replace(one, request="")) for claim, one in triggers if one is not None]
+    former = [*named[: bool(entry.cause.won_by)], *((claim, replace(one, fault=None)) for claim, one in named)]
     early = any(root_causes.precedes_faults(run.attempt, run.causes[entry.cause]) for run in entry.runs)
     if early and entry.cause.faultless and entry.cause.origin != NO_FAULT and not entry.cause.fault:
         former.insert(0, (entry.cause.claim, Trigger(NO_FAULT, fault="")))  # whatever its case was about
     if entry.cause.late and any(one.file for run in entry.runs for one in run.attempt.evidence.wire):
         former.append((entry.cause.claim, Trigger(CONTENTION, fault="")))  # only contention found a file lock's races
     return tuple(dict.fromkeys(former))
+
+
+def _wider(entry: _Entry, findings: Findings) -> Iterator[tuple[str, Trigger]]:
+    """Yield the triggers that a longer test can give the same bug, if it fails at up to two more requests there."""
+    if (trigger := entry.failure.trigger) is None or not trigger.call:
+        return
+    own, aims = set(trigger.request.split(" and ")), (run.attempt.case.request for run in findings.runs)
+    tried = {one.label for one in aims if one is not None and (one.call, one.late) == (trigger.call, entry.cause.late)}
+    traces = ({request.label for request in requests} for requests in findings.protocol.values())
+    untried = sorted({label for trace in traces if own <= trace for label in trace} - own - tried)
+    for more in (*combinations(untried, 1), *combinations(untried, 2)):
+        yield entry.cause.claim, replace(trigger, request=_in_order(own.union(more), findings))
 
 
 def _absorbed(entry: _Entry, root: _Entry) -> bool:

@@ -108,7 +108,9 @@ def _cause(attempt: Attempt, finding: Finding) -> Cause:
         return Cause(finding.claim, case.event if case.row == NO_FAULT and case.event else NO_FAULT, faultless=True)
     if not is_faultless(attempt) and case.event != CONTENTION and blame_of(attempt, finding).short_lease:
         return Cause(finding.claim, NO_FAULT, faultless=True)
-    # In free contention any request may have raced, so none is blamed.
+    if case.event == CONTENTION and not missed_fault(attempt):  # any request may have raced, so none is blamed
+        last = blame_of(attempt, finding).intrusion
+        return Cause(finding.claim, CONTENTION, faultless=is_faultless(attempt), won_by=last.label if last else "")
     if case.event != CONTENTION and (request := suspect(attempt, finding)) is not None:
         return Cause(finding.claim, request.call, request.late)
     event = NO_FAULT if missed_fault(attempt) else case.event or _ALIKE.get(case.row, case.name)

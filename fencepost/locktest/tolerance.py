@@ -34,7 +34,8 @@ class Tolerance:
             reason = "not about safety" if self.safety_only and not failure.safety else None
             if (entry := accepted.of_violation(violation, test, self.accepted)) is not None:
                 reason = f"accepted: {entry.reason}"
-                if entry.signature != violation.signature.id:
+                wider = (one.id for one in violation.former if one.request and not one.broad)  # of a longer test
+                if entry.signature not in (violation.signature.id, *wider):
                     broad[entry.signature].append(violation.signature)
             else:
                 earlier = self.accepted.keys() & set(violation.once_part_of) - set(violation.former_ids)

@@ -53,7 +53,8 @@ class Cause(NamedTuple):
     `origin` is the client call that sent the request blamed for the violation: one bug, such as a race, can involve
     several of its requests. `late` is true if the request was delayed rather than lost. If no request can be blamed,
     `origin` identifies the case or the lock's state, `late` is None, and `faultless` is true if the violation needed
-    neither a fault nor an unusual way to use the lock. `fault` names the fault of a cluster case.
+    neither a fault nor an unusual way to use the lock. `fault` names the fault of a cluster case. `won_by` is the
+    request with which a client got a held lock in free contention, where every race has the same `origin`.
     """
 
     claim: str
@@ -61,6 +62,7 @@ class Cause(NamedTuple):
     late: bool | None = None
     faultless: bool = False
     fault: str = ""
+    won_by: str = ""
 
     @property
     def safety(self) -> bool:

@@ -23,7 +23,7 @@ from fencepost.run_folder import RunFolder
 FILE = "test.json"
 #: Stands for both the fault and the claim in the checks of `fencepost try`.
 BASICS = "basic use"
-UNCONFIRMED = "seen, but not again when it ran alone"
+UNCONFIRMED = "seen, but no rerun has repeated it"
 
 
 class State(StrEnum):
@@ -137,7 +137,7 @@ class Failure(msgspec.Struct, frozen=True):
     basic use `violates` a claim in effect, and may contradict a `promise`. `also` has other symptoms of the same bug.
     `id` is the signature that accepts the failure, and `tolerated` says why it does not fail the test. With
     `stale_token`, the holders did not overlap, but a later one got a smaller token. `former` has the claims and
-    triggers under which earlier releases reported it.
+    triggers under which earlier releases reported it, or a longer test would.
     """
 
     claim: str

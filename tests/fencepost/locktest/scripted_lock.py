@@ -46,7 +46,8 @@ def attempt(case, text, path, **outcome):
     for event in events:
         if event.type == "invoke":
             now, route = event.time + 1, (f"client-{event.process}", "n1", 1)
-            wire.add("reply", route, "OK", wire.add("request", route, LABELS[event.f]).index)
+            for label in LABELS[event.f].split():
+                wire.add("reply", route, "OK", wire.add("request", route, label).index)
     wire.close()
     history = History.of(events)
     results = checker.check(

@@ -1,6 +1,9 @@
 """Which cases run, and how their violations become failures."""
 
 import asyncio
+import tempfile
+from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -8,6 +11,7 @@ from fencepost.findings.accepted import Accepted
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.run_folder import RunFolder
+from tests.fencepost.locktest import scripted_lock
 from tests.fencepost.locktest.scripted_lock import FINE, LATE_RELEASE, SLOW, TWO_HOLDERS, Executor, attempt, result_of
 
 RACE = "release.DEL.hold-request"
@@ -63,6 +67,32 @@ def test_a_race_keeps_its_id_whichever_contended_cases_hit_it(tmp_path):
     quiet, busy = (result_of(tmp_path / str(len(one)), one) for one in (race, race | rivals))
     (entry,) = busy.failures
     assert (entry.id, len(entry.also)) == (quiet.failures[0].id, 1)
+
+
+def test_an_accepted_race_in_contention_accepts_none_at_another_request(tmp_path, monkeypatch):
+    def result(label, *accepted):
+        monkeypatch.setitem(scripted_lock.LABELS, "acquire", label)
+        tolerance = Tolerance(accepted={one: Accepted(one, "known") for one in accepted})
+        return result_of(Path(tempfile.mkdtemp(dir=tmp_path)), {"contend-f*": CONCURRENT}, (), tolerance, ["contend-f"])
+
+    found = result("SET")
+    (race,) = found.parts
+    assert [result(label, race.id).exit_code for label in ("SET", "PSETEX")] == [0, 1]
+    without_request = replace(found.identify(race, RunFolder(Path(found.folder))).signature, request="")
+    assert result("SET", without_request.id).exit_code == 0  # as earlier releases printed it
+
+
+def test_the_id_of_a_longer_test_accepts_its_bug_in_a_shortened_one(tmp_path, monkeypatch):
+    monkeypatch.setitem(scripted_lock.LABELS, "acquire", "SETNX PEXPIRE")
+    cases = dict.fromkeys(("acquire.SETNX.drop-reply", "acquire.PEXPIRE.drop-request"), SLOW)
+    (known,) = result_of(tmp_path / "long", cases, only=tuple(cases)).parts
+    tolerance = Tolerance(accepted={known.id: Accepted(known.id, "known")})
+    short = result_of(tmp_path / "short", cases, (), tolerance, ("acquire.SETNX.drop-reply",))
+    assert ([one.trigger.request for one in (known, *short.parts)], short.exit_code) == (
+        ["SETNX and PEXPIRE", "SETNX"],
+        0,
+    )
+    assert not any("earlier release" in note for note in short.notes)
 
 
 def test_a_race_in_contention_is_not_taken_for_a_late_release(tmp_path):
