@@ -114,9 +114,10 @@ def compare() -> None:
             first: Cost | None = None
             with prepared(work) as (adapter, variables):
                 for code, tree in trees.items():
-                    if work != "busy":  # installs the library and builds the images
-                        measure(tree, [adapter, f"--store={scratch}/warm-up", "-k", "nested"], variables)
-                    same = clusters.selecting(sorted(first.cases)) if first else []
+                    # This installs the library and builds the images. Its other cases always run, and as patterns
+                    # their short names would select too much.
+                    always = measure(tree, [adapter, f"--store={scratch}/warm-up", "-k", "nested"], variables).cases
+                    same = clusters.selecting(sorted(first.cases - always | {"nested"})) if first else []
                     cost = measure(tree, [adapter, f"--store={store}", *same], variables)
                     first = first or cost
                     times = (f"{now:.0f} | {now / then:.2f}" for now, then in zip(cost[:2], first[:2], strict=True))
