@@ -72,7 +72,7 @@ UNCERTAIN_CAUSES = {
     UNSEEN_FAILOVER: "only a failover would explain the lost lock, and none was seen; add a `leader` probe or, if the"
     " servers are independent, add failover to the promise `survives`",
     SLOW_REQUESTS: "the call's requests were slow, which may explain this; repeat the test on a less busy machine",
-    STARVATION: "only CPU starvation could explain this result; repeat the run on a less busy machine",
+    STARVATION: "CPU starvation may explain this result; repeat the run on a less busy machine",
 }
 
 

@@ -19,6 +19,7 @@ from enum import IntEnum, auto
 from functools import cache
 from typing import NamedTuple
 
+from checker.faults.exemptions import STARVATION
 from fencepost.locktest.cases.case_scenario import Case, Cause
 from fencepost.locktest.results.result import State
 from fencepost.locktest.run_log import Findings, Run
@@ -133,7 +134,8 @@ def _reruns(
     if job.outdated and not last.run.causes:
         yield replace(job, question=job.name)
     elif findings.wants_repeat(last.run.name):
-        if not again or (starved and findings.doubts(own[0].run) + attempt.doubts):
+        doubts = findings.doubts(own[0].run) + attempt.doubts
+        if not again or any(starved or one.data.get("kind") == STARVATION for one in doubts):  # also the servers'
             yield replace(job, question=(job.kind, attempt.state, again), quiet=again)
     elif starved and not (repeats or job.on_cluster or last.run.causes):
         yield replace(job, question=STARVED, value=Value.LAST)
