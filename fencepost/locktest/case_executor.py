@@ -81,7 +81,7 @@ class Executor:
         else:
             shared = not case.own_server and not (case.alone and self._starts_servers)
             placed = self._shared(scenario, folder) if shared else scenario
-            async with self._turn(shared=shared, alone=case.alone):
+            async with self.load.server(exclusive=case.alone) if shared else contextlib.nullcontext():
                 failure = await self._record(placed, folder, interrupts, shared=shared)
         outcome, seconds = Outcome(scenario, folder, None, failure, enough=interrupts.enough), time.monotonic() - began
         async with self._judging:
@@ -112,9 +112,6 @@ class Executor:
                     outcome = Outcome(scenario, folder, results, enough="the test ended")
                     write_json(folder.results, outcome.to_dict())
                     yield Attempt(case, outcome, history, history.events[-1].time / 1e9)
-
-    def _turn(self, *, shared: bool, alone: bool) -> contextlib.AbstractAsyncContextManager[None]:
-        return self.load.server(exclusive=alone) if shared else contextlib.nullcontext()
 
     async def _record(
         self, scenario: Scenario, folder: RunFolder, interrupts: Interrupts, *, shared: bool
@@ -162,7 +159,8 @@ class Executor:
             subject.base, workload=replace(subject.base.workload, clients=len(CLIENTS), lease_ms=lease_ms)
         )
         placed, owner = (self._shared(scenario, folder), self._owner) if shared else (scenario, None)
-        async with self._turn(shared=shared, alone=alone), started(placed, folder, owner) as service:
+        turn = self.load.server(exclusive=alone) if shared else contextlib.nullcontext()
+        async with turn, started(placed, folder, owner) as service:
             assert service.clients.processes is not None
             yield AdapterChecks(service.clients.processes, subject.promises, short_s)
 

@@ -168,9 +168,8 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
     suspects = (root_causes.suspect(run.attempt, run.causes[cause]) for run in first_runs if not cause.fault)
     labels = {one.label for one in suspects if one is not None}
     requests = _in_order(labels, findings) if cause.late is not None else ""
-    faultless = cause.faultless or (
-        cause.late is not None and any(root_causes.is_faultless(run.attempt) for run in runs)
-    )
+    without_fault = any(root_causes.is_faultless(run.attempt) for run in runs)
+    faultless = cause.faultless or (cause.late is not None and without_fault)
     # Another run may show the mistake more plainly.
     others = (mistakes.recognize(root_causes.blame_of(run.attempt, run.causes[cause])) for run in runs)
     elsewhere = (replace(one, seen=f"in another run, {one.seen}") for one in others if one is not None)

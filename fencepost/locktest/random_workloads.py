@@ -18,11 +18,10 @@ import random
 from dataclasses import dataclass, replace
 
 from checker.claims import guarded_resource
+from cluster.quantities import NS_PER_MS
 from fencepost.scenario import Expectation, Scenario, adapters
 from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, DROPS, HOLDS, KILL, LOSE_REPLY, PAUSE
 from nemesis.spec import FaultSpec
-
-MS = 1_000_000
 
 #: Fault kinds and their duration ranges in ms. Redis clients time out after 5 s.
 LONG_PAUSE = (PAUSE, (6_000, 7_000))
@@ -88,7 +87,7 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
         at_ms += draws.randint(*QUIET_MS)
         lasts_ms = draws.randint(least, most)
         target = "holder" if kind == CLIENT_PAUSE and work.overrun else "one"
-        faults.append(FaultSpec(kind, target=target, at_ns=at_ms * MS, for_ns=lasts_ms * MS))
+        faults.append(FaultSpec(kind, target=target, at_ns=at_ms * NS_PER_MS, for_ns=lasts_ms * NS_PER_MS))
         at_ms += lasts_ms
     if scenario.system != "files":  # file locks send no requests
         for place in range(ROTATING_FAULTS_PER_RUN):
@@ -96,7 +95,7 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
             kind = ANY_MESSAGE[(seed + 2 * place) % len(ANY_MESSAGE)]
             lasts_ms = draws.randint(*LONG_PAUSE[1]) if kind in HOLDS else 1_000
             nth = (("nth", draws.randint(1, 3)),)
-            faults.append(FaultSpec(kind, "all", at_ns=at_ms * MS, for_ns=lasts_ms * MS, options=nth))
+            faults.append(FaultSpec(kind, "all", at_ns=at_ms * NS_PER_MS, for_ns=lasts_ms * NS_PER_MS, options=nth))
             at_ms += lasts_ms
     workload = replace(
         scenario.workload,
@@ -111,7 +110,7 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
         reads=0.0,
         steps=None,
     )
-    drawn = replace(scenario, time_limit_ns=(at_ms + CALM_MS) * MS, workload=workload, nemesis=tuple(faults))
+    drawn = replace(scenario, time_limit_ns=(at_ms + CALM_MS) * NS_PER_MS, workload=workload, nemesis=tuple(faults))
     return without_expectations(drawn, seed)
 
 

@@ -147,8 +147,7 @@ class RequestPlan:
                 self._add(case)
             else:
                 findings.selected += 1
-                findings.skipped += 1
-                findings.skip(case, "they would only repeat a failure without a fault; --keep-going runs them")
+                findings.skip(case)
 
     def _add(self, case: Case, value: Value = Value.USUAL) -> None:
         value = Value.URGENT if case.then or case.name in self._subject.spec.first else value

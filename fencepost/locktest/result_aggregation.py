@@ -22,7 +22,7 @@ from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import BASICS, UNCONFIRMED, CaseResult, KnownLimit, LockTestResult, State
 from fencepost.locktest.results.verdict import decide
-from fencepost.locktest.run_log import BasicCheck, Findings, Run
+from fencepost.locktest.run_log import REPETITIVE, BasicCheck, Findings, Run
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.runs.results.caveats import caveats
 from fencepost.scenario.adapters import wall_clock_limit
@@ -68,7 +68,7 @@ def summarize(
         cases=cases,
         reruns=list(runs.values()),
         unconfirmed=unconfirmed,
-        skipped=findings.skipped,
+        skipped=sum(reason == REPETITIVE for _, reason, _ in findings.not_run),
         unusable=findings.unusable is not None,
         only=subject.spec.only,
         limits=_known_limits(subject, findings),
@@ -174,8 +174,8 @@ def _unexercised_rows(findings: Findings) -> Iterator[tuple[str, str]]:
     """Yield each untested row, and why: none of its cases happened, an essential one did not, or a fault failed."""
     left_out = _left_out(findings)
     rows: dict[str, list[Attempt]] = {row: [] for row in left_out}
-    for attempt in findings.attempts:
-        rows.setdefault(attempt.case.row, []).append(attempt)
+    for run in findings.standing:
+        rows.setdefault(run.attempt.case.row, []).append(run.attempt)
     for row, attempts in rows.items():
         missed = [one for one in attempts if one.gap and not one.error]
         for one in (one for one in missed if one.case.waiver.claims.isdisjoint(EXCLUSION)):

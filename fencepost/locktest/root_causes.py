@@ -104,14 +104,15 @@ def _cause(attempt: Attempt, finding: Finding) -> Cause:
     case = attempt.case
     if case.cause_of is not None:
         return case.cause_of(finding.claim, finding.key)
-    if case.event != CONTENTION and case.row != USAGE and precedes_faults(attempt, finding):
-        return Cause(finding.claim, case.event if case.row == NO_FAULT and case.event else NO_FAULT, faultless=True)
-    if not is_faultless(attempt) and case.event != CONTENTION and blame_of(attempt, finding).short_lease:
-        return Cause(finding.claim, NO_FAULT, faultless=True)
-    if case.event == CONTENTION and not missed_fault(attempt):  # any request may have raced, so none is blamed
-        last = blame_of(attempt, finding).intrusion
-        return Cause(finding.claim, CONTENTION, faultless=is_faultless(attempt), won_by=last.label if last else "")
-    if case.event != CONTENTION and (request := suspect(attempt, finding)) is not None:
-        return Cause(finding.claim, request.call, request.late)
+    blame, faultless = blame_of(attempt, finding), is_faultless(attempt)
     event = NO_FAULT if missed_fault(attempt) else case.event or _ALIKE.get(case.row, case.name)
-    return Cause(finding.claim, event, faultless=is_faultless(attempt))
+    if case.event == CONTENTION:  # any request may have raced, so none is blamed
+        won = blame.intrusion if event == CONTENTION else None
+        return Cause(finding.claim, event, faultless=faultless, won_by=won.label if won else "")
+    if case.row != USAGE and precedes_faults(attempt, finding):
+        return Cause(finding.claim, case.event if case.row == NO_FAULT and case.event else NO_FAULT, faultless=True)
+    if not faultless and blame.short_lease:
+        return Cause(finding.claim, NO_FAULT, faultless=True)
+    if (request := suspect(attempt, finding)) is not None:
+        return Cause(finding.claim, request.call, request.late)
+    return Cause(finding.claim, event, faultless=faultless)

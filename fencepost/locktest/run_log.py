@@ -30,6 +30,8 @@ from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.cases.neighbour_cases import BESIDE_OTHERS
 from fencepost.locktest.results.result import State
 
+REPETITIVE = "they would only repeat a failure without a fault; --keep-going runs them"
+
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Run:
@@ -87,8 +89,6 @@ class Findings:
     unusable: str | None = None
     #: Whether even the cases run that a failure without a fault makes meaningless.
     keep_going: bool = False
-    #: How many such cases were left out.
-    skipped: int = 0
     #: What the schedulers have to tell the user.
     notes: list[str] = field(default_factory=list)
     #: Whether the clients of first runs are forks of one process, which the lock does not promise to allow.
@@ -105,7 +105,7 @@ class Findings:
         self.log.append(run := Run(attempt, root_causes.causes_of(attempt), confirms, earlier))
         return run
 
-    def skip(self, case: Case, reason: str, *, blocks: bool = True) -> None:
+    def skip(self, case: Case, reason: str = REPETITIVE, *, blocks: bool = True) -> None:
         self.agenda.close(case.name)
         self.not_run.append((case, reason, blocks))
 
@@ -154,10 +154,6 @@ class Findings:
             if run.confirms is None or run.name in replaced or not known.issuperset(run.causes):
                 cases.setdefault(run.name, []).insert(0, run)
         return [min(runs, key=rank) for runs in cases.values()]
-
-    @property
-    def attempts(self) -> list[Attempt]:
-        return [run.attempt for run in self.standing]
 
     @property
     def basics(self) -> list[BasicCheck]:
@@ -261,10 +257,8 @@ class Findings:
         return {run for run in self._failed_only_beside_others() if not root_causes.may_be_race(run.attempt)}
 
     def _failed_only_beside_others(self) -> set[Run]:
-        shared = (
-            run for run in self.runs if run.causes and not (run.attempt.case.own_server or run.attempt.case.alone)
-        )
-        shared = (run for run in shared if node_exits.CLAIM not in run.attempt.violated)  # no lease explains that
+        failed = (run for run in self.runs if run.causes and node_exits.CLAIM not in run.attempt.violated)
+        shared = (run for run in failed if not (run.attempt.case.own_server or run.attempt.case.alone))
         return {run for run in shared if self.passed_alone(run.name)} if self.disturbed else set()
 
     def confirmed_causes(self) -> set[Cause]:

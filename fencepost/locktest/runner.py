@@ -231,7 +231,7 @@ class _Test:
         done.notes.extend(self._server.notices if self._server else ())
         write_json(folder.path / result.FILE, msgspec.to_builtins(done))
         write_text(folder.report, html_report.render(done, folder.path))
-        results = merged(done, [one.outcome.results for one in findings.attempts if one.outcome.results is not None])
+        results = merged(done, [one for run in findings.standing if (one := run.attempt.outcome.results) is not None])
         results = replace(results, warnings=(*results.warnings, *withheld(folder)))
         errors = [*(case.reason for case in done.cases if case.state is State.ERROR), *done.problems]
         failure = errors[0] if done.exit_code == Exit.HARNESS else None

@@ -64,7 +64,7 @@ class Scheduler:
             self._load.stop_forking()
         else:
             return
-        findings.not_run, findings.skipped, findings.unusable = [], 0, None
+        findings.not_run, findings.unusable = [], None
         self._agenda.clear()
         async with contextlib.nullcontext() if observed.forks else shared_launcher(fork=False):
             await Scheduler(observed, self._executor, findings, self._jobs).run(stop_server)
@@ -180,14 +180,12 @@ class Scheduler:
 
     async def _check_basics(self) -> None:
         self._findings.selected += 1
-        if any(one.mark in (CheckStatus.WRONG, CheckStatus.UNKNOWN) for one in await self._basic_round()):
-            async with shared_launcher(fork=False):
-                await self._basic_round()
-
-    async def _basic_round(self) -> Sequence[CheckResult]:
-        try:
-            answers = await self._executor.basics()
-        except Exception as problem:
-            answers = [CheckResult("a free lock", logged(problem, "try"), CheckStatus.UNKNOWN)]
-        self._findings.log.append(BasicRound(answers))
-        return answers
+        for launcher in (contextlib.nullcontext(), shared_launcher(fork=False)):
+            try:
+                async with launcher:
+                    answers = await self._executor.basics()
+            except Exception as problem:
+                answers = [CheckResult("a free lock", logged(problem, "try"), CheckStatus.UNKNOWN)]
+            self._findings.log.append(BasicRound(answers))
+            if all(one.mark in (CheckStatus.FINE, CheckStatus.NOTE) for one in answers):
+                return

@@ -228,9 +228,7 @@ def _main(channel: socket.socket) -> None:
     if header := channel.recv(_HEADER_BYTES, socket.MSG_WAITALL):
         base, log = pickle.loads(channel.recv(int.from_bytes(header), socket.MSG_WAITALL))
         with layout.logging_to(log):
-            work = partial(_run, base, channel)
-            userns_fork.run(work) if userns_fork.is_needed(base) else work()
-
-
-def _run(base: Scenario, channel: socket.socket) -> None:
-    event_loop.run(_serve(base, channel))
+            if userns_fork.is_needed(base):
+                userns_fork.run(lambda: event_loop.run(_serve(base, channel)))
+            else:
+                event_loop.run(_serve(base, channel))

@@ -157,7 +157,9 @@ async def test_disks_that_cannot_be_tested_are_noted_with_the_reason(run, obstac
 async def test_data_outside_the_disk_is_named_and_no_other_case_makes_up_for_it(run):
     _, findings = await run(("power",), {"*": power_cut(reason="n1 wrote to /srv, outside the faulty disk")})
     assert any("/srv" in note for note in findings.notes)
-    assert {(one.case.essential, one.case.optional) for one in findings.attempts} == {(True, False)}
+    assert {(one.case.essential, one.case.optional) for one in (run.attempt for run in findings.standing)} == {
+        (True, False)
+    }
     assert not findings.agenda.open
 
 
