@@ -84,7 +84,9 @@ class Scheduler:
             if again := contradicted or self._findings.forks_differ:
                 # All cases will start over. Until then, only reruns can show which failures the forks explain.
                 waiting = [job for job in waiting if job.question not in (None, STARVED) and not contradicted]
-            if unchecked and (self._requests.works or self._findings.unusable):  # a wrong promise may be why
+            # A lock that wrongly promises to outlast its lease has two holders in the very first case.
+            lasts = self._findings.unusable and self._subject.promises.lease != "ends"
+            if unchecked and (self._requests.works or (lasts and any(one.safety for one in self._findings.by_cause()))):
                 unchecked, self._basics = False, group.create_task(self._check_basics())
             needed = again or self._basics or not all(job.on_cluster for job in (*waiting, *self._running.values()))
             if self._server_runs and not needed:
