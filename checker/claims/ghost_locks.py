@@ -6,8 +6,8 @@ blocked by a ghost: a grant that its client never learned of, or one that never 
 A key is exempt if the wait ended during the lease of a possible holder: an unreleased grant, or an acquire of unknown
 outcome. Two kinds of unknown acquire are not possible holders:
 
-- Its client disconnected right after sending it (`abandon_ms` 0), so it cannot have acknowledged a grant. Only the
-  receiving node and the leader know that, so this applies only after the last fault and the last leader change.
+- Its client disconnected right after sending it (`abandon_ms` 0) and reports no token, so it acknowledged no grant.
+  Only the receiving node and the leader know that, so this applies only after the last fault and leader change.
 - Its completion states that the client received no token (`"token": null`). Such a system promises to release
   unacknowledged grants. Only the client's node knows of them, so the promise lapses if that node went down before it
   had `QUIET_NS` without faults.
@@ -150,7 +150,9 @@ def _may_be_held(
     for operation in operations:
         if operation.f != "acquire" or operation.outcome == "fail" or operation.index >= last.index:
             continue
-        hung_up = operation.value.get("abandon_ms") == 0 and operation.outcome == "info"
+        # On a busy machine, the grant can arrive before the client has got round to disconnecting.
+        token = ((operation.completion and operation.completion.value) or {}).get("token")
+        hung_up = operation.value.get("abandon_ms") == 0 and operation.outcome == "info" and token is None
         if (hung_up and operation.index >= calm) or (
             _received_no_token(operation) and not _forgotten(operation, disruptions)
         ):

@@ -94,9 +94,11 @@ def _may_be_held(history: History, attempt: Operation, calm: int) -> bool:
     for one in operations:
         if one.f != "acquire" or one.outcome == "fail" or one.index >= attempt.index or one.token in released:
             continue
-        # A client that disconnected right after asking cannot have acknowledged a grant. Only one or two nodes know
-        # that, and only while they stay up.
-        if one.outcome == "info" and (one.invoke.value or {}).get("abandon_ms") == 0 and one.index >= calm:
+        # A client that disconnected right after asking, without a token, acknowledged no grant. Only one or two nodes
+        # know that, and only while they stay up.
+        token = (one.completion.value or {}).get("token") if one.completion is not None else None
+        hung_up = one.outcome == "info" and (one.invoke.value or {}).get("abandon_ms") == 0 and token is None
+        if hung_up and one.index >= calm:
             continue
         # A client that reports having received no token does not hold the lock either.
         if (

@@ -28,7 +28,7 @@ class Script:
         told: dict[str, object] | None = None
         if f == "acquire":
             asked = {"lease_ms": lease, "wait_ms": wait} | ({} if abandon is None else {"abandon_ms": abandon})
-        if type == "ok" and f != "release":
+        if (type == "ok" or token is not None) and f != "release":
             told = {"token": token}
         self._add(start, self._process, "invoke", f, key, None if f == "inspect" else asked)
         self._add(end, self._process, type, f, key, told, error)
@@ -316,3 +316,11 @@ def test_a_ghost_is_told_by_what_left_the_lock_behind(left: dict[str, object], w
     message = script.check("ghosts").findings[0].message
     assert words in message.splitlines()[1]
     assert "the last attempt to acquire it" in message.splitlines()[2]
+
+
+def test_a_client_that_got_its_token_before_it_hung_up_may_hold_the_lock() -> None:
+    script = Script()
+    script.call("acquire", 0, 10, "info", token=1, error="connection-lost", lease=20_000, abandon=0)
+    script.phase(1_000, "final")
+    script.call("acquire", 1_010, 7_000, "fail", error="timeout", wait=6_000)
+    assert script.check("ghosts").verdict is Verdict.NOT_JUDGED
