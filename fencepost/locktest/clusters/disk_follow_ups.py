@@ -80,7 +80,7 @@ class DiskFollowUps:
         self.work |= fault.on_disk
         if fault.row != disk_faults.POWER_FAILURE or (fault.outage is not None and fault.outage.call is not None):
             return
-        if any(cause.safety for cause in run.causes):
+        if any(cause.safety for cause in run.causes) and not attempt.case.waiver.claims:
             self._note(disk_faults.ADVICE)
         if fault in self._plan.recording:
             if attempt.state is State.HELD:

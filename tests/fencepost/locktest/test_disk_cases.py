@@ -15,7 +15,7 @@ from cluster.errors import PlaceError
 from cluster.places import fuse_mount
 from cluster.places.networks import privileges
 from fencepost import scenario
-from fencepost.locktest.clusters import disk_faults, worker
+from fencepost.locktest.clusters import disk_faults, lock_states, worker
 from fencepost.locktest.clusters.cases import Plan, Planned
 from fencepost.locktest.clusters.power_rounds import PowerRound
 from fencepost.locktest.lock_under_test import subject_of, with_nodes
@@ -189,8 +189,13 @@ def test_the_last_majority_shares_only_the_target_with_the_one_that_took_the_wri
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 @needs(fuse_mount.unsupported(hosts=True) or privileges.unsupported())
-@pytest.mark.parametrize(("library", "state"), [("etcd-lock", "held"), ("nats-kv", "not promised")])
-def test_shipped_servers_lose_locks_in_a_power_failure_only_as_documented(library, state, tmp_path):
+@pytest.mark.parametrize(("library", "loses"), [("etcd-lock", False), ("nats-kv", True)])
+def test_shipped_servers_lose_locks_in_a_power_failure_only_as_documented(library, loses, tmp_path):
     command = [sys.executable, "-m", "fencepost", "test", library, "-k", "cluster.power", "--json", "--quiet"]
-    result = json.loads(subprocess.run([*command, f"--store={tmp_path}"], stdout=subprocess.PIPE, check=True).stdout)
-    assert result["guarantees"]["power failure"]["mutual-exclusion"] == state
+    result = json.loads(subprocess.run([*command, f"--store={tmp_path}"], stdout=subprocess.PIPE, check=False).stdout)
+    assert ("power failure" in [one["reason"] for one in result["limits"]]) == loses
+    # A NATS 2.9 cluster can grant two concurrent acquires, with or without a fault. No known limit covers that.
+    states = {one["trigger"]["situation"] for entry in result["failures"] for one in (entry, *entry["also"])}
+    assert states <= ({lock_states.CONTENDED.title} if loses else set())
+    assert result["exit_code"] == bool(states)
+    assert loses or result["guarantees"]["power failure"]["mutual-exclusion"] == "held"
