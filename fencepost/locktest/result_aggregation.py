@@ -242,4 +242,4 @@ def _notes(subject: LockUnderTest, findings: Findings) -> Iterator[str]:
         yield f"undecided about safety under load, but not in a repeat without it: {', '.join(dict.fromkeys(settled))}"
     for run in findings.runs:
         if run.earlier and run.causes and not any(map(findings.confirmation, run.causes)):
-            yield f"{run.name} was not repeated on a fresh cluster, and may need these first: {', '.join(run.earlier)}"
+            yield f"{run.name} has not recurred on a fresh cluster, and may need these first: {', '.join(run.earlier)}"
