@@ -19,7 +19,6 @@ from checker import Promises
 from checker.bounds import FAILURES_MIN
 from checker.claims.reacquire_after_heal import patience_ns
 from checker.error_reasons import Reason
-from checker.faults.traits import traits
 from checker.history import Event
 from checker.operations import Operation, operation_of, refused
 from cluster.libraries.clients import LibraryClients
@@ -81,9 +80,6 @@ class FinalPhase:
         fixed = processes is not None and self._promises.lease == "ends"
         self._lease_ms = max(self._spec.lease_ms, LEASE_MS_MIN if fixed else 0)
         self._may_repeat = processes is not None and bool(scenario.nemesis)
-        # A new process meets something new only if the servers have changed, and costs a quarter of a short script.
-        on_servers = any(traits(one.fault).group != "clients" for one in scenario.nemesis)
-        self._tries_fresh_client = on_servers or processes is None or self._spec.steps is None
         #: Whether a key that had just been released was not granted in any of the immediate attempts.
         self._slow = False
         self._invokes: dict[int, Event] = {}
@@ -150,8 +146,6 @@ class FinalPhase:
                 return
             if not await self._repeat_if_slow(clients, sample, threads, shift):
                 return
-        if not self._tries_fresh_client:
-            return
         clients.reconnect(threads[0])
         if self._processes is not None:
             await self._processes.discard(client_name(threads[0]))

@@ -56,13 +56,10 @@ def run(steps, lease="4s", **fields):
     return json.loads(results.read_text()), checker.read(results.with_name("history.jsonl"))
 
 
-@pytest.mark.parametrize("servers_paused", [False, True])
-def test_every_client_and_after_a_server_fault_a_fresh_one_take_a_lock_that_was_left_held(servers_paused):
-    nemesis = [{"fault": "pause", "target": "all", "after": ["s0"], "for": "500ms"}] * servers_paused
-    results, history = run(in_order(acquire(1, "a")), library="file_locks:Flock", nemesis=nemesis)
+def test_every_client_and_a_fresh_one_take_a_lock_that_was_left_held():
+    results, history = run(in_order(acquire(1, "a")), library="file_locks:Flock")
     assert results["claims"]["available"]["verdict"] == "valid"
-    takers = [one.process for one in history.operations if one.f == "acquire" and one.outcome == "ok"]
-    assert takers == [1, 0, 1] + [2] * servers_paused
+    assert [one.process for one in history.operations if one.f == "acquire" and one.outcome == "ok"] == [1, 0, 1, 2]
 
 
 @pytest.mark.slow
