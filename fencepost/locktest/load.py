@@ -68,7 +68,8 @@ class Load:
         # The events of cluster cases are not seen here, so only idle time shows that they have enough CPU.
         spare = self._calm and (not clusters or self._idle_cores >= CLUSTER_CORES / 2)
         most = self._cores + 1 if quiet else math.inf if spare else self._minimum // (1 + clusters)
-        may_start = len(self.starting) <= self._cores * (1 + self._calm)
+        # More starts than cores only slow down the running cases, unless starts wait for something else than the CPU.
+        may_start = len(self.starting) < max(2, self._cores) * (1 + (self._calm and self._idle_cores >= CLUSTER_CORES))
         return may_start and cases < min(self._cases_max, max(self._cores, most))
 
     def has_room_for_cluster(self, running: int, booting: int, *, quiet: bool = False) -> bool:

@@ -79,3 +79,11 @@ async def test_an_exclusive_user_has_the_shared_server_to_itself():
     await asyncio.gather(*map(case, range(7)))
     assert {tuple(one) for one in together if 2 in one or 5 in one} == {(2,), (5,)}
     assert [0, 1] in together
+
+
+@pytest.mark.parametrize(("idle", "starts"), [(0, 2), (1, 4)])
+def test_more_cases_start_than_there_are_cores_only_if_those_are_idle(measured, idle, starts):
+    gate = measured(idle=idle)
+    while gate.has_room(len(gate.starting), 0):
+        gate.starting.add(str(len(gate.starting)))
+    assert len(gate.starting) == starts
