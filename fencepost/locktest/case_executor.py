@@ -82,7 +82,7 @@ class Executor:
             shared = not case.own_server and not (case.alone and self._starts_servers)
             placed = self._shared(scenario, folder) if shared else scenario
             async with self.load.server(exclusive=case.alone) if shared else contextlib.nullcontext():
-                failure = await self._record(placed, folder, interrupts, shared=shared)
+                failure = await self._record(placed, folder, interrupts, case.shown_s, shared=shared)
         outcome, seconds = Outcome(scenario, folder, None, failure, enough=interrupts.enough), time.monotonic() - began
         async with self._judging:
             attempt = await asyncio.to_thread(self._judged, case, outcome, seconds)
@@ -114,10 +114,10 @@ class Executor:
                     yield Attempt(case, outcome, history, history.events[-1].time / 1e9)
 
     async def _record(
-        self, scenario: Scenario, folder: RunFolder, interrupts: Interrupts, *, shared: bool
+        self, scenario: Scenario, folder: RunFolder, interrupts: Interrupts, shown_s: float, *, shared: bool
     ) -> str | None:
         """Run a case and record its history. Return the description of a harness failure, or None."""
-        end_early = EarlyEnd(folder, interrupts, expected=not shared)
+        end_early = EarlyEnd(folder, interrupts, expected=not shared, shown_s=shown_s)
 
         def observe(event: Event) -> None:
             watch(event)

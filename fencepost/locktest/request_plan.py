@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
@@ -62,6 +63,10 @@ class RequestPlan:
         # A lease can end before a slow step.
         hurried = run.attempt.unmet is not None and self._subject.promises.lease == "ends" and not case.own_server
         alone = [[(cause, replace(case, alone=True))] * (RUNS_MAX - 1) for cause in run.causes]
+        if len(alone) == 1 and not case.waiver.claims and not (cause := alone[0][0][0]).proves_itself:
+            # If this shorter rerun does not repeat the violation, the next one runs whole.
+            shown_s = max((one.completed_s or math.inf for one in run.causes[cause].operations), default=math.inf)
+            alone[0][0] = cause, replace(case, alone=True, shown_s=shown_s)
         again = case.slowed() if hurried and not job.question else case
         # A repeat of a violation differs from its confirming runs only in the forks.
         return Done(job, run, replace(case, alone=True) if run.causes else again, alone)
@@ -157,10 +162,11 @@ class RequestPlan:
 
 
 def _seconds(case: Case) -> float:
-    """Return a rough duration: the longest chain of the script's delays, and one lease for whatever waits."""
-    scenario, ends_ns = case.scenario, dict[str | None, int]()
-    latest_ns = 0
-    for step in scenario.workload.steps or ():
-        start_ns = max((ends_ns.get(signal, latest_ns) for signal in step.after), default=0)
+    """Return a rough duration: the longest chain of delays and round trips, and a lease for a fault or a waiter."""
+    workload, ends_ns = case.scenario.workload, dict[str | None, int]()
+    latest_ns, waits = 0, bool(case.scenario.nemesis)
+    for step in workload.steps or ():
+        waits |= bool(dict(step.value).get("wait_ms"))
+        start_ns = max((ends_ns.get(one, latest_ns) for one in step.after), default=0) + 4 * workload.latency_ms * 10**6
         ends_ns[step.id] = latest_ns = start_ns + step.at_ns + 2 * step.turns * step.hold_ns
-    return max(ends_ns.values(), default=0) / 1e9 + scenario.workload.lease_ms / 1000
+    return max(ends_ns.values(), default=0) / 1e9 + waits * workload.lease_ms / 1000

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any
 
 from checker import Finding
@@ -28,12 +29,13 @@ from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.cases.case_scenario import Case, Cause
 from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.cases.neighbour_cases import BESIDE_OTHERS
+from fencepost.locktest.cases.requirements import NEVER_WAITS
 from fencepost.locktest.results.result import State
 
 REPETITIVE = "they would only repeat a failure without a fault; --keep-going runs them"
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(frozen=True, eq=False)
 class Run:
     """A run of a case, with the first finding of each cause that it shows.
 
@@ -46,7 +48,7 @@ class Run:
     confirms: Cause | None = None
     earlier: tuple[str, ...] = ()
 
-    @property
+    @cached_property
     def name(self) -> str:
         return self.attempt.case.name
 
@@ -137,7 +139,8 @@ class Findings:
         runs = self.of(name)
         if any(self.error(run) or any(map(_may_pass, self.doubts(run))) for run in runs):
             return True
-        return all(run.attempt.gap and not run.causes for run in runs) or self._failed_forks(name) == 1
+        missed = all(run.attempt.gap not in (None, NEVER_WAITS) and not run.causes for run in runs)
+        return missed or self._failed_forks(name) == 1
 
     @property
     def standing(self) -> list[Run]:

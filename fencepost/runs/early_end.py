@@ -2,11 +2,17 @@
 
 On a lock that works, the final phase takes a few round trips, which is less than judging the history twice. On one that
 the steps have broken, it waits for leases and retries. So the steps are judged only at the first sign of that.
+
+A rerun is judged once more, soon after the time at which the first run had shown its violation. The remaining steps of
+a stuck lock would only wait for its lease.
 """
 
 from __future__ import annotations
 
+import math
+
 import checker
+from checker.bounds import SETTLE_NS
 from checker.claims.node_exits import EXIT
 from checker.history import Event
 from fencepost.run_folder import RunFolder
@@ -20,10 +26,12 @@ REASON = "the steps showed a violation"
 class EarlyEnd:
     """An observer of the events of the run in `folder`. If a violation is `expected`, it waits for no sign."""
 
-    def __init__(self, folder: RunFolder, interrupts: Interrupts, *, expected: bool) -> None:
+    def __init__(self, folder: RunFolder, interrupts: Interrupts, *, expected: bool, shown_s: float = math.inf) -> None:
         self._folder, self._interrupts = folder, interrupts
         self._steps: list[Event] = []
         self._steps_over, self._troubled = False, expected
+        # What exempts a delay, such as CPU starvation, is recorded only after it.
+        self._due_ns = shown_s * 1e9 + SETTLE_NS
 
     def __call__(self, event: Event) -> None:
         # The final phase itself kills a client, to try a fresh one.
@@ -32,7 +40,14 @@ class EarlyEnd:
         if not self._steps_over:
             self._steps.append(event)
             self._steps_over = event.f == "phase" and (event.value or {}).get("name") == "recovery"
+            if failed and event.time > self._due_ns:
+                self._due_ns, history = math.inf, checker.History.of(self._steps)
+                if all(one.completion for one in history.operations):
+                    self._judge(history)
         if self._steps_over and self._troubled and self._steps:
             steps, self._steps = self._steps, []
-            if StoredRun(self._folder).judge(checker.History.of(steps)).violated:
-                self._interrupts.stop_early(REASON)
+            self._judge(checker.History.of(steps))
+
+    def _judge(self, history: checker.History) -> None:
+        if StoredRun(self._folder).judge(history).violated:
+            self._interrupts.stop_early(REASON)

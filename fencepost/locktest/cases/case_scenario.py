@@ -151,6 +151,8 @@ class Case:
     essential: bool = False
     #: Whether no other case may use its server meanwhile.
     alone: bool = False
+    #: For a rerun, how long the first run took to show its violation.
+    shown_s: float = math.inf
     #: The name of the trace that it starts like.
     situation: str | None = None
     #: Returns the cause of a violation of a claim on a key, for a case whose keys differ in their use.

@@ -48,6 +48,18 @@ class Evidence:
 
 
 Requirement = Callable[[Evidence], str | None]
+#: This reason lies in the lock rather than in a run's timing, so a repeat would meet it again.
+NEVER_WAITS = "the lock refused a waiter at once, instead of letting it wait"
+
+
+def _never_waits(step: str, evidence: Evidence) -> str | None:
+    """Return a reason if, before any fault, a step's acquire was refused at once although it had time to wait."""
+    start = min((one.start for one in evidence.timeline.faults), default=OPEN)
+    for call in evidence.calls(step)[-1:]:
+        at_once = call.last_time - call.invoke.time < BLOCKED_NS < call.value.get("wait_ms", 0) * 5e5
+        if at_once and operations.refused(call) and call.completion and call.completion.index < start:
+            return NEVER_WAITS
+    return None
 
 
 def all_faults_took_effect(evidence: Evidence) -> str | None:
@@ -63,7 +75,8 @@ def _of_last_call(step: str, who: str, missed: str, reached: Callable[[Operation
         explained = evidence.failed & {None, calls[-1].key} if calls else evidence.failed
         if explained or (calls and reached(calls[-1])):
             return None
-        return f"{who} {missed}: {_outcome(calls[-1]) if calls else 'its step did not run'}"
+        outcome = _outcome(calls[-1]) if calls else "its step did not run"
+        return _never_waits(step, evidence) or f"{who} {missed}: {outcome}"
 
     return unmet
 
@@ -180,7 +193,7 @@ def waiting_at_fault(step: str, who: str) -> Requirement:
         start = min((one.start for one in evidence.timeline.faults), default=OPEN)
         calls = [one for one in evidence.calls(step) if one.index < start]
         waiting = any(one.completion is None or one.completion.index > start for one in calls)
-        return None if waiting else f"{who} was not waiting when the fault began"
+        return None if waiting else _never_waits(step, evidence) or f"{who} was not waiting when the fault began"
 
     return unmet
 

@@ -146,3 +146,25 @@ def test_seeds_walk_through_the_whole_product_that_a_thorough_test_runs():
     fixed, *others = ({case.name for case in combined_cases.cases(one, short)} for one in seeded)
     assert all(fixed < names and len(names - fixed) == combined_cases.SLICE for names in others)
     assert set().union(*others) == whole
+
+
+@pytest.mark.parametrize("name", ["wait-11s", "waiter-overtaken"])
+@pytest.mark.parametrize(("answer", "runs"), [("1 info gave up", 1), ("@ 2\n1 info gave up", 2), (f"1 {RAISED}", 2)])
+def test_a_case_that_needs_a_waiter_is_not_repeated_if_the_lock_never_waits(name, answer, runs, tmp_path):
+    class Executor(scripted_lock.Executor):
+        async def run(self, case):
+            attempt = await super().run(case.without(["timely"]))
+            return replace(attempt, case=case) if case.name == name else attempt
+
+    findings, histories = scheduler.Findings(), {name: f"0 {ASK(0, 'blocker')}\n0 ok\n1 {ASK(11000, 'call')}\n{answer}"}
+    asyncio.run(schedule(lock("planted", only=(name,)), Executor(tmp_path, histories, ()), findings))
+    assert [run.attempt.state for run in findings.of(name)] == ["not exercised"] * runs
+
+
+@pytest.mark.parametrize(
+    ("history", "shortened"), [(scripted_lock.SLOW, [False, True, False]), (scripted_lock.TWO_HOLDERS, [False] * 3)]
+)
+def test_only_the_first_rerun_of_an_availability_problem_may_end_early(history, shortened, tmp_path):
+    findings, executor = scheduler.Findings(), scripted_lock.Executor(tmp_path, {"wait-11s": [history]}, ())
+    asyncio.run(schedule(lock("planted", only=("wait-11s",)), executor, findings))
+    assert [run.attempt.case.shown_s < 60 for run in findings.of("wait-11s")] == shortened

@@ -1,5 +1,7 @@
 """A scripted run is judged before its end only if its final phase would be slow."""
 
+import math
+
 import pytest
 
 import checker
@@ -8,6 +10,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.early_end import EarlyEnd
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results.stored_run import StoredRun
+from tests.checker import script
 
 
 @pytest.mark.parametrize(
@@ -36,3 +39,22 @@ def test_only_a_violation_in_the_steps_ends_the_run(rival, final, expected, judg
     acquire(2, final)
     acquire(3, final)
     assert (len(judged), interrupts.stop.is_set()) == (judgements, stops)
+
+
+@pytest.mark.parametrize(
+    ("before", "shown_s", "stops_s"),
+    [
+        ("", 4, 7),
+        ("", math.inf, None),
+        ("1 acquire k lease_ms=60000\n1 ok\n", 4, None),
+        ("1 acquire other lease_ms=1000 wait_ms=60000\n", 4, None),
+    ],
+    ids=["stuck", "first run", "rightly refused", "an open call"],
+)
+def test_a_rerun_ends_once_it_has_repeated_a_stuck_lock(before, shown_s, stops_s, tmp_path, monkeypatch):
+    options, interrupts = checker.Options(promises=checker.Promises()), Interrupts()
+    monkeypatch.setattr(StoredRun, "judge", lambda _, steps: checker.check(steps, ["available"], options))
+    observe = EarlyEnd(RunFolder(tmp_path), interrupts, expected=True, shown_s=shown_s)
+    refusals = (f"@ {second}\n0 acquire k lease_ms=1000 wait_ms=0\n0 fail held" for second in range(1, 12, 2))
+    events = script.events(before + "\n".join(refusals))
+    assert next((one.time // 10**9 for one in events if observe(one) or interrupts.stop.is_set()), None) == stops_s
