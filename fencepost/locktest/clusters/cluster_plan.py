@@ -106,12 +106,14 @@ class ClusterPlan:
             fault = (planned := self._cases[job.name][0]).fault
             # It would have to be repeated once the failover is known.
             unsized = fault.deposes and not (measured or fault.min_s or job.value is Value.URGENT)
+            # Few clusters can shape links. Left to the end, those cases would wait for a new one while the rest idle.
+            anywhere = not (measured and fault in self._shaping)
             if (cluster := pool.find(fault)) is None:  # faulty disks would distort the first measurements
-                return unsized, True, fault.shifts_clock, fault.on_disk != measured
+                return unsized, True, fault.shifts_clock, fault.on_disk != measured, anywhere
             seeks = fault.deposes and job.value is Value.USUAL and fault.name not in self._hit and not self._plan.roles
             likely = cluster.lost_at(planned.target) == min(map(cluster.lost_at, self._plan.nodes))
             aim = seeks and (-1 if likely else 1)
-            return unsized, False, fault.shifts_clock != cluster.skewed, aim, fault.on_disk != cluster.on_disk
+            return unsized, False, fault.shifts_clock != cluster.skewed, aim, anywhere, fault.on_disk != cluster.on_disk
 
         waiting = [one for one in waiting if one.name in self._cases]
         if not waiting or running >= self.limits[beside_server]:
