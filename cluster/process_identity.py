@@ -7,6 +7,7 @@ change with them, because it is derived from the current estimate of the boot ti
 from __future__ import annotations
 
 import sys
+from functools import cache
 from pathlib import Path
 
 import psutil
@@ -14,7 +15,10 @@ import psutil
 #: Older releases stored the wall-clock start time as a plain number, which is compared with this tolerance.
 TIME_OF_DAY_TOLERANCE_S = 1.0
 
-_BOOT = Path("/proc/sys/kernel/random/boot_id")
+
+@cache
+def _boot() -> str:
+    return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
 
 
 def start_of(pid: int) -> str:
@@ -22,8 +26,8 @@ def start_of(pid: int) -> str:
     if not sys.platform.startswith("linux"):
         return repr(psutil.Process(pid).create_time())
     try:
-        ticks = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[19]
-        return f"{int(ticks)}@{_BOOT.read_text().strip()}"
+        with open(f"/proc/{pid}/stat", "rb", buffering=0) as stat:
+            return f"{int(stat.read().rpartition(b')')[2].split()[19])}@{_boot()}"
     except OSError as problem:
         raise psutil.NoSuchProcess(pid, msg=str(problem)) from problem
 

@@ -72,17 +72,14 @@ def reap(mark: str) -> bool:
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
     print("ready", flush=True)
-    watched: dict[int, psutil.Process] = {}
+    starts: dict[int, str] = {}
     done = False
     for line in sys.stdin:
         if done := line.strip() == DONE:
             break
         pid, _, start = line.partition(" ")
-        process = identify(int(pid), start.strip())
-        if process is not None:
-            watched[process.pid] = process
-    # Looking for descendants reads all of /proc, and most of a test's hundreds of clients have long ended.
-    for process in filter(psutil.Process.is_running, watched.values()):
+        starts[int(pid)] = start.strip()
+    for process in filter(None, map(identify, starts, starts.values())):
         # Descendants first: one that has replaced its environment can be found only through its parent.
         with contextlib.suppress(psutil.Error):
             for descendant in process.children(recursive=True):

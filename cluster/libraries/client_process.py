@@ -87,7 +87,7 @@ class ClientProcess:
         #: Whether it executes other programs to acquire a lock. Those start with the true time.
         self.starts_programs = False
         #: So many more acquires are watched to find that out. The first alone may include one-time setup.
-        self._acquires_to_watch = 2
+        self.acquires_to_watch = 2
         #: Whether its calls run in an event loop.
         self.asynchronous = False
         #: Whether it is ready for calls.
@@ -158,9 +158,9 @@ class ClientProcess:
 
         Raises ClientGoneError or ProtocolError, after which the process is unusable and must be killed.
         """
-        if call != "acquire" or not self._acquires_to_watch or "child" in arguments:
+        if call != "acquire" or not self.acquires_to_watch or "child" in arguments:
             return await self._ask(limit_s, call, arguments)
-        self._acquires_to_watch -= 1
+        self.acquires_to_watch -= 1
         before = process_tree.child_activity(self.pids())
         answer = await self._ask(limit_s, call, arguments)
         # A fork without exec inherits a shifted clock.
@@ -279,7 +279,7 @@ class ClientProcess:
 
     def _truncate_log(self) -> None:
         with contextlib.suppress(OSError):
-            if self._log.path.stat().st_size > LOG_BYTES_MAX:
+            if os.path.getsize(self._log.path) > LOG_BYTES_MAX:
                 os.truncate(self._log.path, LOG_BYTES_MAX // 2)
 
     def _close_streams(self) -> None:

@@ -113,6 +113,8 @@ class LibraryClients:
         self._host_names = False
         #: The calls, with their lines, that have blocked a client's event loop.
         self.blocking_calls: set[str] = set()
+        #: Only a clock fault needs to know whether a client starts programs.
+        self.shifts_clocks = True
 
     def use_files(self, recorders: Mapping[str, FileRecorder], *, host_names: bool) -> None:
         """Make the Python clients that start from now on report their file operations, if they have a recorder."""
@@ -185,6 +187,8 @@ class LibraryClients:
         process = self._processes[name] = ClientProcess(
             name, self._folder / "clients", self._protocol(), self._spawn(name)
         )
+        if not self.shifts_clocks:
+            process.acquires_to_watch = 0
         server = self._servers[name].plain(name, self._servers, self._folder)
         try:
             if self.adapter.program is None:

@@ -8,9 +8,9 @@ counts too, because it timestamps the answers, and because it is the only sign t
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
+from typing import NamedTuple
 
 from cluster.libraries import process_tree
 from cluster.places.processes.cpu_quota import cpu_time_ns
@@ -49,35 +49,48 @@ class RunQueueSamples:
         return busy_s
 
 
+class _Process(NamedTuple):
+    root: int
+    used_ns: int
+    schedstats: Mapping[int, str]
+
+
 class TreeWaits:
     """Reads how long the threads of process trees have waited for a CPU.
 
-    A wait is counted when its thread runs, and only a process that runs can start another. So a tree is read again only
-    if it has used CPU time, which takes one system call per process to find out.
+    A wait is counted when its thread runs, and only a thread that runs can start a process. So a process is read again
+    only if it has used CPU time, which takes one system call to find out, and only its active threads list children.
     """
 
     def __init__(self) -> None:
-        self._trees: dict[int, tuple[dict[int, int], dict[int, float]]] = {}
+        self._processes: dict[int, _Process] = {}
 
     def seconds(self, roots: Iterable[int]) -> dict[int, float]:
         """Return the total wait of each thread of these processes and their descendants."""
-        self._trees = {root: self._tree(root) for root in roots}
-        return {thread: total for _, waits in self._trees.values() for thread, total in waits.items()}
+        known, self._processes = self._processes, {}
+        for root in roots:
+            # Known descendants are visited directly, because an orphan's new parent need not have run.
+            pids = [root, *(pid for pid, one in known.items() if one.root == root)]
+            for pid in pids:
+                if pid not in self._processes:
+                    pids += self._read(pid, known.get(pid) or _Process(root, -1, {}))
+        threads = (one for process in self._processes.values() for one in process.schedstats.items())
+        return {thread: int(text.split()[1]) / 1e9 for thread, text in threads}
 
-    def _tree(self, root: int) -> tuple[dict[int, int], dict[int, float]]:
-        used, waits = self._trees.get(root, ({}, {}))
-        if (now := _cpu_times_ns(used or [root])) == used:
-            return used, waits
-        members = process_tree.members(root)
-        return {pid: now.get(pid, 0) for pid in members}, run_queue_seconds(members)
-
-
-def _cpu_times_ns(pids: Iterable[int]) -> dict[int, int]:
-    found = {}
-    for pid in pids:
-        with contextlib.suppress(OSError):
-            found[pid] = cpu_time_ns(pid)
-    return found
+    def _read(self, pid: int, before: _Process) -> list[int]:
+        """Sample a process, unless it has exited. Return the children that may be new."""
+        try:
+            used_ns = cpu_time_ns(pid)
+        except OSError:
+            return []
+        if used_ns == before.used_ns:
+            self._processes[pid] = before
+            return []
+        schedstats = process_tree.thread_files(pid, "schedstat")
+        self._processes[pid] = _Process(before.root, used_ns, schedstats)
+        # A thread that ends leaves its children to the first one.
+        active = {pid, *(thread for thread, _ in schedstats.items() - before.schedstats.items())}
+        return process_tree.children(pid, active)
 
 
 async def watch(roots: Callable[[], Iterable[int]], tell: Callable[[float], object]) -> None:
@@ -95,9 +108,3 @@ async def watch(roots: Callable[[], Iterable[int]], tell: Callable[[float], obje
     sample()
     with each_tick(sample):
         await asyncio.Event().wait()
-
-
-def run_queue_seconds(pids: Iterable[int]) -> dict[int, float]:
-    """Return the seconds that each thread of these processes has waited for a CPU."""
-    files = (one for pid in pids for one in process_tree.thread_files(pid, "schedstat").items())
-    return {thread: int(text.split()[1]) / 1e9 for thread, text in files}

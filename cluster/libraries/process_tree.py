@@ -22,7 +22,7 @@ def members(root: int) -> list[int]:
     """Return the PIDs of the tree, parents first."""
     found = [root]
     for pid in found:
-        found.extend(_children(pid))
+        found.extend(children(pid))
     return found
 
 
@@ -83,21 +83,22 @@ def only_shells(pids: Iterable[int]) -> bool:
     return all(os.path.basename(os.path.realpath(f"/proc/{pid}/exe")) in _SHELLS for pid in pids)
 
 
-def _children(pid: int) -> list[int]:
+def children(pid: int, threads: Iterable[int] = ()) -> list[int]:
+    """Return the PIDs of a process's children; with `threads`, at least those of these threads."""
     if _LISTS_CHILDREN:  # psutil would scan every process of the machine
-        return [int(child) for listed in thread_files(pid, "children").values() for child in listed.split()]
+        return [int(child) for listed in thread_files(pid, "children", threads).values() for child in listed.split()]
     with contextlib.suppress(psutil.Error):
         return [child.pid for child in psutil.Process(pid).children()]
     return []
 
 
-def thread_files(pid: int, name: str) -> dict[int, str]:
-    """Return the content of each thread's file `name` in /proc, by thread ID."""
+def thread_files(pid: int, name: str, threads: Iterable[int] = ()) -> dict[int, str]:
+    """Return the content of the file `name` in /proc for these `threads`, or all, by thread ID."""
     found = {}
     with contextlib.suppress(OSError):
-        for thread in os.listdir(f"/proc/{pid}/task"):
+        for thread in threads or map(int, os.listdir(f"/proc/{pid}/task")):
             with contextlib.suppress(OSError):
-                found[int(thread)] = _read(f"/proc/{pid}/task/{thread}/{name}")
+                found[thread] = _read(f"/proc/{pid}/task/{thread}/{name}")
     return found
 
 

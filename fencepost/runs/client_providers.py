@@ -21,6 +21,7 @@ from fencepost.scenario import Scenario, adapters, fault_plan
 from fencepost.scenario.model import addresses as addresses_of
 from nemesis.cluster_monitor import INTERVAL_S, LONE_INTERVAL_S
 from nemesis.faults.clients import client_name
+from nemesis.kinds import CLIENT_CLOCK
 
 logger = logging.getLogger(__name__)
 
@@ -80,7 +81,9 @@ class LibraryProvider(ClientProvider):
             raise PhaseError(str(problem)) from problem
         self.processes = LibraryClients(adapter, self._environment.python, folder)
         self.call_timeout_s = None  # a process's own limit excludes the time for which it is paused
-        restarts = any(traits(one.fault).may_end_process for one in fault_plan.faults(scenario))
+        faults = {one.fault for one in fault_plan.faults(scenario)}
+        self.processes.shifts_clocks = CLIENT_CLOCK in faults
+        restarts = any(traits(one).may_end_process for one in faults)
         if len(scenario.node_names()) == 1 or not (restarts or fault_plan.has_leader(scenario)):
             self.monitor_interval_s = LONE_INTERVAL_S
 

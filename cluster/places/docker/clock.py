@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import os
-from pathlib import Path
 
 from docker.models.containers import Container
 
@@ -67,6 +66,7 @@ def patchable(container: Container, pid: int) -> bool:
 def is_visible(container: Container, pid: int) -> bool:
     # If the engine runs in a virtual machine or another PID namespace, `pid` is an unrelated process here.
     try:
-        return str(container.id) in Path(f"/proc/{pid}/cgroup").read_text()
+        with open(f"/proc/{pid}/cgroup", "rb", buffering=0) as groups:
+            return str(container.id).encode() in groups.read()
     except OSError:
         return False

@@ -11,6 +11,7 @@ import os
 import signal
 from collections.abc import Iterator
 from enum import IntFlag
+from functools import cache
 from pathlib import Path
 
 
@@ -96,8 +97,13 @@ def pidfd_open(pid: int) -> int:
     return _call("syscall", _SYS_PIDFD_OPEN, pid, 0)
 
 
+@cache
+def _libc() -> ctypes.CDLL:
+    return ctypes.CDLL(None, use_errno=True)
+
+
 def _call(name: str, *arguments: int | ctypes.Array[ctypes.c_uint32]) -> int:
-    result: int = getattr(ctypes.CDLL(None, use_errno=True), name)(*arguments)
+    result: int = getattr(_libc(), name)(*arguments)
     if result < 0:
         number = ctypes.get_errno()
         raise OSError(number, f"{name}: {os.strerror(number)}")

@@ -4,6 +4,7 @@ import asyncio
 import os
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -32,7 +33,7 @@ def test_what_a_client_waited_while_it_started_does_not_count() -> None:
 
 @pytest.mark.skipif(not Path("/proc/self/schedstat").exists(), reason="this kernel counts no waits")
 def test_the_kernel_tells_of_processes_that_are_there() -> None:
-    assert os.getpid() in cpu_contention.run_queue_seconds([1 << 30, os.getpid()])
+    assert os.getpid() in cpu_contention.TreeWaits().seconds([1 << 23, os.getpid()])
 
 
 async def test_a_testbed_that_stood_still_says_so() -> None:
@@ -55,3 +56,11 @@ def test_a_child_of_a_process_that_was_idle_is_sampled_too():
         child = int(shell.stdout.readline())
         assert set(trees.seconds([shell.pid])) == {shell.pid, child}
     assert trees.seconds([shell.pid]) == {}
+
+
+def test_a_child_of_another_thread_is_sampled_also_after_that_thread_has_gone_idle():
+    trees = cpu_contention.TreeWaits()
+    trees.seconds([os.getpid()])
+    with ThreadPoolExecutor() as pool, pool.submit(subprocess.Popen, "cat", stdin=subprocess.PIPE).result() as child:
+        assert all(child.pid in trees.seconds([os.getpid()]) for _ in range(3))
+    assert child.pid not in trees.seconds([os.getpid()])
