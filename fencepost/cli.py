@@ -6,7 +6,9 @@ early, so Ctrl-C during start-up exits immediately without a traceback.
 
 from __future__ import annotations
 
+import atexit
 import contextlib
+import gc
 import json
 import os
 import signal
@@ -32,6 +34,9 @@ def main() -> NoReturn:
     quiet = signal.getsignal(signal.SIGINT) is signal.default_int_handler
     if quiet:
         signal.signal(signal.SIGINT, _leave)
+    # Imports make many objects and no garbage, and at the exit nothing is worth collecting.
+    gc.set_threshold(100_000)
+    atexit.register(gc.freeze)
     startup.prefer_own_packages()
     startup.escape_unencodable_output()
     try:

@@ -64,7 +64,10 @@ class _Script(msgspec.Struct, frozen=True):
         for step in self.left:
             if step.client in busy:
                 continue
-            due = all(name in script.signals for name in step.after) and script._due(step)
+            if step.after and not all(map(script.signals.__contains__, step.after)):  # as most steps, at each call
+                busy.add(step.client)
+                continue
+            due = script._due(step)
             if due is None or (due and step.do != "release" and script._is_over(step)):
                 script = script._skip(step, ctx.time)
                 continue
@@ -115,7 +118,7 @@ class _Script(msgspec.Struct, frozen=True):
         return any(name in self.signals for name in step.until)
 
     def _without(self, step: Step) -> _Script:
-        return replace(self, left=tuple(one for one in self.left if one is not step))
+        return replace(self, left=tuple([one for one in self.left if one is not step]))
 
     def _skip(self, step: Step, now: int) -> _Script:
         return self._without(step)._signal(step.id and f"{step.id}.started", now)._signal(step.id, now)

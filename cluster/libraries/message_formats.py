@@ -57,7 +57,7 @@ class JsonProtocol:
         *lines, self._buffer = (self._buffer + data).split(b"\n")
         if len(self._buffer) > ANSWER_BYTES_MAX:
             raise ValueError("an answer exceeds the maximum line length")
-        return (_masked(json.loads(line)) for line in lines)
+        return (_masked(json.loads(line.decode())) for line in lines)
 
 
 class LineProtocol:

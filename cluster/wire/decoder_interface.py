@@ -7,8 +7,9 @@ that is stored, which is how credentials stay out of the run directory.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from typing import Protocol
+
+import msgspec
 
 #: A connection with a larger message is no longer decoded.
 MESSAGE_BYTES_MAX = 1024 * 1024
@@ -18,8 +19,7 @@ class DecodeError(ValueError):
     """The bytes do not follow the protocol."""
 
 
-@dataclass(frozen=True, slots=True)
-class Message:
+class Message(msgspec.Struct, frozen=True):
     """A decoded request or reply. A decoder returns it when it is fed the chunk with the message's last byte.
 
     `offset` is where the message starts in that chunk, or 0 if it started in an earlier one. `channel` pairs messages:

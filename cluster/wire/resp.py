@@ -32,8 +32,7 @@ class Resp:
 
     def replies(self, chunk: bytes) -> Iterator[Message]:
         for offset, frame in self._replies.feed(chunk):
-            strings = _parse(frame)[1]
-            if frame[0] in _LISTS and strings and strings[0] in _PUBLISHED:
+            if frame[0] in _LISTS and (strings := _parse(frame)[1]) and strings[0] in _PUBLISHED:
                 yield Message("message", offset, None)
             else:
                 yield Message(_result(frame), offset)

@@ -76,7 +76,7 @@ def responsive() -> Iterator[None]:
     5 ms after each system call.
     """
     thresholds, interval_s = gc.get_threshold(), sys.getswitchinterval()
-    gc.set_threshold(20_000, 10, 100)
+    gc.set_threshold(100_000, 10, 100)
     sys.setswitchinterval(0.001)
     try:
         yield
