@@ -2,12 +2,26 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import sys
 
 from cluster.systems.base import Address, Launch, LockClient, NodeStatus, NodeUnreachable, NodeView
 from tests.cluster import standin_node
-from tests.cluster.standin_node import ask
+
+
+async def ask(address: Address, line: str, timeout: float) -> str:
+    """One line to a node, and its answer. Raises OSError (TimeoutError among them)."""
+    async with asyncio.timeout(timeout):
+        reader, writer = await asyncio.open_connection(address.host, address.port)
+        try:
+            writer.write(f"{line}\n".encode())
+            answer = await reader.readline()
+        finally:
+            writer.close()
+    if not answer:
+        raise ConnectionError("closed without an answer")
+    return answer.decode().strip()
 
 
 class Standin:

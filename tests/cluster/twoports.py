@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.systems.base import Address, Feature, Launch, LockClient, NodeStatus, NodeUnreachable, NodeView
-from tests.cluster.standin_node import ask
+from tests.cluster.standin import ask
 
 _NODE = """
 import asyncio, sys

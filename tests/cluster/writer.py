@@ -7,7 +7,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from cluster.systems.base import Address, Feature, Launch, LockClient, NodeStatus, NodeUnreachable, NodeView
-from tests.cluster.standin_node import ask
+from tests.cluster.standin import ask
 
 _NODE = """
 import asyncio, os, sys, threading, time

@@ -5,13 +5,25 @@ import subprocess
 import sys
 import tarfile
 from pathlib import Path
+from unittest import mock
+
+from cluster import registry
+from tests.fencepost import typed
 
 ROOT = Path(__file__).parents[2]
 STORED = Path(__file__).parent / "stored"
 
 
 def fencepost(*words: str | Path, cwd: Path) -> subprocess.CompletedProcess[str]:
-    return python("-c", "from fencepost.cli import main; main()", *words, cwd=cwd)
+    """Run a command in this process, and then forget the stored modules, which each test has in another directory."""
+    before = set(sys.modules)
+    with mock.patch.object(sys, "path", [*sys.path]), mock.patch.object(registry, "_added", set()) as added:
+        try:
+            return typed.fencepost(*words, cwd=cwd)
+        finally:
+            for name in sys.modules.keys() - before:
+                if registry.home(name) in added:
+                    del sys.modules[name]
 
 
 def python(*words: str | Path, cwd: Path) -> subprocess.CompletedProcess[str]:

@@ -14,7 +14,6 @@ from fencepost.commands import app
 from nemesis.kinds import KINDS
 from tests.compatibility import interface
 from tests.compatibility.commands import STORED, fencepost, unpack
-from tests.fencepost import typed
 
 #: Each release, and the ID that it gave to the violation in `bad.yaml`.
 FINDINGS = {"15714a4": "f3bf0299", "40f672ab": "f3bf0299", "7190d06d": "fe9da992", "0093b24f": "fe9da992"}
@@ -61,9 +60,7 @@ def test_files_keep_their_fields_and_names(release):
 
 @pytest.mark.parametrize(("release", "command"), each("json"))
 def test_json_output_keeps_its_keys(release, project, command):
-    # A command that loads the project's adapter needs a process of its own.
-    call = fencepost if command.startswith(("run ", "suite ", "validate ")) else typed.fencepost
-    done = call(*command.split(), "--json", cwd=project)
+    done = fencepost(*command.split(), "--json", cwd=project)
     assert done.returncode == THEN[release].get("exits", {}).get(command, 0), done.stdout + done.stderr
     assert not set(THEN[release]["json"][command]) - interface.keys(json.loads(done.stdout))
 

@@ -16,7 +16,7 @@ from cluster.places.local import LocalPlace
 from nemesis.injector import Fault
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FOR_NS_MIN, validate
-from tests.cluster.standin_node import ask
+from tests.cluster.standin import ask
 from tests.nemesis.arena import LIMIT_NS, MS, Arena, fault, open_arena
 from tests.patience import PATIENCE_S
 
@@ -312,6 +312,7 @@ async def test_what_cannot_be_healed_is_said_after_the_rest_was(arena: Arena, mo
     assert ("f1", "healed") not in arena.ledger()
 
 
+@pytest.mark.slow
 async def test_the_resolved_schedule_does_the_same_again(arena: Arena) -> None:
     arena.lead("n2", 1)
     nemesis = arena.nemesis(

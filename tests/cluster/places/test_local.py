@@ -27,8 +27,7 @@ from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.node_process import NodeProcess
 from cluster.readiness import await_ready
 from cluster.systems.base import Address, Launch, NodeView
-from tests.cluster.standin import Standin
-from tests.cluster.standin_node import ask
+from tests.cluster.standin import Standin, ask
 from tests.patience import PATIENCE_S
 
 NODES = ("n1", "n2", "n3")
