@@ -25,6 +25,7 @@ from checker.history import Event, History
 from tests.checker import generate, script
 from tests.checker.compare import history_of
 from tests.checker.filed import columns_of
+from tests.checker.samples import sizes
 from tests.checker.scripts import SCRIPTS
 
 seeds = st.integers(0, 10**9)
@@ -78,9 +79,10 @@ def write(path: Path, events: list[Event]) -> Path:
     return path
 
 
-def test_the_same_answers_on_small_histories(tmp_path: Path) -> None:
+@sizes(200, SAMPLE)
+def test_the_same_answers_on_small_histories(tmp_path: Path, histories: int) -> None:
     refused = 0
-    for number in range(SAMPLE):
+    for number in range(histories):
         events = history_of(11, number, operations=12 if number % 5 else 40)
         if events:
             path = write(tmp_path / "history.jsonl", events)
@@ -88,7 +90,7 @@ def test_the_same_answers_on_small_histories(tmp_path: Path) -> None:
             one, other = both(path, clock_error=number % 3 / 100, tokens_span_keys=spans)
             assert same(one, other), number
             refused += bool(one.violated)
-    assert refused > SAMPLE / 4
+    assert refused > histories / 4
 
 
 @pytest.mark.slow

@@ -13,6 +13,7 @@ from checker.live.safety_monitor import Alarm, Monitor
 from checker.lock import sweep
 from tests.checker import script
 from tests.checker.compare import history_of, monitor_accepts
+from tests.checker.samples import sizes
 
 SAMPLE = 500
 
@@ -27,11 +28,12 @@ def watch(events: list[Event], *, spans: bool = False, clock_error: float = 0.0)
 
 
 @pytest.mark.parametrize("news", [1, 4, 1000])
-def test_it_says_what_the_check_says(monkeypatch: pytest.MonkeyPatch, news: int) -> None:
+@sizes(200, SAMPLE)
+def test_it_says_what_the_check_says(monkeypatch: pytest.MonkeyPatch, news: int, histories: int) -> None:
     monkeypatch.setattr(safety_monitor, "NEW_COMPLETIONS_MIN", news)
     alarms: dict[str, int] = {}
     missed = 0
-    for number in range(SAMPLE):
+    for number in range(histories):
         events = history_of(31, number, operations=12 if number % 2 else 60)
         if not events:
             continue
@@ -52,8 +54,8 @@ def test_it_says_what_the_check_says(monkeypatch: pytest.MonkeyPatch, news: int)
             known = checker.check(events[: alarm.index + 1], options=options).claims
             assert known[alarm.claim].verdict is Verdict.INVALID, (number, alarm)
             alarms[alarm.claim] = alarms.get(alarm.claim, 0) + 1
-    assert min(alarms[claim] for claim in ("linearizable", "fencing", "mutual-exclusion")) > SAMPLE / 50
-    assert missed < SAMPLE / 100
+    assert min(alarms[claim] for claim in ("linearizable", "fencing", "mutual-exclusion")) > histories / 50
+    assert missed < histories / 100
 
 
 def test_the_incremental_sweep_is_exact(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,6 +8,7 @@ import checker
 from checker import Options, Promises
 from checker.lock import overlaps
 from tests.checker import compare, script
+from tests.checker.samples import sizes
 from tests.fencepost.typed import ROOT, fencepost, written
 
 FIRST = "0 acquire a\n0 ok 5\n"
@@ -69,10 +70,14 @@ def test_the_graph_decides_released_locks_without_the_sweep(monkeypatch):
     assert checker.check(script.events(text), ["mutual-exclusion"]).exit_code == 1
 
 
-def test_the_graph_agrees_with_exhaustive_search():
-    agreement = compare.compare(1_000, seed=7, rules="graph")
+@sizes(300, 1000)
+def test_the_graph_agrees_with_exhaustive_search(histories: int):
+    agreement = compare.compare(histories, seed=7, rules="graph")
     assert agreement.disagreements == []
-    assert min(agreement.invalid, agreement.graph_cycles, agreement.graph_decided - agreement.graph_cycles) > 50
+    assert (
+        min(agreement.invalid, agreement.graph_cycles, agreement.graph_decided - agreement.graph_cycles)
+        > histories / 20
+    )
 
 
 def test_graphml_has_the_same_graph_whatever_the_key(tmp_path):

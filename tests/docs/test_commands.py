@@ -29,7 +29,7 @@ MANUAL = sorted(DOCS.rglob("*.md"))
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *MANUAL]
 COMMANDS = [block for page in PAGES for block in all_blocks(page) if block.info.split()[:1] == ["sh"]]
 #: These also run in `make test`; the others take minutes.
-QUICK = {"check.md", "logs.md", "watch.md"}
+QUICK = {"check.md", "logs.md"}
 
 OTHER_PROGRAMS = {"cp", "dask", "echo", "env", "export", "git", "pip", "pipx", "ssh", "ssh-copy-id", "ssh-keygen", "uv"}
 #: Options that name a file which a later command may read.

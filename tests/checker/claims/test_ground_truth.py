@@ -3,21 +3,15 @@
 import random
 from collections import Counter
 
-import pytest
 from msgspec.structs import replace
 
 import checker
 from checker import Verdict
 from checker.history import NEMESIS, Event
+from tests.checker.samples import sizes
 from tests.checker.simulated_locks import PERMANENT, Simulation
 
 CLAIMS = ("mutual-exclusion", "permits", "available", "told", "answers", "timely")
-
-
-def sizes(quick, full):
-    return pytest.mark.parametrize(
-        "histories", [quick, pytest.param(full, marks=[pytest.mark.slow, pytest.mark.timeout(1800)])]
-    )
 
 
 def check(run, events=None):
@@ -80,7 +74,7 @@ def with_fault(events, fault):
     return [replace(one, index=index) for index, one in enumerate(sorted([*events, *added], key=lambda one: one.time))]
 
 
-@sizes(160, 3000)
+@sizes(80, 3000)
 def test_an_unrelated_fault_never_turns_invalid_into_valid(histories):
     tried = 0
     for seed in range(histories):

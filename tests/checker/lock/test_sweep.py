@@ -22,6 +22,7 @@ from checker.lock.operation_index import NEVER_LEFT, Observations
 from checker.timeline import Timeline
 from tests.checker import exhaustive, generate, script
 from tests.checker.compare import compare, sweep_accepts
+from tests.checker.samples import sizes
 from tests.checker.scripts import SCRIPTS
 
 GOLDEN = Path(__file__).parents[1] / "golden"
@@ -33,11 +34,12 @@ SAMPLE = 800
 seeds = st.integers(0, 10**9)
 
 
-def test_it_agrees_with_the_exhaustive_search() -> None:
-    agreement = compare(SAMPLE, seed=7)
+@sizes(300, SAMPLE)
+def test_it_agrees_with_the_exhaustive_search(histories: int) -> None:
+    agreement = compare(histories, seed=7)
     assert agreement.disagreements == []
-    assert agreement.valid > SAMPLE / 4
-    assert agreement.invalid > SAMPLE / 6
+    assert agreement.valid > histories / 4
+    assert agreement.invalid > histories / 6
     assert agreement.unknown > agreement.operations / 5
 
 

@@ -60,6 +60,7 @@ async def test_after_kill_of_all_nothing_acknowledged_is_lost(three: RealCluster
     assert (await client.acquire("next", 1000)).token == 21
 
 
+@pytest.mark.slow
 async def test_a_leader_that_is_left_alone_hands_over_to_nobody(tmp_path: Path) -> None:
     """Its time stands still, so no time-out ends it."""
     with closing(RealCluster(tmp_path, 3)) as made:
@@ -154,6 +155,7 @@ async def test_a_client_that_closes_leaves_no_ghost(three: RealCluster) -> None:
             await asyncio.sleep(0.02)
 
 
+@pytest.mark.slow
 async def test_a_client_that_reads_its_grant_and_does_not_acknowledge_leaves_no_ghost(three: RealCluster) -> None:
     leader = await three.leader()
     node = next(n for n in three.ports if n != leader)
@@ -187,6 +189,7 @@ async def test_a_waiting_acquire_that_is_given_up_is_cancelled(one: tuple[RealCl
             await asyncio.sleep(0.01)
 
 
+@pytest.mark.slow
 async def test_a_paused_node_answers_nobody_and_says_so_in_time(three: RealCluster) -> None:
     node = next(n for n in three.ports if n != "n1")
     await three.serving(node)

@@ -71,6 +71,7 @@ async def test_clients_of_every_node_share_the_locks(place: LocalPlace) -> None:
         await client.close()
 
 
+@pytest.mark.slow
 async def test_exactly_one_node_leads(place: LocalPlace) -> None:
     statuses = await agreed(place, NODES)
     assert [status.id for status in statuses] == list(NODES)
@@ -160,6 +161,7 @@ def test_nodes_that_others_can_reach_share_a_secret_of_the_run(tmp_path: Path) -
     assert Lockd().launch(NodeView("n1", Address("0.0.0.0", 7001), {}, tmp_path)).env["LOCKD_SECRET"] != one
 
 
+@pytest.mark.slow
 async def test_a_system_may_wrap_a_lockd_for_each_call(tmp_path: Path, place: LocalPlace) -> None:
     """Whatever network the nodes are on, and so whether they ask for a secret."""
     async with asyncio.timeout(PATIENCE_S):

@@ -50,6 +50,7 @@ def finding(broken, tmp_path):
     return copy
 
 
+@pytest.mark.slow
 def test_another_locks_bug_is_new_and_junit_names_the_known_one(broken, finding, tmp_path):
     (broken / "chaos/other.yaml").write_text(SCENARIO.replace("adapter", "adapter:Other"))
     options = ["--store", tmp_path, "--fail-on", "new", "--junit", tmp_path / "j.xml", "-j1"]

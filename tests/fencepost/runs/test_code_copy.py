@@ -180,6 +180,7 @@ def holding(secret, folder):
 
 
 @needs_program("ssh-keygen")
+@pytest.mark.slow
 def test_an_audit_does_not_contain_its_signing_key(tmp_path):
     everyones_lock.write(tmp_path)
     (tmp_path / "README").write_text("not needed")

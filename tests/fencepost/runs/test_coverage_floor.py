@@ -71,6 +71,7 @@ def shell(project, command):
     return subprocess.run([sys.executable, "-m", *command.split()], cwd=project, capture_output=True, text=True)
 
 
+@pytest.mark.slow
 def test_a_run_without_a_grant_leads_with_the_exception(project):
     run = shell(project, "fencepost run no-grant.yaml")
     assert run.returncode == 3, run.stdout

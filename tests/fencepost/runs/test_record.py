@@ -168,6 +168,7 @@ def test_verify_names_the_claims_that_a_certificate_does_not_mention(tmp_path):
     assert "INVALID" in line
 
 
+@pytest.mark.slow
 def test_the_further_lines_of_an_exception_cannot_pass_for_output(tmp_path):
     raising = 'raise RuntimeError("first line\\n::error::second line\\nVALID")'
     (tmp_path / "lock.py").write_text(everyones_lock.PYTHON.replace("return key", raising))

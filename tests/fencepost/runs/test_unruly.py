@@ -117,12 +117,14 @@ def test_shrinking_ends_whatever_a_call_does(monkeypatch: pytest.MonkeyPatch, tm
     assert smallest.exists()
 
 
+@pytest.mark.slow
 def test_a_call_that_blocks_the_event_loop_is_interrupted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(event_loop_stalls, "CHECK_INTERVAL_S", 0.2)
     outcome = run(tmp_path, "blocks_in_inspect", "local")
     assert outcome.failure == "inspect blocked the event loop for 3 s, instead of awaiting"
 
 
+@pytest.mark.slow
 def test_one_ctrl_c_ends_a_run_whose_system_swallows_cancellations(tmp_path: Path) -> None:
     over = threading.Event()
 

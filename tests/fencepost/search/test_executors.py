@@ -59,6 +59,7 @@ def test_a_dask_worker_that_is_killed_costs_nothing_and_nothing_is_counted_twice
     assert seen == Counter(range(12))
 
 
+@pytest.mark.slow
 def test_the_runs_of_a_suite_come_back_from_its_workers(scheduler: str, tmp_path: Path) -> None:
     load = "{kind: mutex, clients: 4, keys: 2, rate: 50/s, lease: 1s, hold: 5ms..100ms}"
     calm = f"place: sim\nnodes: 3\ntime_limit: 2s\nworkload: {load}\nchecks: [mutual-exclusion]\n"
