@@ -94,6 +94,7 @@ class AdapterChecks:
         self._promises = promises
         self._unpromised = clients.adapter.unpromised
         self._timely = "timely" not in self._unpromised and not clients.adapter.makes_locks
+        self._ignores_wait = False
         self._election = clients.adapter.form == "election"
         self._short_s = short_lease_s
         self._lease_s = first_lease_s(clients.adapter, short_lease_s)
@@ -217,6 +218,7 @@ class AdapterChecks:
             found = f"{_describe(second)}; acquire must return None when it gives up"
             yield CheckResult(what, found, CheckStatus.WRONG, acquire_timeouts.CLAIM if hung else availability.CLAIM)
         elif seconds < 0.5 and self._timely:
+            self._ignores_wait = True
             found = f"gave up after {seconds:.2f} s: the adapter may be ignoring wait_s"
             yield CheckResult(what, found, CheckStatus.WRONG, acquire_timeouts.CLAIM)
         else:
@@ -228,7 +230,7 @@ class AdapterChecks:
         first, _ = await self._acquire(0, key)
         waiting = asyncio.create_task(self._acquire(1, key, wait_s=PATIENCE_S))
         await asyncio.sleep(0.5)
-        released_at = time.monotonic()
+        released_at, left = time.monotonic(), waiting.done()
         await self._release(0, key, first)
         second, _ = await waiting
         if second.type == "ok":
@@ -236,6 +238,8 @@ class AdapterChecks:
             await self._release(1, key, second)
         elif second.error == GAVE_UP and not self._timely:
             yield CheckResult(what, "has already given up; `timely` is not promised")
+        elif second.error == GAVE_UP and left and self._ignores_wait:  # already reported, and nothing is stuck
+            yield CheckResult(what, "was not checked, because the waiter had already given up", CheckStatus.NOTE)
         else:
             yield CheckResult(what, f"does not get it within {PATIENCE_S:g} s: {_describe(second)}", CheckStatus.WRONG)
 

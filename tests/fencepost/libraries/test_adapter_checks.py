@@ -158,3 +158,17 @@ def test_a_rival_that_raises_gives_no_verdict(unreleased):
     answer = unreleased("renewed", math.inf, 2, raises=lambda _: True)
     assert (answer.mark, answer.promise) == (CheckStatus.UNKNOWN, None)
     assert "LeaseSettingsMismatch" in answer.found
+
+
+@pytest.mark.parametrize(("sleeps", "claim"), [(False, "timely"), (True, "available")])
+def test_only_a_waiter_that_waits_can_show_a_stuck_lock(checked, monkeypatch, sleeps, claim):
+    async def acquire(self, key, lease_ms, wait_ms, try_once=Clients.acquire):
+        outcome = await try_once(self, key, lease_ms, wait_ms)
+        if outcome.type == "ok" or not wait_ms:
+            return outcome
+        await asyncio.sleep(sleeps * wait_ms / 1000)
+        return Outcome("info", error=adapter_checks.GAVE_UP)
+
+    monkeypatch.setattr(Clients, "acquire", acquire)
+    waiters = [one for one in checked("ends", 0, math.inf)[0] if one.tried.startswith(("a waiter with", "a waiter,"))]
+    assert [one.claim for one in waiters if one.mark is CheckStatus.WRONG] == [claim]
