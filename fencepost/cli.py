@@ -35,7 +35,7 @@ def main() -> NoReturn:
     if quiet:
         signal.signal(signal.SIGINT, _leave)
     # Imports make many objects and no garbage, and at the exit nothing is worth collecting.
-    gc.set_threshold(100_000)
+    gc.set_threshold(100_000, 1, 1)  # the garbage of a long search must not wait a hundred times as long
     atexit.register(gc.freeze)
     startup.prefer_own_packages()
     startup.escape_unencodable_output()
