@@ -69,8 +69,9 @@ class TreeWaits:
         """Return the total wait of each thread of these processes and their descendants."""
         known, self._processes = self._processes, {}
         for root in roots:
-            # Known descendants are visited directly, because an orphan's new parent need not have run.
-            pids = [root, *(pid for pid, one in known.items() if one.root == root)]
+            pids = [root, *(pid for pid, one in known.items() if one.root == root != pid)]
+            if pids[1:]:  # the root adopts their orphans without running
+                pids += process_tree.children(root, [root])
             for pid in pids:
                 if pid not in self._processes:
                     pids += self._read(pid, known.get(pid) or _Process(root, -1, {}))

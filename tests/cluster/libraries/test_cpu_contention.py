@@ -3,6 +3,7 @@
 import asyncio
 import os
 import subprocess
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -10,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from cluster.libraries import cpu_contention
+from cluster.libraries.runtime import subreaper
 from tests.patience import PATIENCE_S
 
 
@@ -64,3 +66,16 @@ def test_a_child_of_another_thread_is_sampled_also_after_that_thread_has_gone_id
     with ThreadPoolExecutor() as pool, pool.submit(subprocess.Popen, "cat", stdin=subprocess.PIPE).result() as child:
         assert all(child.pid in trees.seconds([os.getpid()]) for _ in range(3))
     assert child.pid not in trees.seconds([os.getpid()])
+
+
+def test_a_daemon_that_an_idle_client_has_adopted_is_sampled():
+    script = "(echo; read line; pid=$(sleep 60 >/dev/null & echo $!); echo $pid; read line); true"
+    trees, command = cpu_contention.TreeWaits(), [sys.executable, "-I", subreaper.__file__, "sh", "-c", script]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as shell:
+        shell.stdout.readline()
+        trees.seconds([shell.pid])
+        shell.stdin.write(b"\n")
+        daemon = int(shell.stdout.readline())
+        sampled = trees.seconds([shell.pid])
+        os.kill(daemon, 9)
+    assert daemon in sampled
