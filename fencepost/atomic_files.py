@@ -6,7 +6,6 @@ import contextlib
 import errno
 import json
 import os
-import tempfile
 from pathlib import Path
 from typing import Any
 
@@ -33,14 +32,13 @@ def write_text(path: Path, text: str) -> None:
         with path.open("w", encoding="utf-8", errors="backslashreplace") as file:
             file.write(text)
         return
-    handle, temporary = tempfile.mkstemp(prefix=f".{path.name}-", dir=path.parent)
+    # A file from `tempfile` would need its mode set from the umask, and reading that changes it for other threads.
+    temporary = path.with_name(f".{path.name}-{os.urandom(4).hex()}")
+    handle = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, "O_BINARY", 0), 0o666)
     try:
         # A key can contain a lone surrogate, which UTF-8 cannot encode.
         with os.fdopen(handle, "w", encoding="utf-8", errors="backslashreplace") as file:
             file.write(text)
-        umask = os.umask(0)
-        os.umask(umask)
-        os.chmod(temporary, 0o666 & ~umask)
         os.replace(temporary, path)
     except BaseException:
         with contextlib.suppress(OSError):

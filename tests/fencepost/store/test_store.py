@@ -130,6 +130,13 @@ def test_what_is_no_file_is_written_to_and_not_replaced(tmp_path: Path) -> None:
     assert {path.name for path in tmp_path.iterdir()} == {"pipe", "file", "link"}
 
 
+def test_a_file_follows_the_umask_which_other_threads_never_see_changed(tmp_path, monkeypatch):
+    monkeypatch.delattr(os, "umask")
+    write_text(tmp_path / "atomic", "")
+    (tmp_path / "plain").touch()
+    assert (tmp_path / "atomic").stat().st_mode == (tmp_path / "plain").stat().st_mode
+
+
 @pytest.mark.skipif(not FULL.exists(), reason="this system has no /dev/full")
 def test_a_log_on_a_full_disk_is_one_line_and_no_traceback(capsys: pytest.CaptureFixture[str]) -> None:
     logger = logging.getLogger("somewhere")
