@@ -5,6 +5,10 @@ whose acquire fails or whose release raises retries for long enough that `checke
 distinguish a slow lock from a broken one. If it still fails, the phase ends. If a released key is slow to reach the
 next client, an earlier fault may be the cause, so the phase waits for the fault's effects to expire and tries that
 handover again.
+
+The fresh client shows that the faults left nothing that shuts newcomers out. The cases of a test mostly have a newcomer
+already: a client that first connected after the last fault, and gets its first grant here. If every call of the phase
+has succeeded, they start no other, which saves a quarter of their processes.
 """
 
 from __future__ import annotations
@@ -12,7 +16,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
 from checker import Promises
@@ -84,6 +88,9 @@ class FinalPhase:
         self._slow = False
         self._invokes: dict[int, Event] = {}
         self._worked: set[str] = set()
+        #: The clients that have had a grant, and whether a call has not succeeded since the phase began.
+        self._served: set[int] = set()
+        self._troubled = False
         self._last_acquire: dict[str, Operation] = {}
         #: The keys whose latest grant was followed by a release that raised.
         self._release_raised: set[str] = set()
@@ -103,6 +110,9 @@ class FinalPhase:
     def _observe(self, call: Operation, answer: Event) -> None:
         if call.outcome == "ok":
             self._worked.add(call.f)
+            self._served.add(call.process % self._spec.clients)
+        else:
+            self._troubled = True
         if call.f == "release" and call.reason is Reason.RAISED:
             self._release_raised.add(call.key)
         elif call.outcome == "ok":
@@ -122,12 +132,15 @@ class FinalPhase:
         if lease_ms <= kinds.OUTLASTED_MS_MAX:
             self._orphans[acquire.key] = max(lease_ms, self._orphans.get(acquire.key, 0))
 
-    async def run(self, clients: Interpreter, threads: Sequence[int], first: Generator) -> None:
+    async def run(
+        self, clients: Interpreter, threads: Sequence[int], first: Generator, late: Collection[int] = ()
+    ) -> None:
         """Run the phase on these client threads.
 
         `first` generates the workload's own final operations, which the claim `ghosts` judges. Library clients skip
-        them.
+        them. The `late` clients first connected after the last fault.
         """
+        newcomers, self._troubled = set(late).intersection(threads) - self._served, False
         abandoned = set(self._spec.key_names()[self._spec.keys :])
         keys = sorted(self._last_acquire.keys() - abandoned)
         # No fault is aimed at the key with which a client only opened its connection.
@@ -146,6 +159,8 @@ class FinalPhase:
                 return
             if not await self._repeat_if_slow(clients, sample, threads, shift):
                 return
+        if newcomers and sample == keys and not self._troubled:
+            return
         clients.reconnect(threads[0])
         if self._processes is not None:
             await self._processes.discard(client_name(threads[0]))

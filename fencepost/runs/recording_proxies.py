@@ -44,6 +44,10 @@ class RecordingProxies:
             self.proxies[name] = WireProxy(name, nodes, self.log, latency_ms)
             await self.proxies[name].open()
 
+    def unconnected(self) -> set[int]:
+        """Return the numbers of the clients that have a proxy, and have never connected to it."""
+        return {number for number, proxy in enumerate(self.proxies.values()) if not proxy.used}
+
     def listeners(self) -> dict[Address, ProxyListener]:
         return {address: one for proxy in self.proxies.values() for address, one in proxy.listeners().items()}
 

@@ -69,6 +69,9 @@ class RecordedPhases:
         self._provider = service.clients
         self._starvation = service.starvation
         self._owns_nodes, self._undisturbed = service.owns_nodes, service.undisturbed
+        self._wiretap = service.wiretap
+        #: The clients that had not connected when the nemesis last acted, or else when they had started.
+        self._unconnected = service.wiretap.unconnected()
         signals = Signals(self._signal)
         # In simulated time, waiting for a lease to expire costs nothing.
         real = places.loop_factory(scenario.place) is None
@@ -93,7 +96,7 @@ class RecordedPhases:
         self._nemesis = Nemesis(
             place,
             fault_plan.plan(scenario),
-            record=record,
+            record=self._record_fault,
             ledger=ledger,
             clock=clock,
             time_limit_ns=scenario.time_limit_ns,
@@ -154,6 +157,10 @@ class RecordedPhases:
                 place.tell_to(logger.info)
         if self._problems:
             raise PhaseError("; ".join(self._problems))
+
+    def _record_fault(self, *fields: Any, **named: Any) -> Event:
+        self._unconnected = self._wiretap.unconnected()
+        return self._record(*fields, **named)
 
     def _signal(self, name: str) -> None:
         self._clients.notify(Event(0, 0, NEMESIS, "info", SIGNAL, value={"name": name}))
@@ -296,7 +303,9 @@ class RecordedPhases:
         if not threads:
             return  # no node is serving
         first = self._workload.final(threads)
-        work = self._clients.run(first) if self._rounds is None else self._rounds.run(self._clients, threads, first)
+        late = self._unconnected - self._wiretap.unconnected() if self._undisturbed else ()
+        rounds = self._rounds
+        work = self._clients.run(first) if rounds is None else rounds.run(self._clients, threads, first, late)
         final = asyncio.create_task(work, name="clients")
         stop = asyncio.create_task(self._until_stopped())
         try:

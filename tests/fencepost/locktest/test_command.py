@@ -7,6 +7,7 @@ import sys
 import pytest
 from junitparser import JUnitXml
 
+import checker
 from fencepost.scenario.adapters import SHIPPED
 from tests.fencepost.locktest.guide_example import EXAMPLE
 
@@ -136,6 +137,18 @@ class Salted(Correct):
     def acquire(self, key, *limits):
         return super().acquire(str(hash(key)), *limits)
 
+class ConnectsAtOnce(Correct):
+    def open(self):
+        self.redis.ping()
+
+class CannotRestart(Correct):
+    def __init__(self, server):
+        super().__init__(server)
+        self.name, self.registered = server.folder + server.client, False
+    def take(self, *lock):
+        self.registered = self.registered or self.redis.setnx(self.name, 1)
+        return self.registered and super().take(*lock)
+
 class ReleasesLast(Correct):
     last = None
     def acquire(self, *arguments):
@@ -190,6 +203,22 @@ def test_only_the_case_about_a_mistake_fails(name, only, broken, tmp_path):
     result = result_of(tmp_path, f"mine:{name}", "-k", only)
     assert [case for failure in result["failures"] for case in failure["cases"]] == broken
     assert result["exit_code"] == len(broken), result
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "processes"), [("Correct", {0, 1, 2}), ("ConnectsAtOnce", {0, 1, 2, 3})])
+def test_a_case_ends_with_a_grant_to_a_client_that_connected_after_its_fault(name, processes, tmp_path):
+    (tmp_path / "mine.py").write_text(PLANTED + USES)
+    result = result_of(tmp_path, f"mine:{name}", "-k", case := "release.EVAL*.hold-reply")
+    history = checker.read(next((tmp_path / result["folder"]).glob(f"cases/{case}/history.jsonl")))
+    assert {one.process for one in history.operations if (one.f, one.outcome) == ("acquire", "ok")} == processes
+
+
+@pytest.mark.slow
+def test_a_lock_that_shuts_out_a_restarted_client_fails(tmp_path):
+    (tmp_path / "mine.py").write_text(PLANTED + USES)
+    result = result_of(tmp_path, "mine:CannotRestart", "-k", "nested")
+    assert (result["exit_code"], {one["claim"] for one in result["failures"]}) == (1, {"available"})
 
 
 @pytest.mark.slow
