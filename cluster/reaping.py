@@ -8,7 +8,7 @@ process's environment for the run's marker.
 Run as `python -m cluster.reaping MARK [MODULE ARGUMENT...]`. It prints "ready", then reads "PID START" lines. A final
 "done" means that the harness stopped its nodes itself. Otherwise the `main` of MODULE cleans up further.
 
-Every server of a test starts one, so this module is outside `cluster.places`, which is slow to import.
+Every run starts one, so this module is outside `cluster.places`, which is slow to import.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ import importlib
 import signal
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 import psutil
@@ -36,7 +36,7 @@ DONE = "done"
 
 
 def kill_marked(variable: str, mark: str) -> int:
-    """Kill every process with the marker in its environment, which children inherit. Return the count."""
+    """Kill every process whose environment, which children inherit, has a marker that starts so. Return the count."""
     marked = [process for process in _suspects(mark) if _has_marker(process, variable, mark)]
     for process in marked:
         _kill(process)
@@ -56,7 +56,7 @@ def _suspects(mark: str) -> Iterator[psutil.Process]:
 
 def _has_marker(process: psutil.Process, variable: str, mark: str) -> bool:
     try:
-        return process.environ().get(variable) == mark
+        return process.environ().get(variable, "").startswith(mark)
     except (psutil.Error, OSError):
         return False
 
@@ -79,17 +79,22 @@ def reap(mark: str) -> bool:
             break
         pid, _, start = line.partition(" ")
         starts[int(pid)] = start.strip()
+    kill_all(starts, mark, 1 if done else SWEEPS_AFTER_CRASH)
+    return done
+
+
+def kill_all(starts: Mapping[int, str], mark: str, sweeps: int = 1) -> None:
+    """Kill the processes with these PIDs and start times, their descendants, and the marked ones."""
     for process in filter(None, map(identify, starts, starts.values())):
         # Descendants first: one that has replaced its environment can be found only through its parent.
         with contextlib.suppress(psutil.Error):
             for descendant in process.children(recursive=True):
                 _kill(descendant)
         _kill(process)
-    for sweep in range(1 if done else SWEEPS_AFTER_CRASH):
+    for sweep in range(sweeps):
         if sweep > 0:
             time.sleep(SWEEP_INTERVAL_S)
         kill_marked(MARK_VARIABLE, mark)
-    return done
 
 
 if __name__ == "__main__":

@@ -20,7 +20,7 @@ from typing import Any
 from cluster.libraries.client_process import CLIENT_VARIABLE, START_BUDGET_S
 from cluster.places.base import Process
 from cluster.places.networks.namespace_syscalls import pidfd_open
-from cluster.places.processes.reaper import Reaper
+from cluster.places.processes import reaper
 from cluster.venvs import Environment
 
 #: So many requests fit into the buffer of a fork server's socket.
@@ -42,6 +42,7 @@ async def shared_launcher(*, fork: bool = True, trace: bool = False) -> AsyncIte
         else:
             await launcher.reaper.start()
             stack.push_async_callback(launcher.close)
+            stack.callback(reaper.shared.reset, reaper.shared.set(launcher.reaper))
         stack.callback(current.reset, current.set(launcher))
         yield
 
@@ -51,7 +52,7 @@ class Launcher:
         self.traces = trace
         #: The libraries' environments. Building one again would hash its sources, and pick up edits during a test.
         self.installed: dict[object, Environment] = {} if (outer := current.get()) is None else outer.installed
-        self.reaper = Reaper()
+        self.reaper = reaper.Reaper()
         self.forks = fork and sys.platform == "linux"  # forked clients are awaited through a pidfd
         self._controls: dict[tuple[str, ...], socket.socket | None] = {}
         self._servers: list[asyncio.subprocess.Process] = []

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 import signal
@@ -13,8 +14,11 @@ from pathlib import Path
 import psutil
 import pytest
 
+from cluster.libraries.fork_launcher import shared_launcher
 from cluster.places.networks import privileges
 from cluster.places.networks.selection import NAMESPACES, PROXIES
+from cluster.places.processes import reaper
+from cluster.reaping import MARK_VARIABLE
 from tests.patience import PATIENCE_S, until
 
 #: A harness: three nodes, one of them paused, one with a child in a session of its own. Then it waits to be killed, or
@@ -23,6 +27,7 @@ HARNESS = """
 import asyncio, sys
 from pathlib import Path
 from cluster.places.local import LocalPlace
+from cluster.places.processes import reaper
 from cluster.systems.base import Launch
 from tests.cluster.standin import Standin
 
@@ -34,6 +39,9 @@ class Parent(Standin):
         return Launch(["/bin/sh", "-c", 'setsid sleep 300 & exec "$@"', "sh", *launch.argv])
 
 async def main():
+    if sys.argv[2:]:
+        reaper.shared.set(reaper.Reaper())
+        await reaper.shared.get().start()
     place = LocalPlace(Parent(), ("n1", "n2", "n3"), Path("."), network=sys.argv[1])
     await place.start()
     for node in place.nodes:
@@ -62,10 +70,10 @@ NETWORKS = pytest.mark.parametrize(
 
 
 @contextlib.contextmanager
-def _harness(folder: Path, network: str) -> Iterator[tuple[subprocess.Popen[str], list[psutil.Process]]]:
+def _harness(folder: Path, network: str, *more: str) -> Iterator[tuple[subprocess.Popen[str], list[psutil.Process]]]:
     """With all that it has started: the nodes, a node's child, and what sees to their end."""
     harness = subprocess.Popen(
-        [sys.executable, "-c", HARNESS, network],
+        [sys.executable, "-c", HARNESS, network, *more],
         cwd=folder,
         env={**os.environ, "PYTHONPATH": str(REPOSITORY)},
         stdin=subprocess.PIPE,
@@ -118,3 +126,24 @@ def test_a_harness_that_ends_without_closing_leaves_nothing(tmp_path: Path, netw
         harness.communicate("\n", timeout=PATIENCE_S)
         assert harness.returncode == 1
         _until_gone(started)
+
+
+def test_a_shared_reaper_ends_the_nodes_of_a_killed_harness(tmp_path):
+    with _harness(tmp_path, PROXIES, "shared") as (harness, started):
+        assert sum("cluster.reaping" in one.cmdline() for one in started) == 1
+        harness.kill()
+        _until_gone(started)
+
+
+async def test_a_user_of_a_shared_reaper_ends_only_its_own_processes():
+    async with asyncio.timeout(PATIENCE_S):
+        async with shared_launcher():
+            users = reaper.Reaper(), reaper.Reaper()
+            own, other = [
+                await asyncio.create_subprocess_exec("/bin/sleep", "300", env={MARK_VARIABLE: one.mark})
+                for one in users
+            ]
+            await users[0].stop()
+            assert await own.wait() == -signal.SIGKILL
+            assert _alive(psutil.Process(other.pid))
+        assert await other.wait() == -signal.SIGKILL
