@@ -10,6 +10,7 @@ if __name__ == "__main__" and not getattr(sys.flags, "safe_path", False):
     del sys.path[0]  # the modules beside this script must not hide the library's
 
 import functools
+import gc
 import importlib
 import importlib.util
 import os
@@ -17,6 +18,8 @@ import socket
 from typing import Any
 
 RUNTIME = "_fencepost_runtime"
+#: Imports make many objects and little garbage. Collections at the usual rate would add an eighth to a client's start.
+IMPORT_GC_THRESHOLD = 100_000
 
 
 @functools.lru_cache
@@ -45,6 +48,8 @@ def load_adapter(root: str, file: str, module: str, name: str) -> Any:
 
 
 def main(fd: str, *adapter: str) -> None:
+    usual = gc.get_threshold()
+    gc.set_threshold(IMPORT_GC_THRESHOLD)
     load_file(RUNTIME, os.path.join(os.path.dirname(__file__), "runtime", "__init__.py"))
     call_dispatch, fork_server, call_routing, subreaper, private_network, line_trace = (
         importlib.import_module(f"{RUNTIME}.{name}")
@@ -61,12 +66,16 @@ def main(fd: str, *adapter: str) -> None:
         channel = fork_server.serve(channel, lambda: load_adapter(*adapter))
         subreaper.adopt_orphans()
     channel.set_inheritable(False)
+    channel.setblocking(True)  # the library may have set a default timeout for sockets
     private_network.enter()
     try:
         factory = load_adapter(*adapter)
     except BaseException as error:
         call_routing.send(channel, {"id": 0, "python": sys.version.split()[0], **call_dispatch.raised(error)})
         raise
+    gc.freeze()
+    if gc.get_threshold()[0] == IMPORT_GC_THRESHOLD:  # otherwise the library has chosen its own
+        gc.set_threshold(*usual)
     if trace := os.environ.pop(line_trace.VARIABLE, None):
         library = os.environ.pop(line_trace.LIBRARY_VARIABLE, "")
         tracer = line_trace.LineTrace(trace, library, threads=not hasattr(factory, "campaign"))

@@ -337,9 +337,10 @@ class ClientProcess:
     async def kill(self) -> None:
         """Kill the process tree. It is stopped first, so that no member can react to the death of another."""
         self.doomed, self._paused = True, False
-        if (pid := self._live_pid()) is not None and self.state() is not ProcessState.DEAD:
+        if self._process and (pid := self._live_pid()) is not None and self.state() is not ProcessState.DEAD:
             self._killed = True
             process_tree.send(reversed(process_tree.stop(pid)), signal.SIGKILL)
+            await self._process.ended(TICK_S)  # then the next line has nothing left to look up and signal
         if self._process is not None:
             await self._process.kill()
         if self._supervisor is not None:

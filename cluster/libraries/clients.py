@@ -115,6 +115,10 @@ class LibraryClients:
         self.blocking_calls: set[str] = set()
         #: Only a clock fault needs to know whether a client starts programs.
         self.shifts_clocks = True
+        #: Whether each client makes one call at a time, in its main thread.
+        self.serial = False
+        #: The clients that start an interpreter of their own, although the others are forks.
+        self.unforked: set[str] = set()
 
     def use_files(self, recorders: Mapping[str, FileRecorder], *, host_names: bool) -> None:
         """Make the Python clients that start from now on report their file operations, if they have a recorder."""
@@ -202,7 +206,7 @@ class LibraryClients:
 
     def _spawn(self, name: str) -> Spawn:
         launcher, hosts = self._launcher, self._hosts
-        forks = launcher is not None and launcher.forks and self.adapter.program is None
+        forks = launcher is not None and launcher.forks and self.adapter.program is None and name not in self.unforked
         spawn: Spawn = launcher.spawn if launcher and forks else asyncio.create_subprocess_exec
         if hosts is None:
             return spawn
@@ -255,9 +259,9 @@ class LibraryClients:
                     f" `packages` are {', '.join(adapter.packages) or 'none'}; `python` selects another interpreter)"
                 )
             stage = f"{process.name}: {adapter.class_name}(server)"
-            answer = await process.ask(
-                OPEN_BUDGET_S, "open", server=server, stops=process.files and process.files.stops
-            )
+            # A stopped file operation is told to proceed during its call.
+            stops, serial = process.files and process.files.stops, self.serial and process.files is None
+            answer = await process.ask(OPEN_BUDGET_S, "open", server=server, stops=stops, serial=serial)
         except ClientGoneError as gone:
             raise PlaceError(f"{stage}: {gone}; {process.log_tail()}") from gone
         if "raised" in answer:

@@ -22,7 +22,7 @@ from fencepost.atomic_files import write_json
 from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, AdapterChecks, CheckResult, first_lease_s
 from fencepost.locktest import case_directories
 from fencepost.locktest.attempt import Attempt
-from fencepost.locktest.cases.case_scenario import Case
+from fencepost.locktest.cases.case_scenario import VICTIM, Case
 from fencepost.locktest.load import Load
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
 from fencepost.locktest.servers_used import ServersUsed
@@ -38,6 +38,7 @@ from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError
 from fencepost.scenario import Scenario
 from fencepost.store.layout import folder_name
+from nemesis.faults.clients import client_name
 
 #: Runs a case's scenario in its directory, and returns the description of a harness failure or None.
 Record = Callable[[Scenario, RunFolder], Awaitable[str | None]]
@@ -82,7 +83,7 @@ class Executor:
             shared = not case.own_server and not (case.alone and self._starts_servers)
             placed = self._shared(scenario, folder) if shared else scenario
             async with self.load.server(exclusive=case.alone) if shared else contextlib.nullcontext():
-                failure = await self._record(placed, folder, interrupts, case.shown_s, shared=shared)
+                failure = await self._record(case, placed, folder, interrupts, shared=shared)
         outcome, seconds = Outcome(scenario, folder, None, failure, enough=interrupts.enough), time.monotonic() - began
         async with self._judging:
             attempt = await asyncio.to_thread(self._judged, case, outcome, seconds)
@@ -114,10 +115,10 @@ class Executor:
                     yield Attempt(case, outcome, history, history.events[-1].time / 1e9)
 
     async def _record(
-        self, scenario: Scenario, folder: RunFolder, interrupts: Interrupts, shown_s: float, *, shared: bool
+        self, case: Case, scenario: Scenario, folder: RunFolder, interrupts: Interrupts, *, shared: bool
     ) -> str | None:
         """Run a case and record its history. Return the description of a harness failure, or None."""
-        end_early = EarlyEnd(folder, interrupts, expected=not shared, shown_s=shown_s)
+        end_early = EarlyEnd(folder, interrupts, expected=not shared, shown_s=case.shown_s)
 
         def observe(event: Event) -> None:
             watch(event)
@@ -130,6 +131,8 @@ class Executor:
                 )
                 if shared:
                     run.service.share(self._server)
+                if not case.forks and (processes := run.service.clients.processes):
+                    processes.unforked.add(client_name(VICTIM))
                 await run.run()
             except Exception as problem:
                 return logged(problem, scenario.name)

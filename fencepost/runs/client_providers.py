@@ -22,6 +22,7 @@ from fencepost.scenario.model import addresses as addresses_of
 from nemesis.cluster_monitor import INTERVAL_S, LONE_INTERVAL_S
 from nemesis.faults.clients import client_name
 from nemesis.kinds import CLIENT_CLOCK
+from workloads import script_thread_mapping
 
 logger = logging.getLogger(__name__)
 
@@ -83,6 +84,7 @@ class LibraryProvider(ClientProvider):
         self.call_timeout_s = None  # a process's own limit excludes the time for which it is paused
         faults = {one.fault for one in fault_plan.faults(scenario)}
         self.processes.shifts_clocks = CLIENT_CLOCK in faults
+        self.processes.serial = bool(scenario.workload.steps) and script_thread_mapping.count(scenario.workload) == 1
         restarts = any(traits(one).may_end_process for one in faults)
         if len(scenario.node_names()) == 1 or not (restarts or fault_plan.has_leader(scenario)):
             self.monitor_interval_s = LONE_INTERVAL_S

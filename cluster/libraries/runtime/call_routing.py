@@ -4,11 +4,14 @@ Calls and answers are JSON lines on a socket; standard output and error belong t
 routes, so a blocked call holds up no other thread's call. Thread 0 is the main thread, where libraries may expect to
 run. For an asynchronous adapter the main thread runs an event loop, also between calls, and each "thread" is one
 long-lived task, because some locks belong to the task that acquired them.
+
+Most clients of a test make one call at a time. If `open` says so with `serial`, the main thread reads its own calls.
 """
 
 from __future__ import annotations
 
 import asyncio
+import io
 import json
 import os
 import socket
@@ -73,6 +76,7 @@ class Scheduler:
             self._switch_to_event_loop()
 
     def run(self) -> NoReturn:
+        self._serve_serially()
         threading.Thread(target=self._read, name="fencepost-calls", daemon=True).start()
         self._serve_thread(self._threads[0])
         assert self._loop is not None
@@ -89,6 +93,23 @@ class Scheduler:
         if os.getpid() != self._pid:
             os._exit(0)  # the library forked, and this copy is not the client
         send(self._channel, {**message, "forks": self._forks, "asynchronous": self._loop is not None})
+
+    def _serve_serially(self) -> None:
+        """Make the calls without a reader thread. Leave the first that needs it, or is incomplete, in the channel."""
+        while self._loop is None:
+            try:
+                # A wait that consumed the call would lose it to an interrupt; see `Inbox`.
+                line, newline, _ = self._channel.recv(io.DEFAULT_BUFFER_SIZE, socket.MSG_PEEK).partition(b"\n")
+                if not newline or not (call := json.loads(line)).get("serial", True):
+                    return
+            except KeyboardInterrupt:
+                traceback.print_exc()
+                continue
+            except OSError:
+                return
+            self._channel.recv(len(line) + 1)
+            if call["call"] != "cancel":
+                self._serve(call)
 
     def _read(self) -> NoReturn:
         try:
@@ -128,12 +149,15 @@ class Scheduler:
         for call in inbox.calls():
             if call.get("child"):
                 self._fork(call)
-                continue
-            try:
-                self._execute(call)
-            except NeedsEventLoopError:
-                self._switch_to_event_loop()
-                self._route(call)
+            else:
+                self._serve(call)
+
+    def _serve(self, call: Message) -> None:
+        try:
+            self._execute(call)
+        except NeedsEventLoopError:
+            self._switch_to_event_loop()
+            self._route(call)
 
     def _execute(self, call: Message) -> None:
         coroutine = self._client.answer(call)

@@ -56,13 +56,15 @@ def serve(control: socket.socket, preload: Callable[[], object]) -> socket.socke
 def _warm(preload: Callable[[], object]) -> None:
     """Call `preload`, and do the standard library's part of a first connection, which is half of a client's CPU time.
 
-    That is to load the resolver, and to parse the metadata of a package that reports its version to the server.
+    That is to load the resolver and OpenSSL's digests, and to parse the metadata of a package that reports its version.
     """
     import importlib.metadata  # slow to import, and only a fork server gains from it
 
     socket.getaddrinfo("127.0.0.1", None, flags=socket.AI_NUMERICHOST)
     version = importlib.metadata.version = functools.lru_cache(maxsize=None)(importlib.metadata.version)
     preload()
+    if hashlib := sys.modules.get("hashlib"):
+        hashlib.sha256()
     for name, module in list(sys.modules.items()):
         with contextlib.suppress(Exception):  # it is no distribution's name; a client that asks gets the error itself
             if "." not in name and "site-packages" in str(module.__file__):

@@ -146,7 +146,7 @@ class Case:
     fallback: Case | None = None
     then: tuple[Case, ...] = ()
     optional: bool = False
-    #: Whether its Python clients may be forks of one process.
+    #: Whether the tested client may be a fork of the same process as the others.
     forks: bool = True
     essential: bool = False
     #: Whether no other case may use its server meanwhile.
@@ -268,6 +268,11 @@ class Script:
         self.steps.append(replace(step, after=self.last, at_ns=step.at_ns + to_ns(self._delay_s)))
         self.last, self._delay_s = (step.id,), 0
 
+    def _call(self, id: str, client: int, do: str, key: str, **fields: Any) -> None:
+        """Add a step without making it twice, as `add` would. A test has thousands."""
+        self.steps.append(Step(to_ns(self._delay_s), client, do, key, id=id, after=self.last, **fields))
+        self.last, self._delay_s = (id,), 0
+
     def acquire(
         self,
         id: str,
@@ -283,7 +288,9 @@ class Script:
         value = {"lease_ms": round((lease_s or self.lease_s) * 1000), "wait_ms": max(round(wait_s * 1000), UNLIMITED)}
         value |= {"shared": True} if shared else {}
         grant = None if "turns" in usage else id
-        self.add(Step(0, client, "acquire", key, tuple(value.items()), grant, id=id, retry_ns=to_ns(retry_s), **usage))
+        self._call(
+            id, client, "acquire", key, value=tuple(value.items()), grant=grant, retry_ns=to_ns(retry_s), **usage
+        )
 
     def hold(self, id: str, client: int, who: str, **options: Any) -> None:
         """Add an acquire that must succeed. `who` names its client if it does not."""
@@ -302,7 +309,7 @@ class Script:
         acquire = next(step for step in self.steps if step.id == grant)
         id = id or f"{do}-{grant}"
         lease = acquire.value[:1] if do == "renew" else ()
-        self.add(Step(0, acquire.client, do, acquire.key, lease, grant, id=id, retry_ns=to_ns(retry_s), **usage))
+        self._call(id, acquire.client, do, acquire.key, value=lease, grant=grant, retry_ns=to_ns(retry_s), **usage)
 
     def release(self, grant: str) -> None:
         self.use("release", grant, retry_s=1)

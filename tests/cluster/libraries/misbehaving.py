@@ -57,7 +57,10 @@ class Misbehaving:
         """When the main thread waits for its next call, as portalocker tells of a lost lock."""
 
         def interrupt():
-            while sys._current_frames()[threading.main_thread().ident].f_code.co_name != "calls":
+            while sys._current_frames()[threading.main_thread().ident].f_code.co_name not in (
+                "calls",
+                "_serve_serially",
+            ):
                 time.sleep(0.01)
             _thread.interrupt_main()
             (self.home / "interrupted").touch()

@@ -23,8 +23,9 @@ def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-async def clients(python: Path, tmp_path: Path) -> AsyncIterator[LibraryClients]:
+async def clients(python: Path, tmp_path: Path, request) -> AsyncIterator[LibraryClients]:
     clients = LibraryClients(adapter_metadata.find("misbehaving", [HERE]), python, tmp_path)
+    clients.serial = getattr(request, "param", False)
     await clients.start(SERVERS)
     try:
         yield clients
@@ -118,6 +119,7 @@ async def test_no_call_waits_behind_one_that_was_given_up(clients: LibraryClient
     assert (await (await connect(clients)).acquire("behaves", 1000, 0)).type == "ok"
 
 
+@pytest.mark.parametrize("clients", [False, True], ids=["routed", "serial"], indirect=True)
 async def test_an_interrupt_between_two_calls_loses_neither(clients: LibraryClients, tmp_path: Path) -> None:
     client = await connect(clients)
     assert (await client.acquire("interrupts", 1000, 0)).type == "ok"

@@ -20,11 +20,12 @@ from tests.patience import eventually
 async def start(tmp_path):
     started = []
 
-    async def start(name, module="adapter_forms"):
+    async def start(name, module="adapter_forms", *, serial=False):
         started.append(
             LibraryClients(adapter_metadata.find(f"{module}:{name}", [tmp_path, HERE]), Path(sys.executable), tmp_path)
         )
         clients = started[-1]
+        clients.serial = serial
         await clients.start(SERVERS)
         return clients, await connect(clients)
 
@@ -52,8 +53,9 @@ async def test_calls_reach_the_named_thread_child_and_instance(start):
 
 
 @pytest.mark.parametrize("name", ["Sync", "section", "Async", "ReturnsAsync"])
-async def test_context_managers(start, log, name):
-    clients, client = await start(name)
+@pytest.mark.parametrize("serial", [False, True])
+async def test_context_managers(start, log, name, serial):
+    clients, client = await start(name, serial=serial)
     assert [(await client.acquire(key, 1000, 0)).error for key in ("busy", "false")] == ["held", "held"]
     for raises, line in ((False, "left k"), (True, "left by CriticalSectionError")):
         grant = (await client.using(reuse=True).acquire("k", 1000, 0)).value["grant"]
@@ -72,6 +74,23 @@ async def test_a_raise_step_runs_the_failing_body(start, log, name):
         grant = (await client.acquire("k", 1000, 0)).value["grant"]
         assert (await client.using(raises=raises).release("k", grant)).type == "ok"
         assert log().count("left by ZeroDivisionError") == raises
+
+
+async def test_a_serial_client_has_one_thread_until_a_call_is_too_long_for_one_read(start):
+    clients, client = await start("Sync", serial=True)
+    process = clients.process("client-0")
+    process.cancel()
+    for key, threads in (("k", 1), ("k" * 20_000, 2), ("other", 2)):
+        assert (await client.acquire(key, 1000, 0)).type == "ok"
+        assert psutil.Process(process.pid).num_threads() == threads
+
+
+async def test_a_default_socket_timeout_does_not_end_a_forked_client(start, tmp_path):
+    source = (HERE / "adapter_forms.py").read_text()
+    (tmp_path / "impatient.py").write_text(source + "import socket; socket.setdefaulttimeout(0)")
+    async with shared_launcher():
+        _, client = await start("Identifies", "impatient")
+        assert await token(client, "child") == await token(client, "child")
 
 
 async def test_reuse_enters_the_previous_lock_object(start):
