@@ -42,6 +42,7 @@ class RequestPlan:
         self.works = False
         self._situations = {one.name: one for one in situations_of(subject)}
         self._unplanned = list(self._situations.values())
+        self._combined: list[list[Situation]] = []
         #: The latest run of each case that `advance` has yet to see, and of each trace that it has seen.
         self.new: dict[str, Run] = {}
         self._traces: dict[str, Run] = {}
@@ -53,8 +54,8 @@ class RequestPlan:
     async def run(self, job: Job) -> Done:
         case, traced = job.case, job.confirms is not None
         async with contextlib.AsyncExitStack() as stack:
-            if traced or not case.forks:
-                await stack.enter_async_context(shared_launcher(fork=False, trace=traced))
+            if traced:
+                await stack.enter_async_context(shared_launcher(fork=False, trace=True))
             ended = asyncio.Event()
             if job.name == neighbour_cases.BESIDE_OTHERS and not traced:
                 (await stack.enter_async_context(asyncio.TaskGroup())).create_task(self._disturb(ended))
@@ -102,12 +103,24 @@ class RequestPlan:
                 return
             self.works = True
             self._add_all([*standard_cases.cases(subject), *server_cases.cases(subject)])
-        if self.works and WAIT.name in self._traces and self._unplanned:
-            for situation in [one for one in self._unplanned if one.name in self._traces]:
+        if self.works and self._unplanned:
+            self._plan_faults()
+
+    def _plan_faults(self) -> None:
+        """Plan the cases for which the traces so far suffice."""
+        findings, traces = self._findings, self._traces
+        for situation in tuple(self._unplanned):
+            if situation.name in traces and (WAIT.name in traces or not situation.contended):
                 self._unplanned.remove(situation)
-                self._add_all(traced_cases.cases(subject, situation, findings.protocol))
-            if not self._unplanned:
-                self._combine()
+                self._add_all(traced_cases.cases(self._subject, situation, findings.protocol))
+        # A trace with too many holders is combined apart, so the others need not wait for its confirmation.
+        pending = (self.new.get(one.name) for one in self._unplanned)
+        if all(run and not set(run.attempt.violated).isdisjoint(EXCLUSION) for run in pending):
+            self._combine()
+        if not self._unplanned:
+            findings.agenda.complete = True
+            if claims := ", ".join(sorted(set().union(*self._broken.values()) - set(EXCLUSION))):
+                findings.notes.append(f"{claims} failed without a fault, so that call's faults did not check it")
 
     def _read_trace(self, situation: Situation, run: Run) -> None:
         attempt, findings = run.attempt, self._findings
@@ -133,13 +146,13 @@ class RequestPlan:
         return not self._broken.get(trace, set()).isdisjoint(EXCLUSION)
 
     def _combine(self) -> None:
+        traced = [one for one in self._situations.values() if one not in self._unplanned]
         for overlaps in (False, True):  # the covering set must not rely on cases that show nothing new
-            if group := [one for name, one in self._situations.items() if self._overlaps(name) is overlaps]:
+            group = [one for one in traced if self._overlaps(one.name) is overlaps]
+            if group and group not in self._combined:
+                self._combined.append(group)
                 protocol = {one: traced_cases.marked(one, self._findings.protocol) for one in group}
                 self._add_all(combined_cases.cases(self._subject, protocol))
-        self._findings.agenda.complete = True
-        if claims := ", ".join(sorted(set().union(*self._broken.values()) - set(EXCLUSION))):
-            self._findings.notes.append(f"{claims} failed without a fault, so that call's faults did not check it")
 
     def _add_all(self, cases: Iterable[Case]) -> None:
         spec, findings = self._subject.spec, self._findings
@@ -162,11 +175,11 @@ class RequestPlan:
 
 
 def _seconds(case: Case) -> float:
-    """Return a rough duration: the longest chain of delays and round trips, and a lease for a fault or a waiter."""
+    """Return a rough duration: the longest chain of delays and round trips, or a lease for a fault or a waiter."""
     workload, ends_ns = case.scenario.workload, dict[str | None, int]()
     latest_ns, waits = 0, bool(case.scenario.nemesis)
     for step in workload.steps or ():
         waits |= bool(dict(step.value).get("wait_ms"))
         start_ns = max((ends_ns.get(one, latest_ns) for one in step.after), default=0) + 4 * workload.latency_ms * 10**6
         ends_ns[step.id] = latest_ns = start_ns + step.at_ns + 2 * step.turns * step.hold_ns
-    return max(ends_ns.values(), default=0) / 1e9 + waits * workload.lease_ms / 1000
+    return max(max(ends_ns.values(), default=0) / 1e9, waits * workload.lease_ms / 1000)

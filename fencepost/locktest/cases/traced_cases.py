@@ -24,12 +24,14 @@ def marked(situation: Situation, traces: Traces) -> list[Request]:
 def cases(subject: LockUnderTest, situation: Situation, traces: Traces) -> Iterator[Case]:
     """Yield a case for each fault at each request, except those that repeat the cases of another situation.
 
-    `traces` must include the situation, `ACQUIRE` and `WAIT`.
+    `traces` must include the situation and `ACQUIRE`, and `WAIT` if the situation is contended.
     """
     if situation.late and not subject.thorough:
         return  # `combined_cases` has the faults that matter once the lock has changed hands
     # Until it gives up, a call on a held lock sends what a waiter sends.
-    waiting = {one.name for one in traces[WAIT] if not one.woken and situation.contended and not situation.blocks}
+    waiting = (
+        {one.name for one in traces[WAIT] if not one.woken} if situation.contended and not situation.blocks else ()
+    )
     # The same request may be conditional on a new lock, and unconditional on one that was used before.
     known = {one.name for one in traces[ACQUIRE] if situation.before}
     for request in marked(situation, traces):

@@ -9,10 +9,12 @@ import pytest
 
 from fencepost.findings.accepted import Accepted
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
+from fencepost.locktest.run_log import Findings
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.run_folder import RunFolder
 from tests.fencepost.locktest import scripted_lock
 from tests.fencepost.locktest.scripted_lock import FINE, LATE_RELEASE, SLOW, TWO_HOLDERS, Executor, attempt, result_of
+from tests.patience import PATIENCE_S
 
 RACE = "release.DEL.hold-request"
 TWO_THREADS = "0 acquire k1\n0 ok\n0 acquire k1 thread=1\n0 ok"
@@ -33,6 +35,25 @@ def test_a_correct_lock_runs_every_case(tmp_path):
     result = result_of(tmp_path, {})
     assert (result.exit_code, result.failures, result.problems) == (0, [], [])
     assert {RACE, "acquire.SET.kill", "server-restart"} <= ran(result)
+
+
+@pytest.mark.parametrize("again", [TWO_HOLDERS, FINE], ids=["confirmed", "a race"])
+async def test_combined_cases_do_not_wait_for_the_rerun_of_another_calls_trace(tmp_path, again):
+    combined, findings = asyncio.Event(), Findings()
+
+    class Waiting(Executor):
+        async def run(self, case):
+            if case.name.startswith("combined."):
+                combined.set()
+            if case.alone:
+                await combined.wait()
+            return await super().run(case)
+
+    executor = Waiting(tmp_path, {"late-release": [TWO_HOLDERS, again]}, ())
+    async with asyncio.timeout(PATIENCE_S):
+        await scripted_lock.schedule(scripted_lock.subject(("combined.",)), executor, findings, jobs=2)
+    assert findings.agenda.complete
+    assert any(run.name.startswith("combined.late-release") for run in findings.runs) == (again == FINE)
 
 
 @pytest.mark.parametrize("keep_going", [False, True])
