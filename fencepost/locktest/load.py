@@ -12,6 +12,7 @@ import math
 import os
 from collections.abc import AsyncIterator, Callable, Collection, Iterator
 from pathlib import Path
+from time import process_time
 
 import psutil
 
@@ -21,6 +22,9 @@ from fencepost.worker_pools import DaskPool
 
 #: The machine is busy while a timer of TICK_S takes twice as long, and for CALM_S after a process has waited for a CPU.
 TICK_S, CALM_S = 0.04, 1.5
+#: Every request passes through this process. While it needs more CPU, more cases would only wait for it, and their
+#: clients would take memory and caches from the others.
+OWN_CORES = 0.5
 #: The most per core, and in all. A busy machine runs a quarter. Clients that are not forks need far more memory.
 CASES_PER_CORE, UNFORKED_CASES_PER_CORE, CASES_MAX = 32, 8, 96
 #: Restarting nodes need far more CPU than the average, and each cluster takes a Docker network.
@@ -44,6 +48,7 @@ class Load:
         #: How many cases run even on a busy machine.
         self._minimum = self._share
         self._calm, self._starved_s = True, -math.inf
+        self._rested = True
         self._idle_cores, self._sample = 0.0, (-math.inf, 0.0)
         #: The names of the cases whose clients have not started yet.
         self.starting: set[str] = set()
@@ -55,9 +60,10 @@ class Load:
     async def wait(self, tasks: Collection[asyncio.Task[None]]) -> None:
         """Wait for one tick, or until one of the tasks ends, and measure the machine."""
         time = asyncio.get_running_loop().time
-        before_s = time()
+        before_s, used_s = time(), process_time()
         await asyncio.wait(tasks, timeout=TICK_S, return_when=asyncio.FIRST_COMPLETED)
         self._calm = time() - before_s < 2 * TICK_S and time() - self._starved_s > CALM_S
+        self._rested = process_time() - used_s < (time() - before_s) * OWN_CORES
         if (elapsed_s := time() - self._sample[0]) > 2 * CALM_S:
             idle_s = _idle_s()
             self._idle_cores, self._sample = (idle_s - self._sample[1]) / elapsed_s, (time(), idle_s)
@@ -66,7 +72,7 @@ class Load:
         """Return whether a case without a cluster of its own may join those that run."""
         clusters *= self.dask is None
         # The events of cluster cases are not seen here, so only idle time shows that they have enough CPU.
-        spare = self._calm and (not clusters or self._idle_cores >= CLUSTER_CORES / 2)
+        spare = self._calm and self._rested and (not clusters or self._idle_cores >= CLUSTER_CORES / 2)
         most = self._cores + 1 if quiet else math.inf if spare else self._minimum // (1 + clusters)
         # More starts than cores only slow down the running cases, unless starts wait for something else than the CPU.
         may_start = len(self.starting) < max(2, self._cores) * (1 + (self._calm and self._idle_cores >= CLUSTER_CORES))

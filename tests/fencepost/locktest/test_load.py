@@ -29,7 +29,8 @@ def measured(monkeypatch):
         await gate.wait([forever])
         return gate
 
-    def run(*events, idle=0, free_gb=16):
+    def run(*events, idle=0, free_gb=16, own=0):
+        monkeypatch.setattr(load, "process_time", lambda: own * asyncio.get_running_loop().time())
         monkeypatch.setattr(os, "sched_getaffinity", lambda _: {0, 1})
         monkeypatch.setattr(load, "_idle_s", lambda: idle * asyncio.get_running_loop().time())
         monkeypatch.setattr(load, "_free_bytes", lambda: free_gb << 30)
@@ -47,6 +48,11 @@ def test_a_busy_machine_runs_fewer_cases_and_gives_clusters_their_share_first(me
     calm, busy = measured().has_room, measured(STARVED).has_room
     assert most(measured(idle=1).has_room, 3) == most(calm, 0) > most(calm, 3)
     assert most(calm, 0) > most(busy, 0) > most(busy, 2) > most(calm, 0, quiet=True) > 0
+
+
+def test_a_harness_that_is_busy_relaying_adds_no_cases_beyond_the_minimum(measured):
+    resting, relaying = (most(measured(idle=1, own=own).has_room, 0) for own in (0.2, 0.9))
+    assert resting > relaying == most(measured(STARVED).has_room, 0)
 
 
 def test_a_server_whose_calls_time_out_without_a_fault_gets_fewer_cases(measured):
