@@ -60,7 +60,7 @@ def with_exemptions(
     if exemptions.terms == exemptions.strict:
         return result
     exempted: Counter[str] = Counter()
-    for operations in history.by_key.values():
+    for operations in filter(exemptions.may_apply, history.by_key.values()):
         found = overlaps(operations, exemptions.strict)
         for clash in () if isinstance(found, Undecided) else found:
             # The loss of the second grant explains the overlap only if that grant can have come first.

@@ -192,6 +192,10 @@ class Exemptions:
         verdict = Verdict.worst((result.verdict, Verdict.UNKNOWN))
         return replace(result, verdict=verdict, findings=(*result.findings, *doubts.values()))
 
+    def may_apply(self, operations: Iterable[Operation]) -> bool:
+        """Return whether anything can have ended a grant of these operations."""
+        return any(self._of(one) for one in operations if one.f == "acquire" and one.outcome == "ok")
+
     def reason(self, grant: Operation, by: int) -> str | None:
         """Return why a fault may have ended the grant by the time `by` (ns); None if none can have."""
         return next((one.reason for one in self._of(grant) if one.doubt is None and one.start <= by), None)

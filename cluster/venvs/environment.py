@@ -49,9 +49,8 @@ class Environment:
 
     def subject(self, package: str) -> Subject | None:
         """Identify a package from its installed files. Return None if it is not installed."""
-        found = next(
-            (one for one in _distributions(self.python) if normalized_name(one.name) == normalized_name(package)), None
-        )
+        name = normalized_name(package)
+        found = next((one for one in _distributions(self.python, name) if normalized_name(one.name) == name), None)
         if found is None:
             return None
         origin = json.loads(found.read_text("direct_url.json") or "{}")
@@ -165,9 +164,9 @@ def is_own(python: Path) -> bool:
     return python == Path(sys.executable)
 
 
-def _distributions(python: Path) -> Iterable[metadata.Distribution]:
+def _distributions(python: Path, name: str | None = None) -> Iterable[metadata.Distribution]:
     path = sys.path if is_own(python) else [*map(str, python.parents[1].glob("lib/*/site-packages"))]
-    return (one for one in metadata.distributions(path=path) if one.name)
+    return (one for one in metadata.distributions(path=path, name=name) if one.name)
 
 
 def _install(folder: Path, interpreter: Interpreter, resolved: Sequence[str], failure: str, options: list[str]) -> None:

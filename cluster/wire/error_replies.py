@@ -14,7 +14,7 @@ import json
 import re
 import struct
 from collections.abc import Callable
-from functools import partial
+from functools import cache, partial
 from http import HTTPStatus
 from typing import NamedTuple
 
@@ -117,8 +117,12 @@ def _replaced(label: str, data: bytes, *words: str) -> Substitute | None:
     size = resp.length(data)
     if size is None or not data.startswith(b"*") or label in _ALLOWED_WHEN_BUSY:
         return None
-    command = f"*{len(words)}\r\n" + "".join(f"${len(word)}\r\n{word}\r\n" for word in words)
-    return Substitute(command.encode() + data[size:])
+    return Substitute(_redis_command(*words) + data[size:])
+
+
+@cache
+def _redis_command(*words: str) -> bytes:
+    return (f"*{len(words)}\r\n" + "".join(f"${len(word)}\r\n{word}\r\n" for word in words)).encode()
 
 
 def _is_statement(label: str) -> bool:

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from functools import lru_cache
 
 from cluster.wire.decoder_interface import DecodeError, FrameBuffer, Message
 
@@ -43,7 +44,8 @@ def length(buffer: bytes) -> int | None:
     return _parse(buffer)[0]
 
 
-def _parse(buffer: bytes) -> tuple[int | None, list[bytes]]:
+@lru_cache(maxsize=32)  # a request is parsed for its size, its label and its error reply, and handshakes are all alike
+def _parse(buffer: bytes) -> tuple[int | None, Sequence[bytes]]:
     """Return the size of the first value (None if unknown so far) and the bulk strings in it."""
     position, missing = 0, 1
     strings: list[bytes] = []

@@ -97,7 +97,7 @@ def next_cases(
         value = Value.NEW_FAULT if job.value is Value.USUAL and not turn else job.value
         # The reruns of one cause follow one another, so they would be the last to end.
         value = Value.LAST if job.quiet else Value.URGENT if job.confirms and not limited else value
-        ranked.append(((value, turn * limited), replace(job, value=value)))
+        ranked.append(((value, turn * limited), job if value is job.value else replace(job, value=value)))
     return [job for _, job in sorted(ranked, key=lambda one: one[0])]
 
 

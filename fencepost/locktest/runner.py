@@ -83,7 +83,7 @@ def run(
         with layout.logging_to(folder.log), test.interrupts.deferred(folder.path), event_loop.responsive():
             end_with_caller()
             try:
-                with shown(test.progress, console):
+                with shown(test.progress, console), adapters.pinned():
                     record.write(folder, scenario)
                     write_text(folder.scenario, dump(scenario))
                     if test.interrupts.first is None:

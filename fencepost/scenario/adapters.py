@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextvars import ContextVar
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -65,6 +67,8 @@ WITHOUT_CREDENTIALS = frozenset(
     proper-lockfile pysyncobj redis_setnx rslock sherlock_files symfony tooz_etcd tooz_files tooz_mysql tooz_postgresql
     tooz_redis tooz_zookeeper""".split()  # noqa: SIM905
 )
+
+_finder: ContextVar[Callable[[str, Path | None], Adapter]] = ContextVar("finder")
 
 
 def ignores_credentials(found: Adapter) -> bool:
@@ -198,6 +202,20 @@ def find(name: str, scenario: Path | None) -> Adapter:
 
     `fencepost.scenario.replay_code_lookup` has the rules for a scenario in a run directory. Raises UnknownNameError.
     """
+    return _finder.get(_find)(name, scenario)
+
+
+@contextlib.contextmanager
+def pinned() -> Iterator[None]:
+    """Read each adapter only once inside the block. Every case of a test asks for it several times."""
+    token = _finder.set(cache(_find))
+    try:
+        yield
+    finally:
+        _finder.reset(token)
+
+
+def _find(name: str, scenario: Path | None) -> Adapter:
     folders = [Path.cwd(), SHIPPED]
     if scenario is not None:
         run = RunFolder(scenario.parent)

@@ -44,7 +44,14 @@ class Evidence:
 
     def calls(self, step: str) -> list[Operation]:
         """Return the calls that the step with this id made: none if it was skipped, several if it retried."""
-        return [one for one in self.history.operations if one.value.get(STEP) == step]
+        return list(self._by_step.get(step, ()))
+
+    @cached_property
+    def _by_step(self) -> dict[str | None, list[Operation]]:
+        calls: dict[str | None, list[Operation]] = {}
+        for one in self.history.operations:
+            calls.setdefault(one.value.get(STEP), []).append(one)
+        return calls
 
 
 Requirement = Callable[[Evidence], str | None]
