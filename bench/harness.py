@@ -1,12 +1,15 @@
 """What `fencepost test` costs besides its servers, in this checkout and in an earlier revision.
 
-python -m bench.harness [library] [busy] [cluster] --against REVISION [--store DIR]
+python -m bench.harness [library] [busy] [cluster] --against REVISION [--rounds N] [--store DIR]
 
 `library` tests celery-once, `busy` does so beside four busy loops, and `cluster` tests lockd as a black box. This
 checkout runs the cases of the earlier revision, and the table counts those that it lacks.
 
 CPU time is that of the whole machine, less the servers', the loops' and this program's, so it includes Docker and the
 kernel. Run nothing else meanwhile. A test takes minutes, so this has no `main` and is not part of `make bench`.
+
+The speed of a shared machine drifts from minute to minute. With several rounds, the two versions take turns, and the
+last rows compare their means.
 """
 
 from __future__ import annotations
@@ -20,7 +23,9 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator
+from operator import attrgetter
 from pathlib import Path
+from statistics import fmean
 from typing import NamedTuple
 
 import psutil
@@ -97,10 +102,39 @@ def prepared(work: str) -> Iterator[tuple[str, dict[str, str]]]:
             yield "celery-once", {}
 
 
+def take_turns(work: str, trees: dict[str, Path], rounds: int, store: Path, scratch: str) -> None:
+    """Print a row for each run. Its ratios are to the first tree's run of the same round."""
+    costs: dict[str, list[Cost]] = {code: [] for code in trees}
+    first = next(iter(costs.values()))
+    with prepared(work) as (adapter, variables):
+        # This installs the library and builds the images. Its other cases always run, and as patterns their short names
+        # would select too much.
+        warm_up = [adapter, f"--store={scratch}/warm-up", "-k", "nested"]
+        always = {code: measure(tree, warm_up, variables).cases for code, tree in trees.items()}
+        for code, own in [*costs.items()] * rounds:
+            same = [] if own is first else clusters.selecting(sorted(first[-1].cases - always[code] | {"nested"}))
+            own.append(cost := measure(trees[code], [adapter, f"--store={store}", *same], variables))
+            counts = len(cost.cases), len(first[-1].cases - cost.cases), cost.exit_code
+            _row(work, code, *_times([cost], first[-1:]), *counts, ", ".join(cost.bugs))
+    for code, own in costs.items() if rounds > 1 else ():
+        _row(work, f"{code}, mean", *_times(own, first), *[""] * 4)
+
+
+def _times(now: list[Cost], then: list[Cost]) -> Iterator[str]:
+    for field in map(attrgetter, ("wall_s", "cpu_s")):
+        mean = fmean(map(field, now))
+        yield f"{mean:.0f} | {mean / fmean(map(field, then)):.2f}"
+
+
+def _row(*cells: object) -> None:
+    print(f"| {' | '.join(map(str, cells))} |", flush=True)
+
+
 def compare() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.harness", description=__doc__)
     parser.add_argument("work", nargs="*", default=WORK)
     parser.add_argument("--store", type=Path, help="keep the runs here")
+    parser.add_argument("--rounds", type=int, default=1, help="how often each version runs")
     baseline.add_option(parser)
     options = parser.parse_args()
     if unknown := set(options.work) - set(WORK):
@@ -110,21 +144,7 @@ def compare() -> None:
     with baseline.checkout(options.against) as earlier, tempfile.TemporaryDirectory() as scratch:
         trees = ({options.against: earlier} if earlier else {}) | {"this checkout": baseline.ROOT}
         for work in options.work:
-            store = (options.store or Path(scratch)).resolve() / work
-            first: Cost | None = None
-            with prepared(work) as (adapter, variables):
-                for code, tree in trees.items():
-                    # This installs the library and builds the images. Its other cases always run, and as patterns
-                    # their short names would select too much.
-                    always = measure(tree, [adapter, f"--store={scratch}/warm-up", "-k", "nested"], variables).cases
-                    same = clusters.selecting(sorted(first.cases - always | {"nested"})) if first else []
-                    cost = measure(tree, [adapter, f"--store={store}", *same], variables)
-                    first = first or cost
-                    times = (f"{now:.0f} | {now / then:.2f}" for now, then in zip(cost[:2], first[:2], strict=True))
-                    counts = len(cost.cases), len(first.cases - cost.cases), cost.exit_code
-                    print(
-                        f"| {' | '.join(map(str, (work, code, *times, *counts, ', '.join(cost.bugs))))} |", flush=True
-                    )
+            take_turns(work, trees, options.rounds, (options.store or Path(scratch)).resolve() / work, scratch)
 
 
 if __name__ == "__main__":
