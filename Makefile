@@ -16,7 +16,8 @@ demo: .venv/runtime
 
 # Tests mostly wait, so many run in parallel (tests/conftest.py groups those that must share a worker).
 test: needs
-	$(BIN)/python -m pytest -rfEs -m "not slow" --numprocesses 5 --dist loadgroup --cpu-times=build/cpu-times/test.tsv
+	$(BIN)/python -m pytest -rfEs -m "not slow" --numprocesses 5 --dist loadgroup --no-loadscope-reorder \
+	  --cpu-times=build/cpu-times/test.tsv
 
 # The tests that need no servers, containers or browser; tests/fast lists them as pytest arguments.
 test-fast: .venv/development

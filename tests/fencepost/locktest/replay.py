@@ -63,6 +63,7 @@ TICK_NS = 100_000
 _PATHS = re.compile(r"/(?:tmp|work|root|home|var|usr)/[\w./@+-]*")
 #: The cases that run only to follow up on a violation.
 _RERUN = re.compile(r"\.alone$|^(beside-others|neighbour)$")
+_json_lines = msgspec.json.Encoder().encode_lines
 _MARKS = {"broken": CheckStatus.WRONG, "unknown": CheckStatus.UNKNOWN}
 
 
@@ -71,7 +72,7 @@ class StaleRecordingError(AssertionError):
 
 
 def load(name):
-    return json.loads(lzma.decompress((RECORDINGS / f"{name}.json.xz").read_bytes()))
+    return msgspec.json.decode(lzma.decompress((RECORDINGS / f"{name}.json.xz").read_bytes()))
 
 
 def _save(name, recording):
@@ -119,8 +120,8 @@ def _unpacked(lines, steps):
     for place, (line, ticks) in enumerate(zip(map(dict, lines), accumulate(steps), strict=True)):
         index = place + line.pop("shift", 0)
         line.update({"of": index - line["of"]} if "of" in line else {})
-        whole.append(json.dumps({"index": index, "time": ticks * TICK_NS, **line}) + "\n")
-    return "".join(whole)
+        whole.append({"index": index, "time": ticks * TICK_NS, **line})
+    return _json_lines(whole)
 
 
 def _lines(entries):
@@ -137,7 +138,7 @@ def _write_lines(folder, traces):
     write_json(folder.path / "nodes" / ORIGIN, {"clock": "", "at_ns": 0})
     for client, (lines, steps) in traces.items():
         entries = ([ticks * TICK_NS, *line] for line, ticks in zip(lines, accumulate(steps), strict=True))
-        (folder.path / "clients" / f"{client}{line_trace.SUFFIX}").write_text("\n".join(map(json.dumps, entries)))
+        (folder.path / "clients" / f"{client}{line_trace.SUFFIX}").write_bytes(_json_lines(entries))
 
 
 def _run(folder):
@@ -215,8 +216,8 @@ class Replay:
                 replace(case, optional=True), Outcome(case.scenario, folder, checker.Results({}, {}, {}, 0)), None, 0
             )
         run = runs[min(number, len(runs)) - 1]
-        folder.history.write_text(_unpacked(*run["history"]))
-        folder.wire.write_text(_unpacked(*run["wire"]))
+        folder.history.write_bytes(_unpacked(*run["history"]))
+        folder.wire.write_bytes(_unpacked(*run["wire"]))
         write_json(folder.record, run["record"])
         if run.get("lines"):
             _write_lines(folder, run["lines"])
@@ -268,7 +269,7 @@ def replayed(name, folder, tolerance=None, only=None):
         traced = any(one.get("lines") for one in recording["runs"])
         await schedule(lock, executor, findings, len(recording["runs"]) if traced and not cluster_of(lock) else 1)
 
-    with contextlib.chdir(ROOT), mock.patch.dict(os.environ, recording["variables"]):
+    with contextlib.chdir(ROOT), mock.patch.dict(os.environ, recording["variables"]), adapters.pinned():
         lock = subject_of(override(for_test(recording["adapter"], LockTestSpec(thorough, lease_ms)), seed=seed))
         lock = replace(lock, cannot_try=lock.may_block and "refused" not in executor.recorded)
         with (
