@@ -14,7 +14,7 @@ from cluster.places import node_names
 from cluster.places.base import Capability, Limits, ProcessState
 from nemesis.spec import validate
 from tests.nemesis.arena import LIMIT_NS, Arena, fault, open_arena
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, eventually
 
 NODES = ("n1", "n2")
 
@@ -82,6 +82,9 @@ async def test_a_starved_node_can_be_paused_killed_and_stopped(arena: Arena) -> 
 
 
 async def test_memory_is_limited_and_free_again(arena: Arena) -> None:
+    await eventually(
+        lambda: process(arena, "n1").num_threads() == 1, "the readiness probe's thread has freed its memory"
+    )
     before = process(arena, "n1").rlimit(psutil.RLIMIT_AS)
     running = asyncio.create_task(arena.nemesis([fault("starve", ("n1",), lasts=800, memory=10_000_000)]).run())
     async with arena.at("f1") as injected:
