@@ -96,10 +96,11 @@ class _Reporter:
         if not (path + os.sep).startswith(self._folder + os.sep):
             return None
         name = path[len(self._folder) + 1 :]
+        for word in tuple(self.temporary):  # first, because a random name can contain a short key
+            name = name.replace(word, "ID")
         for key in sorted(set(self.keys), key=len, reverse=True):
             name = name.replace(key, "KEY")
-        for word in (socket.gethostname(), *self.temporary):
-            name = name.replace(word, "ID")
+        name = name.replace(socket.gethostname(), "ID")
         return re.sub(r"ID([^\w/]*ID)+", "ID", _VARYING.sub("ID", name)).replace(" ", "_") or "DIR"
 
     def run(self, call: str, name: str | None, operation: Callable[[], Any]) -> Any:

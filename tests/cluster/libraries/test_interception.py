@@ -38,6 +38,7 @@ FILES = {
     "os.mkdir(f'{key}.{socket.gethostname()}.{os.getpid()}.{uuid.uuid4()}')": "mkdir KEY.ID",
     "assert os.mkdir in os.supports_dir_fd; os.mkdir(key, dir_fd=os.open('.', 0))": "open DIR,mkdir KEY",
     "open(__file__).read(); assert socket.getfqdn() == platform.node() == os.uname()[1] == 'host-of-client-0'": "",
+    "tempfile._name_sequence = iter([f'ab{key}_cde']); tempfile.mkdtemp(dir='.')": "mkdir tmpID",
 }
 BLOCKING = {
     "time.sleep(0.001)": "time.sleep",
