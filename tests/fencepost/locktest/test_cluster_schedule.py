@@ -138,6 +138,11 @@ async def test_each_fault_has_a_case_before_any_has_two(run):
     assert not findings.agenda.open
 
 
+async def test_the_cases_that_shape_links_come_first_once_a_failover_is_measured(run):
+    happened, _ = await run(("cluster.kill.n1", "cluster.restart-all", "cluster.slow.n1"), {})
+    assert happened == ["start", "kill.n1", "slow.n1", "restart-all"]
+
+
 async def test_a_cluster_whose_clock_was_shifted_gets_no_other_fault(run):
     happened, _ = await run(("cluster.clock-forward.n", "cluster.cut-inbound.n"), {})
     kinds = [name.partition(".")[0] for name in happened]
