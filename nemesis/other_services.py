@@ -27,7 +27,7 @@ class SupportsTiers(Protocol):
 
 def of(place: object) -> list[str]:
     """Return the services of the place that are not nodes."""
-    return [name for tier in place.tiers for name in tier.services] if isinstance(place, SupportsTiers) else []
+    return [name for tier in getattr(place, "tiers", ()) for name in tier.services]
 
 
 def named(spec: FaultSpec, services: Collection[str]) -> list[str]:

@@ -91,6 +91,8 @@ def overlaps(operations: Sequence[Operation], holds: Sequence[Hold]) -> list[Ove
 
     Each hold is paired with the nearest later grant that took effect while it was certainly still held.
     """
+    if len(holds) < 2:
+        return []
     import networkx as nx
 
     graph = build(successions=[(operations, holds)])

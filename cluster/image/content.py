@@ -124,15 +124,8 @@ def machine_name(name: str) -> str:
 
 def _imported(sources: Mapping[str, bytes]) -> set[str]:
     """Return the names of the distributions that nodes import."""
-    modules: set[str] = set()
-    for path, source in sources.items():
-        if path.split("/")[1] in NOT_FOR_NODES:
-            continue
-        for statement in ast.walk(ast.parse(source, path)):
-            if isinstance(statement, ast.Import):
-                modules |= {alias.name.partition(".")[0] for alias in statement.names}
-            elif isinstance(statement, ast.ImportFrom) and statement.module is not None and statement.level == 0:
-                modules.add(statement.module.partition(".")[0])
+    for_nodes = (path for path in sources if path.split("/")[1] not in NOT_FOR_NODES)
+    modules = {module for path in for_nodes for module in _top_modules(path, sources[path])}
     providers = metadata.packages_distributions()
     ours = {path.split("/")[0] for path in sources}
     names: set[str] = set()
@@ -141,6 +134,18 @@ def _imported(sources: Mapping[str, bytes]) -> set[str]:
             raise PlaceError(f"cannot package the node: it imports {module}, which no installed distribution provides")
         names.update(providers[module])
     return names
+
+
+@functools.cache  # every cluster asks for its image, and parsing takes most of that time
+def _top_modules(path: str, source: bytes) -> frozenset[str]:
+    """Return the top-level modules that a source file imports."""
+    modules: set[str] = set()
+    for statement in ast.walk(ast.parse(source, path)):
+        if isinstance(statement, ast.Import):
+            modules |= {alias.name.partition(".")[0] for alias in statement.names}
+        elif isinstance(statement, ast.ImportFrom) and statement.module is not None and statement.level == 0:
+            modules.add(statement.module.partition(".")[0])
+    return frozenset(modules)
 
 
 def _versions(names: Iterable[str], without: Collection[str]) -> dict[str, str]:

@@ -223,8 +223,7 @@ def preload(name: str, prepared: object) -> None:
 
 def loop_factory(name: str) -> Callable[[], asyncio.AbstractEventLoop] | None:
     """Return the factory of the event loop that the place needs, or None for the default. Raises UnknownNameError."""
-    factory = load(name)
-    return factory.new_loop if isinstance(factory, Simulation) else None
+    return getattr(load(name), "new_loop", None)  # as in `Simulation`, whose `isinstance` is slow before Python 3.12
 
 
 def node_names(count: int) -> tuple[str, ...]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import importlib
 import math
 import time
 from collections.abc import AsyncIterator
@@ -196,6 +197,8 @@ class _Test:
         workload = replace(subject.base.workload, lease_ms=subject.spec.lease_ms)
         if first_grant_budget_s(subject.base):  # only a client can tell whether its node is ready
             workload = replace(workload, clients=subject.base.nodes)
+        # Otherwise the first verdict would wait for this import, and every other case waits for that verdict.
+        asyncio.get_running_loop().run_in_executor(None, importlib.import_module, "networkx")
         async with (
             worker.forks() as source,
             _within(findings.agenda.spare_s),

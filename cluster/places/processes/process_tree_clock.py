@@ -12,11 +12,11 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import os
 import sys
 import time
 from collections import defaultdict
 from collections.abc import Callable
-from pathlib import Path
 from typing import TypeVar
 
 from cluster.concurrency import uncancellable
@@ -34,10 +34,9 @@ PASSES = 3
 def descendants(pid: int) -> list[int]:
     """Return the process IDs of all descendants; none if the process has exited."""
     children = defaultdict(list)
-    for folder in Path("/proc").glob("[0-9]*"):
-        with contextlib.suppress(OSError, IndexError):
-            parent = int((folder / "stat").read_bytes().rpartition(b")")[2].split()[1])
-            children[parent].append(int(folder.name))
+    for other in filter(str.isdecimal, os.listdir("/proc")):
+        with contextlib.suppress(OSError, IndexError), open(f"/proc/{other}/stat", "rb", buffering=0) as stat:
+            children[int(stat.read().rpartition(b")")[2].split()[1])].append(int(other))
     found = children.pop(pid, [])
     for child in found:
         found += children.pop(child, [])
