@@ -17,6 +17,8 @@ from pathlib import Path
 import psutil
 import pytest
 
+from cluster.libraries import process_tree
+
 FILES_SHOWN = 10
 
 
@@ -24,11 +26,11 @@ def cpu_seconds() -> float:
     """Return the CPU seconds used so far by this process and its descendants."""
     seconds = sum(os.times()[:4])
     with suppress(ChildProcessError):
-        # Raises if there is no child, which spares most tests a scan of all processes. Reaps nothing.
+        # Raises if there is no child, which spares most tests any reading of /proc. Reaps nothing.
         os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
-        for child in psutil.Process().children(recursive=True):
+        for child in process_tree.members(os.getpid())[1:]:
             with suppress(psutil.Error):
-                seconds += sum(child.cpu_times()[:4])
+                seconds += sum(psutil.Process(child).cpu_times()[:4])
     return seconds
 
 

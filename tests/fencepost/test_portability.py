@@ -89,7 +89,7 @@ def test_pytest_runs_named_scenarios_in_a_project_with_our_package_names(python,
     assert "repro.yaml" in output
 
 
-@pytest.mark.parametrize("fixture", ["fencepost_lock", "fencepost_test"])
+@pytest.mark.parametrize("fixture", ["fencepost_lock", pytest.param("fencepost_test", marks=pytest.mark.slow)])
 def test_the_fixtures_load_in_a_project_with_our_package_names(python, tmp_path, fixture):
     (tmp_path / "cluster.py").write_text("MINE = True\n")
     (tmp_path / "test_own.py").write_text(f"import cluster\ndef test_own({fixture}):\n    {fixture}(lambda: None)\n")

@@ -160,6 +160,7 @@ async def test_a_leader_that_stops_hands_over_first(three: RealCluster) -> None:
     assert status["term"] > term
 
 
+@pytest.mark.slow
 async def test_only_who_knows_the_secret_is_served(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     secret = tmp_path / "secret"
     secret.write_text("correct horse battery staple\n")

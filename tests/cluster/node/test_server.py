@@ -136,6 +136,7 @@ async def test_a_client_that_sends_its_frame_byte_by_byte_is_served(one: tuple[R
     writer.close()
 
 
+@pytest.mark.slow
 async def test_a_client_that_closes_leaves_no_ghost(three: RealCluster) -> None:
     """At once; or a little later without reading; fifty times each, through a node that has to forward."""
     leader = await three.leader()

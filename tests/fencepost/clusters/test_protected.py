@@ -173,7 +173,7 @@ def grants(folder):
 @needs_program("redis-server")
 @pytest.mark.parametrize(
     ("name", "text"),
-    [("talks.py:Talkative", TALKATIVE_ADAPTER), ("talks.yaml", TALKATIVE_PROGRAM)],
+    [("talks.py:Talkative", TALKATIVE_ADAPTER), pytest.param("talks.yaml", TALKATIVE_PROGRAM, marks=pytest.mark.slow)],
     ids=["python", "program"],
 )
 def test_a_client_logs_in_and_what_it_says_is_masked(tmp_path, serve, name, text):

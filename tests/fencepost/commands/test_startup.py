@@ -27,7 +27,7 @@ def theirs(tmp_path: Path) -> Path:
     return tmp_path
 
 
-@pytest.mark.parametrize("place", ["sim", "local"])
+@pytest.mark.parametrize("place", ["sim", pytest.param("local", marks=pytest.mark.slow)])
 def test_ours_come_first_for_ourselves(theirs: Path, place: str) -> None:
     (theirs / "s.yaml").write_text(TINY.replace("place: sim", f"place: {place}"))
     result = ran("fencepost", "run", "s.yaml", cwd=theirs, path=[theirs, ROOT])

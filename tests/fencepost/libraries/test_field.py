@@ -1,6 +1,7 @@
 """The field scenarios and their adapters, and the findings page that is generated from them."""
 
 import ast
+import functools
 import json
 import re
 from collections import Counter
@@ -22,20 +23,21 @@ from fencepost.store import index
 from fencepost.suites import latest_releases
 from tests.docs.markdown import DOCS
 
-FACTS = facts.read()
+#: Read on first use, or every pytest worker would spend a second on it while collecting.
+known = functools.cache(facts.read)
 PAGE = DOCS / "findings.md"
 SEEN, TESTED = saved(PAGE.with_suffix(RUNS), RunCounts), saved(PAGE.with_suffix(TESTS), run_summaries.LockTestSummary)
 
 
 def test_every_scenario_is_in_the_suite_and_has_facts():
     in_suite = {entry.file.stem for entry in load(shipped.resolve(Path("field"))).entries}
-    assert in_suite == {file.stem for file in facts.FIELD.glob("*.yaml")} == set(FACTS.scenarios)
+    assert in_suite == {file.stem for file in facts.FIELD.glob("*.yaml")} == set(known().scenarios)
 
 
 def test_every_scenario_without_a_violation_is_in_the_suite_of_controls():
     repeats = Counter(entry.file.stem for entry in load(shipped.resolve(Path("field-controls"))).entries)
-    violating = {name for entry in FACTS.findings.values() if entry.kind != "holds" for name in entry.scenarios}
-    assert repeats == dict.fromkeys(set(FACTS.scenarios) - violating, 20)
+    violating = {name for entry in known().findings.values() if entry.kind != "holds" for name in entry.scenarios}
+    assert repeats == dict.fromkeys(set(known().scenarios) - violating, 20)
 
 
 def test_every_adapter_class_has_fewer_than_40_lines():
@@ -97,7 +99,7 @@ def test_a_wrong_variant_of_a_program_is_named(variants, complaint, tmp_path):
 
 
 def test_the_page_is_up_to_date():
-    assert PAGE.read_text() == page.page(FACTS, SEEN, TESTED)
+    assert PAGE.read_text() == page.page(known(), SEEN, TESTED)
 
 
 def table(text, heading):
@@ -110,12 +112,12 @@ def table(text, heading):
 def test_the_published_table_contradicts_no_entry():
     text = PAGE.read_text()
     rows = table(text, "Libraries by guarantee")
-    assert {row["Adapter"].strip("`") for row in rows} >= set(FACTS.libraries)
-    for entry in (entry for entry in FACTS.findings.values() if entry.kind == "bug"):
+    assert {row["Adapter"].strip("`") for row in rows} >= set(known().libraries)
+    for entry in (entry for entry in known().findings.values() if entry.kind == "bug"):
         number = re.search(rf"### (\d+)\. {re.escape(f'{entry.library}: {entry.title}')}", text)[1]
         for scenario in entry.scenarios:
             run = SEEN[scenario]
-            names = {FACTS.libraries[name].name for name, test in TESTED.items() if test.release == run.release}
+            names = {known().libraries[name].name for name, test in TESTED.items() if test.release == run.release}
             labels = {f"{name} {run.library}" for name in names or [entry.library]}
             about = [row for row in rows if row["Library"] in labels and row["Server"] == run.backend]
             columns = [title for title, claims in guarantees.COLUMNS.items() if facts.violated(scenario) & set(claims)]
@@ -132,7 +134,7 @@ def test_an_entry_overrides_the_test_of_the_same_release(version, state, cell):
     names = ("sherlock-expire-none", "sherlock-expire-none-control")
     seen = dict.fromkeys(names, RunCounts({"sherlock": "0.4.1"}, "redis 7.0.15", runs=1, as_expected=1))
     test = run_summaries.LockTestSummary({"sherlock": version}, "redis 7.0.15", 9, {"mutual-exclusion": state})
-    assert table(page.page(FACTS, seen, {"sherlock": test}), "Libraries by guarantee")[0]["One holder"] == cell
+    assert table(page.page(known(), seen, {"sherlock": test}), "Libraries by guarantee")[0]["One holder"] == cell
 
 
 @pytest.mark.parametrize(("affected", "fixed_by"), [("0.4.0", "0.4.1"), ("0.3.2", "0.4.1 or earlier")])
@@ -141,7 +143,7 @@ def test_a_fixing_release_is_named_only_if_its_predecessor_ran_too(affected, fix
         name: RunCounts({"sherlock": version}, "redis 7.0.15", runs=1, as_expected=1)
         for name, version in (("sherlock-renew", affected), ("sherlock-renew-control", "0.4.1"))
     }
-    assert table(page.page(FACTS, seen, {}), "Fixed")[0]["Fixed by"] == fixed_by
+    assert table(page.page(known(), seen, {}), "Fixed")[0]["Fixed by"] == fixed_by
 
 
 def test_a_server_bug_is_not_held_against_its_client():
@@ -149,7 +151,7 @@ def test_a_server_bug_is_not_held_against_its_client():
         f"nats-concurrent-create{end}": RunCounts({"nats-py": "2.17.0"}, f"nats {version}", runs=1, as_expected=1)
         for end, version in (("", "2.9.10"), (facts.CONTROL, "2.15.1"))
     }
-    text = page.page(FACTS, seen, {})
+    text = page.page(known(), seen, {})
     (row,) = table(text, "Fixed")
     assert (row["Affected"], row["Fixed by"]) == ("nats-server 2.9.10", "2.15.1 or earlier")
     assert "2.17.0" not in text
@@ -200,8 +202,8 @@ def test_a_bug_is_published_only_with_a_violation_and_a_passing_control(shown, c
         one: RunCounts({"sherlock": "0.4.1"}, "redis 7.0.15", runs=2, as_expected=count)
         for one, count in [(name, shown), (name + facts.CONTROL, control)]
     }
-    text = " ".join(page.page(FACTS, seen, {}).split())
-    assert (FACTS.findings[name].title in text) == published
+    text = " ".join(page.page(known(), seen, {}).split())
+    assert (known().findings[name].title in text) == published
     assert ("(shown in 1/2, control passed 2/2)" in text) == published
 
 

@@ -135,6 +135,7 @@ def test_two_holders_are_found_on_a_healthy_server_and_the_control_is_valid(tmp_
     assert fine.returncode == 0, fine.stdout + fine.stderr
 
 
+@pytest.mark.slow
 def test_the_first_files_work_as_they_are_and_are_never_overwritten(tmp_path: Path) -> None:
     assert fencepost("new", "library", "my-lock", cwd=tmp_path).returncode == 0
     again = fencepost("new", "library", "my-lock", cwd=tmp_path)

@@ -22,6 +22,7 @@ ELSEWHERE = Harness("elsewhere", 1, "1.0")
 
 
 @pytest.mark.containers  # one of those runs `fencepost clean`, which would end them first
+@pytest.mark.slow
 def test_heal_ends_the_nodes_of_a_run_that_lost_its_harness_and_its_reaper(tmp_path: Path) -> None:
     (tmp_path / "s.yaml").write_text(SHORT.format(limit="600s", long="590s"))
     process = start("run", "s.yaml", "--json", "--network", "proxies", cwd=tmp_path, long_budgets=True)

@@ -30,7 +30,7 @@ def opened(browser, address, width=1400, **options):
     return page
 
 
-@pytest.mark.parametrize(("width", "scheme"), [(400, "dark"), (1400, "light")])
+@pytest.mark.parametrize(("width", "scheme"), [(400, "dark"), pytest.param(1400, "light", marks=pytest.mark.slow)])
 def test_the_first_screen_tells_the_violation(browser, address, width, scheme):
     tells_the_violation(opened(browser, address, width, color_scheme=scheme), width)
 

@@ -83,6 +83,7 @@ def test_the_runs_of_a_suite_come_back_from_its_workers(scheduler: str, tmp_path
     assert len(list((store / "findings").glob("*/repro.yaml"))) == 1
 
 
+@pytest.mark.slow
 def test_a_worker_without_fencepost_is_named(scheduler: str, tmp_path: Path) -> None:
     packages = tmp_path / "packages"
     packages.mkdir()

@@ -264,6 +264,7 @@ def test_a_green_that_means_nothing_is_red() -> None:
     assert suite.Summary("night", (passed,), ("no fault took effect",)).exit is Exit.UNKNOWN
 
 
+@pytest.mark.slow
 def test_runs_side_by_side_find_the_same_and_are_remembered(tmp_path: Path) -> None:
     load = "{kind: mutex, clients: 4, keys: 2, rate: 50/s, lease: 1s, hold: 5ms..100ms}"
     calm = f"nodes: 3\nplace: sim\ntime_limit: 2s\nworkload: {load}\n"
