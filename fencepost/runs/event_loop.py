@@ -19,6 +19,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, TypeVar
 
 from cluster.concurrency import DeadlineError, within
+from cluster.places.processes import time_slices
 
 T = TypeVar("T")
 
@@ -70,16 +71,17 @@ def run(work: Coroutine[Any, Any, T], new_loop: Callable[[], asyncio.AbstractEve
 
 @contextlib.contextmanager
 def responsive() -> Iterator[None]:
-    """Tune the interpreter for a loop that relays the requests of many runs, whose histories stay in memory.
+    """Tune this process for a loop that relays the requests of many runs, whose histories stay in memory.
 
     By default, garbage collections stop such a loop for a tenth of its time, and a thread that computes delays it by
-    5 ms after each system call.
+    5 ms after each system call. Other programs delay it too, and the servers and clients that it starts.
     """
     thresholds, interval_s = gc.get_threshold(), sys.getswitchinterval()
     gc.set_threshold(100_000, 10, 100)
     sys.setswitchinterval(0.001)
     try:
-        yield
+        with time_slices.shortened():
+            yield
     finally:
         gc.set_threshold(*thresholds)
         sys.setswitchinterval(interval_s)
