@@ -16,6 +16,7 @@ from functools import partial
 
 from cluster.errors import PlaceError
 from cluster.places.base import Shaping
+from cluster.places.proxies.shaping import PLAIN
 from cluster.places.proxies.streams import Connection, Gate, ProxyListener
 from cluster.systems.base import Address
 from cluster.wire.error_replies import Substitute, substitute
@@ -121,6 +122,9 @@ class WireProxy:
         for listener in self._listeners.values():
             listener.refuse(reset)
         self._gate.set(silent)
+
+    def end_latency(self) -> None:
+        self._gate.shape(PLAIN)
 
     def close(self) -> None:
         for listener in self._listeners.values():

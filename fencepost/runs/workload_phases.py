@@ -194,7 +194,8 @@ class RecordedPhases:
 
     def _phase(self, name: str) -> None:
         """Record the start of a phase, and the interrupting signal if any, so that the history shows the interrupt."""
-        logger.info("phase %s", name)
+        if not self._undisturbed:  # dozens of such runs share a log, in which the line would not say whose it is
+            logger.info("phase %s", name)
         cut = {} if self._interrupts.first is None else {"interrupted": self._interrupts.first}
         sizes = {"clients": self._scenario.workload.clients, "nodes": len(self._place.nodes)} if name == "main" else {}
         self._record(NEMESIS, "info", "phase", value={"name": name, **cut, **sizes})
@@ -285,7 +286,8 @@ class RecordedPhases:
         ready = await readiness(self._place, nodes, recovery_budget_s(self._scenario))
         if not ready.complete:
             await self._exits.look()
-        logger.info("%s", ready.describe())
+        if not (self._undisturbed and ready.complete):
+            logger.info("%s", ready.describe())
         value: dict[str, Any] = {"seconds": round(ready.seconds, 3)}
         if len(nodes) < len(self._place.nodes):
             value["nodes"] = list(nodes)
@@ -296,6 +298,8 @@ class RecordedPhases:
 
     async def _final(self) -> None:
         self._phase("final")
+        for proxy in self._wiretap.proxies.values():  # clients now take turns, so there is no race to widen
+            proxy.end_latency()
         nodes = client_nodes(self._place.system, self._place.nodes)
         threads = [
             thread for thread in range(self._scenario.workload.clients) if nodes[thread % len(nodes)] in self._serving

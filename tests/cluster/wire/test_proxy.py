@@ -1,5 +1,6 @@
 import asyncio
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
@@ -7,6 +8,7 @@ from cluster.systems.base import Address
 from cluster.wire import log
 from cluster.wire.proxy import Trap, WireProxy
 from tests.cluster.wire.messages import SECRET, resp
+from tests.patience import PATIENCE_S
 
 GET, DEL = resp(b"GET", SECRET), resp(b"DEL", SECRET)
 
@@ -68,6 +70,25 @@ async def test_latency_delays_a_request_and_loses_none_of_it():
     assert await requests.read() == GET + DEL
     assert time() - sent >= 0.1
     for part in (node, proxy, server):
+        part.close()
+
+
+async def test_once_latency_ends_the_delayed_and_the_later_requests_arrive_in_order():
+    accepted = asyncio.Queue()
+    server = await asyncio.start_server(lambda *ends: accepted.put_nowait(ends), "127.0.0.1", 0)
+    nodes = {"n1": Address(*server.sockets[0].getsockname())}
+    proxy = WireProxy("client-0", nodes, recorded := mock.Mock(), latency_ms=3_600_000)
+    await proxy.open()
+    _, client = await asyncio.open_connection("127.0.0.1", proxy.addresses["n1"].port)
+    requests, node = await accepted.get()
+    async with asyncio.timeout(PATIENCE_S):
+        client.write(GET)
+        while not recorded.add.called:
+            await asyncio.sleep(0.01)
+        proxy.end_latency()
+        client.write(DEL)
+        assert await requests.readexactly(len(GET + DEL)) == GET + DEL
+    for part in (client, node, proxy, server):
         part.close()
 
 
