@@ -9,6 +9,8 @@ import os
 from pathlib import Path
 from typing import Any
 
+import msgspec
+
 #: The errors for a full disk or an exceeded quota.
 DISK_FULL_ERRORS = (errno.ENOSPC, errno.EDQUOT)
 
@@ -23,7 +25,11 @@ def document(path: Path) -> dict[str, Any]:
 
 
 def write_json(path: Path, document: Any) -> None:
-    write_text(path, json.dumps(document, indent=2, ensure_ascii=False, sort_keys=False) + "\n")
+    try:  # `json` is several times slower when it indents
+        text = msgspec.json.format(json.dumps(document, ensure_ascii=False), indent=2)
+    except (msgspec.DecodeError, UnicodeEncodeError):  # infinity, or a lone surrogate
+        text = json.dumps(document, indent=2, ensure_ascii=False)
+    write_text(path, text + "\n")
 
 
 def write_text(path: Path, text: str) -> None:
