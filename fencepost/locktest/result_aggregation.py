@@ -111,7 +111,7 @@ def _case(run: Run, subject: LockUnderTest, findings: Findings, folder: Path, *,
 def _limit(reason: str, case: Case, subject: LockUnderTest) -> KnownLimit:
     own = reason == case.waiver.reason
     promise, usual = (case.waiver.promise, case.waiver.usual) if own else (WITHDRAWN_BY.get(reason), is_usual(reason))
-    if promise in subject.adapter.unpromised:
+    if promise in subject.adapter.unpromised and (promise != CLOCKS or subject.networked):  # one machine has one clock
         declared, remedy = f"the adapter lists {promise} as unpromised", "remove it"
     elif own and promise in ("", CLOCKS):
         return KnownLimit(reason, "Fencepost requires no more in this case", "", usual)

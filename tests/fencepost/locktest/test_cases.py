@@ -6,6 +6,7 @@ from itertools import product
 import pytest
 
 from fencepost.libraries import starter_files
+from fencepost.locktest import result_aggregation
 from fencepost.locktest.cases import baseline_cases, combined_cases, server_cases, standard_cases, traced_cases
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.clusters.cases import cluster_of
@@ -136,3 +137,14 @@ def test_a_call_that_waits_for_a_guard_file_outlasts_the_fault():
     cases = [case.scenario for one in traces for case in traced_cases.cases(subject, one, traces)]
     assert {one.name.rpartition(".")[2] for one in cases} == {"hold-request", "pause", "kill", "kill-elsewhere"}
     assert all(fault.for_ns < one.workload.timeout_ms * 1e6 for one in cases for fault in one.nemesis)
+
+
+@pytest.mark.parametrize("adapter", ["redis-py", "tooz-files"])
+def test_a_known_limit_advises_to_promise_clocks_only_if_that_ends_its_waiver(adapter):
+    def clock_case(*unpromised):
+        lock = subject_of(for_test(adapter, LockTestSpec()))
+        lock = replace(lock, adapter=replace(lock.adapter, unpromised=unpromised))
+        return next(one for one in standard_cases.cases(lock) if one.name.startswith("client-clock")), lock
+
+    case, lock = clock_case("clocks")
+    assert bool(result_aggregation._limit(case.waiver.reason, case, lock).remedy) != bool(clock_case()[0].waiver.claims)
