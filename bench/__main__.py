@@ -1,6 +1,6 @@
 """Runs the named benchmarks, or every module of this package that has a `main`.
 
-python -m bench [NAME...] [--page docs/figures.md]
+python -m bench [NAME...] [--page bench/README.md]
 
 With --page, their output replaces their sections of that page; other sections are kept.
 """
@@ -21,9 +21,9 @@ from pathlib import Path
 
 import bench
 
-HEAD = """# Figures
+HEAD = """# Benchmarks
 
-In a clone, `.venv/bin/python -m bench --page docs/figures.md` updates this page; name benchmarks after `bench` to
+In a clone, `.venv/bin/python -m bench --page bench/README.md` updates this page; name benchmarks after `bench` to
 update only their sections. Compare figures only within a section: they depend on the machine's load.
 """
 

@@ -1,5 +1,5 @@
 """The contract of every shipped server, at `local` and `docker`: each fault takes effect and heals, and a client is
-granted locks before and after. The support table in docs/internals/mechanisms.md is `support_table()`.
+granted locks before and after.
 
 Faults hit all nodes, so their effect shows in the client as well as in the injector's own evidence.
 """
@@ -11,7 +11,6 @@ import contextlib
 import itertools
 import time
 from collections.abc import Callable
-from pathlib import Path
 from typing import NamedTuple
 
 import pytest
@@ -185,15 +184,5 @@ async def test_each_fault_takes_effect_and_heals(system, place, tmp_path):
         assert await service.close() == []
 
 
-def support_table():
-    rows = [["system", *FAULTS], ["---"] * (len(FAULTS) + 1)]
-    rows += ([f"`{system}`", *("both" if fault in faults(system) else "no" for fault in FAULTS)] for system in CASES)
-    return "".join(f"|{'|'.join(row)}|\n" for row in rows)
-
-
 def test_every_shipped_server_is_covered():
     assert set(CASES) == set(systems.names()) - {"lockd", "files"}
-
-
-def test_the_manual_has_the_support_table():
-    assert support_table() in (Path(__file__).parents[3] / "docs" / "internals/mechanisms.md").read_text("utf-8")
