@@ -11,6 +11,8 @@ Rules.
 4. Whether `run` finishes, fails or is cancelled, it heals all active faults concurrently. Healing does not depend on
    clients, which may hang.
 5. A fault without evidence of its effect is undone immediately and recorded as `skipped`, with the reason.
+6. The restart of a killed client is not a step: it runs the user's code, which may be waiting for another fault to
+   heal. Only a fault that names that client waits for it. In the final healing, clients restart last.
 """
 
 from __future__ import annotations
@@ -37,7 +39,7 @@ from nemesis.injector import (
     SupportsClientTimeout,
     SupportsLateEvidence,
 )
-from nemesis.kinds import FAILURES, MESSAGE_FAULTS
+from nemesis.kinds import CLIENT_KILL, FAILURES, MESSAGE_FAULTS
 from nemesis.leader_replacement import LeaderReplacement
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FOR_NS_MIN, FaultSpec, Trigger
@@ -115,6 +117,8 @@ class Nemesis:
         self._done: dict[str, _Done] = {}
         self._step = asyncio.Lock()
         self._unfinished: set[asyncio.Task[Any]] = set()
+        #: The unfinished restarts, each with its clients.
+        self._restarts: dict[asyncio.Task[None], tuple[str, ...]] = {}
         self._healing: asyncio.Task[None] | None = None
         self._moments: dict[str, str] = {}
         self.replacement = LeaderReplacement(place.nodes)
@@ -211,6 +215,7 @@ class Nemesis:
         if planned.spec.when is not None and not await self._moment(planned, planned.spec.when):
             return
         late_ns = self._clock() - self._started_ns - planned.start_ns if planned.spec.when is not None else 0
+        await self._await_named_clients(planned.spec)
         async with self._turn(injector):
             leader = self.replacement.leader
             fault = await self._inject(planned)
@@ -236,12 +241,29 @@ class Nemesis:
         )
 
     async def _heal_one(self, fault: Fault) -> bool:
-        async with self._turn(self._injectors[fault.kind]):
-            try:
-                await self._change(self._heal([fault]))
-            except PlaceError:
-                return False
+        try:
+            if fault.kind == CLIENT_KILL:
+                await self._restart_clients(fault)
+            else:
+                async with self._turn(self._injectors[fault.kind]):
+                    await self._change(self._heal([fault]))
+        except PlaceError:
+            return False
         return True
+
+    async def _restart_clients(self, kill: Fault) -> None:
+        """Heal a kill of clients while other steps go on, and let it finish even if the caller is cancelled."""
+        task = asyncio.create_task(self._heal([kill]))
+        self._restarts[task] = kill.targets
+        task.add_done_callback(self._restarts.pop)
+        await asyncio.shield(task)
+
+    async def _await_named_clients(self, spec: FaultSpec) -> None:
+        """Wait for the restarts of the clients whose processes the fault needs."""
+        if spec.fault in MESSAGE_FAULTS or not isinstance(spec.target, tuple):
+            return
+        if restarts := [task for task, clients in self._restarts.items() if set(clients) & set(spec.target)]:
+            await asyncio.wait(restarts)
 
     def _left_ns(self) -> int:
         return self._started_ns + self._time_limit_ns - self._clock()
@@ -309,11 +331,20 @@ class Nemesis:
     async def _heal_all(self) -> None:
         if self._unfinished:
             await asyncio.wait(self._unfinished)
+        deadline = asyncio.get_running_loop().time() + HEAL_ALL_BUDGET_S
+        try:
+            await self._heal_until(deadline, lambda fault: fault.kind != CLIENT_KILL)
+        finally:
+            if self._restarts:
+                await asyncio.wait(self._restarts)
+            await self._heal_until(deadline, lambda fault: fault.kind == CLIENT_KILL)
+
+    async def _heal_until(self, deadline: float, chosen: Callable[[Fault], bool]) -> None:
+        """Heal the chosen active faults, retrying until `deadline` on the event loop's clock. Raises PlaceError."""
         clock = asyncio.get_running_loop().time
-        deadline = clock() + HEAL_ALL_BUDGET_S
         while True:
             try:
-                await self._heal([active.fault for active in self._active.values()])
+                await self._heal([active.fault for active in self._active.values() if chosen(active.fault)])
             except PlaceError:
                 if clock() + HEAL_RETRY_S > deadline:
                     raise

@@ -94,6 +94,8 @@ class Unhurried(Nemesis):
         return await super()._inject(planned)
 
     async def _heal_one(self, fault):
+        if fault.kind == "client-kill":  # other faults go on during a restart
+            return await super()._heal_one(fault)
         self._clock.stop(f"the end of {fault.id}")
         try:
             return await super()._heal_one(fault)
