@@ -21,7 +21,7 @@ from fencepost.commands.app import JsonOption, StoreOption, make_console, print_
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.histories import check as checking
 from fencepost.histories import external_formats
-from fencepost.locktest.results import html_report, result
+from fencepost.locktest.results import bug_entries, result
 from fencepost.report import explanation as story
 from fencepost.report import explanation_text, timeline_drawing
 from fencepost.run_folder import RunFolder
@@ -75,7 +75,7 @@ def explain(
     explanation = story.explain_finding(*found, events, stored.drawing_options, stored.wire)
     explanation = story.with_logs(explanation, stored.folder)
     if failure is not None:
-        explanation = replace(explanation, requests=html_report.diagram(stored.folder, failure.claim))
+        explanation = replace(explanation, requests=bug_entries.diagram(stored.folder, failure.claim))
     if as_json:
         print_json(asdict(explanation))
         raise Finished(Exit.VIOLATED)

@@ -25,9 +25,9 @@ from fencepost.findings.finding import Finding, Size, State, SuiteRunCounts
 from fencepost.findings.sightings import Sighting
 from fencepost.findings.signature import Signature
 from fencepost.findings.violations import Violation
+from fencepost.report.bug_entry import escaped
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
-from fencepost.runs.results.bug_report import escaped
 from fencepost.runs.results.result_entry import Entry
 
 #: A violation, and the run that showed it.

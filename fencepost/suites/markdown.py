@@ -12,7 +12,7 @@ from checker.severity import severity_of
 from cluster.plurals import counted
 from fencepost import command_hints
 from fencepost.findings.finding import State
-from fencepost.runs.results.bug_report import escaped
+from fencepost.report.bug_entry import escaped
 from fencepost.runs.results.outcome import Status
 from fencepost.suites.findings_update import Lead, SuiteFindings
 from fencepost.suites.summary import Summary

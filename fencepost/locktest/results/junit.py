@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from fencepost import command_hints, vocabulary
 from fencepost.junit_file import write_suite, xml_safe
+from fencepost.locktest.results import bug_entries
 from fencepost.locktest.results import result as lock_test
 from fencepost.locktest.results.result import CaseResult, LockTestResult, State
-from fencepost.locktest.results.terminal import facts
 from fencepost.locktest.results.verdict import decide
 
 _ELEMENTS: dict[State, type[Failure | Error | Skipped]] = {
@@ -64,7 +64,7 @@ def _element(case: CaseResult, failure: lock_test.Failure | None, result: LockTe
             kind = Skipped if failure.tolerated else kind
         outcome = kind(xml_safe(vocabulary.plain(f"{label}: {case.title}: {case.reason}")), case.state.value)
         if failure is not None:
-            outcome.text = xml_safe("\n".join(f"{name:<8}{text}" for name, text in facts(failure, result)))
+            outcome.text = xml_safe(bug_entries.shown(failure, result).text())
         element.result = [outcome]
     if case.folder is not None:
         again = command_hints.command(["repro", str(Path(result.folder, case.folder, "repro.yaml"))])

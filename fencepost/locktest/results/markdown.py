@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from fencepost import vocabulary
+from fencepost.locktest.results import bug_entries
 from fencepost.locktest.results.result import LockTestResult, State
-from fencepost.locktest.results.terminal import entries, facts, remarks
-from fencepost.runs.results.bug_report import escaped
+from fencepost.locktest.results.terminal import remarks
+from fencepost.report.bug_entry import escaped
 
 
 def page(result: LockTestResult) -> str:
@@ -17,10 +18,9 @@ def page(result: LockTestResult) -> str:
 def _lines(result: LockTestResult) -> Iterator[str]:
     yield f"# {result.verdict.upper()}: {escaped('; '.join([result.news, *result.weaknesses(brief=True)]))}\n"
     yield escaped(f"{result.library} on {result.server}: {result.tally}.")
-    for number, (heading, failure) in enumerate(entries(result), 1):
-        yield f"\n## {number}. {escaped(heading)} ({failure.severity})\n"
-        for name, text in facts(failure, result):
-            yield f"- **{name}:** {escaped(text)}" if name else f"  - {escaped(text.strip())}"
+    for number, (entry, failure) in enumerate(bug_entries.listed(result, drawn=True), 1):
+        yield f"\n## {number}. {escaped(entry.sentence)} ({failure.severity})\n"
+        yield entry.markdown().rstrip()
     for heading, items in remarks(result).items():
         yield from (f"\n## {heading}\n", *(f"- {escaped(item)}" for item in items))
     checks = [vocabulary.check(claim) for claim in result.claims]

@@ -15,20 +15,19 @@ from checker.run_warnings import message_kind
 from checker.severity import harm_of, headline
 from cluster.plurals import counted
 from fencepost import vocabulary
-from fencepost.command_hints import command
 from fencepost.findings import accepted
+from fencepost.locktest.results import bug_entries
 from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
 from fencepost.locktest.results.verdict import decide
-from fencepost.report import hints
-from fencepost.terminal_escaping import escape_controls, indented
+from fencepost.report import bug_entry
+from fencepost.report.bug_entry import WIDTH, wrapped
+from fencepost.terminal_escaping import indented
 from fencepost.vocabulary import plain
 
 #: How often a running test is searched for new bugs.
 LIVE_INTERVAL_S = 0.5
-#: The columns of the summary, and the reasons that it lists under one heading; the report has all.
-WIDTH, LISTED_MAX = 100, 4
-#: The labels of the rows that are code or commands, and so are never wrapped.
-VERBATIM = ("", "Docs", "Replay")
+#: The reasons that the summary lists under one heading; the report has all.
+LISTED_MAX = 4
 
 
 def show(result: LockTestResult, console: Console, *, verbose: bool = False) -> None:
@@ -41,12 +40,7 @@ def show(result: LockTestResult, console: Console, *, verbose: bool = False) -> 
             table.add_row(Text(fault), *map(vocabulary.state, states.values()))
         console.print(table)
     console.print()
-    for line in details(result):
-        text = Text(line)
-        text.highlight_regex(r"^\d+\. .*|^[A-Z][\w ,]+:", "bold")
-        for verdict, colour in (("VALID", "green"), ("INVALID", "red"), ("UNKNOWN", "yellow")):
-            text.highlight_regex(f"^{verdict}: .*", colour)
-        console.print(text, soft_wrap=True)
+    bug_entry.show(details(result), console)
 
 
 def show_confirmed(failure: Failure, console: Console) -> None:
@@ -59,15 +53,12 @@ def show_confirmed(failure: Failure, console: Console) -> None:
 def details(result: LockTestResult) -> Iterator[str]:
     """Yield the lines of the summary, with control characters escaped."""
     yield from (indented(f"{result.library} on {result.server}"), "")
-    for number, (heading, failure) in enumerate(entries(result), 1):
-        yield from _wrapped(f"{number}. ", heading)
-        for name, text in facts(failure, result):
-            label = f"   {name + ':' * bool(name):<8}"
-            yield from [indented(label + text)] if name in VERBATIM else _wrapped(label, text)
+    for number, (entry, _) in enumerate(bug_entries.listed(result), 1):
+        yield from entry.lines(f"{number}. ")
         yield ""
     for heading, items in remarks(result).items():
         yield f"{heading}:"
-        yield from (line for item in items for line in _wrapped(" - ", item))
+        yield from (line for item in items for line in wrapped(" - ", item))
     if any(not part.tolerated and not part.promise for part in result.parts):
         yield f"Next:   `fencepost explain ID`, or accept it with `{accepted.line('ID')}` (--accepted)"
     yield indented(f"Report: {Path(result.folder, 'report.html')}")
@@ -82,40 +73,6 @@ def last_line(result: LockTestResult) -> str:
         news = f"{bugs}, {unsafe} unsafe. "
     verdict = f"{result.verdict.upper()}: {news}{result.tally} in {result.seconds:.0f} s"
     return indented("; ".join([verdict, *result.weaknesses(brief=True)]).replace("\n", " "))
-
-
-def entries(result: LockTestResult) -> list[tuple[str, Failure]]:
-    """Return each bug with its heading, followed by those that no rerun repeated."""
-    possible = [(f"Possible bug, seen once. {one.sentence}", one) for one in result.unconfirmed]
-    return [*((one.sentence, one) for one in result.failures), *possible]
-
-
-def facts(failure: Failure, result: LockTestResult) -> Iterator[tuple[str, str]]:
-    """Yield what is known about a failure, as rows of a label and a text. An empty label continues the row above."""
-    if failure.source is not None:
-        line, *callers = failure.source.frames
-        yield "Where", f"{line.place} {plain(failure.source.did)}"
-        yield from [("", f"  {line.code}")] if line.code else []
-        yield from (("", f"through {callee.place}") for callee in reversed(failure.source.through))
-        yield from (("", f"called from {caller.place}") for caller in callers)
-    elif failure.request is not None:
-        yield "Where", plain(failure.request)
-    yield from [("When", plain(failure.title))] if failure.folder else []
-    seen = failure.request, failure.title, failure.message, failure.source.did if failure.source else None
-    if failure.mistake is not None:
-        yield "Cause", plain(failure.mistake.seen)
-        yield "Fix", vocabulary.FIXES.get(failure.mistake.name, failure.mistake.name)
-        yield "Docs", command(["docs", failure.mistake.page])
-    elif not failure.promise and (hint := hints.hint(failure.shown_claim, *failure.cases[:1], *seen)):
-        yield "Hint", hint
-    yield from (("Also", f"{other.kind} ({other.id}): {plain(other.title)}") for other in failure.also)
-    yield from (("Status", f"{part.id} is tolerated ({part.tolerated})") for part in failure.parts if part.tolerated)
-    store = Path(result.folder).parent.parent
-    elsewhere = ["--store", str(store)] * (store.absolute() != Path("store").absolute())
-    if failure.folder is None:
-        yield "Replay", command(["try", result.library]) + f"  # bug ID {failure.id}" * bool(failure.id)
-    else:
-        yield "Replay", command(["repro", failure.id or str(Path(result.folder, failure.folder)), *elsewhere])
 
 
 def remarks(result: LockTestResult) -> dict[str, list[str]]:
@@ -147,8 +104,3 @@ def _listed(cases: Iterable[tuple[CaseResult, str]]) -> list[str]:
         alike.setdefault(message_kind(reason), {})[case.name] = f"{case.title} (-k {case.name}): {reason}"
     lines = [f"{len(one)} cases, such as " * (len(one) > 1) + min(one.values()) for one in alike.values()]
     return lines[:LISTED_MAX] + [f"and {len(lines) - LISTED_MAX} more in the report"] * (len(lines) > LISTED_MAX)
-
-
-def _wrapped(label: str, text: str) -> list[str]:
-    lines = textwrap.wrap(escape_controls(text), WIDTH - len(label), break_long_words=False, break_on_hyphens=False)
-    return (label + indented("\n".join(lines)).replace("\n    ", "\n" + " " * len(label))).splitlines()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
@@ -10,10 +9,10 @@ from checker.history import Event
 from fencepost import vocabulary
 from fencepost.atomic_files import write_text
 from fencepost.report import explanation, node_logs
+from fencepost.report.bug_entry import escaped
 from fencepost.report.explanation import Step
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
-from fencepost.terminal_escaping import escape_controls
 
 #: Longer scenarios are only attached.
 SCENARIO_LINES_MAX = 40
@@ -36,12 +35,6 @@ def steps(explanation: Sequence[Step]) -> str:
 def logs(lines: Sequence[str]) -> str:
     """Return a Markdown section with the lines of `node_logs.as_text`, if any. Nothing can end an indented block."""
     return "".join(["## What the nodes logged\n\n", *(f"    {line}\n" for line in lines), "\n"]) if lines else ""
-
-
-def escaped(text: str) -> str:
-    """Return text on one line, in a form that neither Markdown nor HTML interprets."""
-    line = escape_controls(text).replace("&", "&amp;").replace("<", "&lt;").replace("\n", " ")
-    return re.sub(r"[\\`*_|\[\]#]", r"\\\g<0>", line)
 
 
 def _lines(folder: RunFolder, explanation: explanation.Explanation) -> Iterator[str]:

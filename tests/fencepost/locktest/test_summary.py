@@ -15,7 +15,7 @@ from fencepost import vocabulary
 from fencepost.exits import UserError
 from fencepost.locktest import mistakes
 from fencepost.locktest.cases import requirements
-from fencepost.locktest.results import html_report, markdown, result, terminal
+from fencepost.locktest.results import bug_entries, html_report, markdown, result, terminal
 from fencepost.run_folder import RunFolder
 from tests.checker import script
 from tests.fencepost.locktest.replay import replayed
@@ -77,7 +77,7 @@ def test_a_message_cannot_pass_for_a_verdict_or_a_ci_command(found):
 def test_the_printed_command_finds_its_case(found):
     test, folder = found
     for failure in test.failures:
-        words = shlex.split(dict(terminal.facts(failure, test))["Replay"])[2:]
+        words = shlex.split(bug_entries.shown(failure, test).replay)[2:]
         with mock.patch("fencepost.runs.runner.load", side_effect=UserError) as load:
             fencepost("repro", *words)
         assert load.call_args.args == (folder / failure.folder / "repro.yaml",)
@@ -89,7 +89,7 @@ def test_the_printed_command_finds_its_case(found):
 @pytest.mark.parametrize(("number", "request_", "holders"), [(0, "DEL", (1, 2)), (1, "EXPIRE", (0, 1))])
 def test_the_diagram_marks_the_lease_the_request_and_the_overlap(found, number, request_, holders):
     failure = found[0].failures[number]
-    rows = html_report.diagram(RunFolder(found[1] / failure.folder), failure.claim).rows
+    rows = bug_entries.diagram(RunFolder(found[1] / failure.folder), failure.claim).rows
     assert [(row.lane, row.holders) for row in rows if row.text == "lease ends"] == [(0, ())]
     assert [(row.text, row.lane, row.holders) for row in rows if row.at_fault] == [(request_, 0, (1,))]
     assert {row.holders for row in rows if row.overlap} == {holders}
@@ -100,7 +100,7 @@ def test_the_diagram_marks_the_lease_the_request_and_the_overlap(found, number, 
 )
 def test_a_bug_that_matches_no_mistake_gets_the_hint_of_its_situation(name, word, tmp_path):
     test = replayed(name, tmp_path)
-    assert word in dict(terminal.facts(test.failures[0], test))["Hint"]
+    assert word in bug_entries.entry_of(test.failures[0]).hint
 
 
 @pytest.mark.parametrize(
@@ -114,7 +114,7 @@ def test_a_rival_that_found_the_lock_free_does_not_read_as_a_second_holder(befor
 
 def test_the_diagram_marks_a_lease_that_ends_during_a_delayed_release(tmp_path):
     (failure,) = replayed("GetThenDelete", tmp_path, only=("release.DEL.hold-request",)).failures
-    rows = html_report.diagram(RunFolder(tmp_path / failure.folder), failure.claim).rows
+    rows = bug_entries.diagram(RunFolder(tmp_path / failure.folder), failure.claim).rows
     assert [row.text for row in rows if row.at_fault or "lease" in row.text.split()] == [
         "lease ends",
         "DEL arrives late",

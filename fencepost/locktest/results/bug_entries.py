@@ -1,0 +1,87 @@
+"""Makes the entry of each failure of a `fencepost test`."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import checker
+from checker.history import HistoryError
+from fencepost import vocabulary
+from fencepost.atomic_files import document
+from fencepost.command_hints import command
+from fencepost.locktest.blame import Blame
+from fencepost.locktest.results.result import BASICS, Failure, LockTestResult
+from fencepost.report import explanation, hints, request_diagram
+from fencepost.report.bug_entry import BugEntry, replay_command
+from fencepost.report.history_view import HistoryView
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.stored_run import StoredRun
+from fencepost.vocabulary import plain
+
+
+def entry_of(failure: Failure, test: Path | None = None) -> BugEntry:
+    """Return a failure's entry as it is stored. It has a diagram if the directory of its `test` is given."""
+    entry = BugEntry(
+        failure.violated,
+        failure.sentence,
+        failure.id or "",
+        where=tuple(_where(failure)),
+        when="" if failure.claim == BASICS else plain(failure.title),
+        more=tuple(("Also", f"{other.kind} ({other.id}): {plain(other.title)}") for other in failure.also),
+    )
+    if test is not None and failure.folder is not None:
+        entry = replace(entry, diagram=diagram(RunFolder(test / failure.folder), failure.violated))
+    if (mistake := failure.mistake) is not None:
+        fix = vocabulary.FIXES.get(mistake.name, mistake.name)
+        return replace(entry, cause=plain(mistake.seen), fix=fix, docs=mistake.page)
+    if failure.promise:
+        return entry
+    seen = failure.request, failure.title, failure.message, failure.source.did if failure.source else None
+    return replace(entry, hint=hints.hint(failure.shown_claim, *failure.cases[:1], *seen) or "")
+
+
+def shown(failure: Failure, result: LockTestResult, *, drawn: bool = False) -> BugEntry:
+    """Return a failure's entry as its own test reports it: with what is tolerated, and how to replay it."""
+    folder = Path(result.folder)
+    entry = entry_of(failure, folder if drawn else None)
+    if failure in result.unconfirmed:
+        entry = replace(entry, sentence=f"Possible bug, seen once. {entry.sentence}")
+    if failure.folder is None:
+        replay = command(["try", result.library]) + (f"  # bug ID {failure.id}" if failure.id else "")
+    else:
+        replay = replay_command(failure.id or str(folder / failure.folder), folder.parent.parent)
+    tolerated = (("Status", f"{part.id} is tolerated ({part.tolerated})") for part in failure.parts if part.tolerated)
+    return entry.shown_with(*tolerated, replay=replay)
+
+
+def listed(result: LockTestResult, *, drawn: bool = False) -> list[tuple[BugEntry, Failure]]:
+    """Return each bug of a test with its entry, followed by those that no rerun repeated."""
+    return [(shown(failure, result, drawn=drawn), failure) for failure in (*result.failures, *result.unconfirmed)]
+
+
+def diagram(run: RunFolder, claim: str) -> request_diagram.Diagram | None:
+    """Return the sequence diagram of a case's first violation of `claim`, with the request at fault marked."""
+    with contextlib.suppress(OSError, HistoryError):  # the entry is of use without its run
+        for _, finding in explanation.worst_first(document(run.results), claim):
+            stored = StoredRun(run)
+            history = checker.read(run.history)
+            view = HistoryView.of(history.events, stored.drawing_options)
+            clients = view.timeline.clients
+            culprit = Blame(finding, history, stored.wire, clients).request if clients else None
+            return request_diagram.diagram(finding, view, stored.wire, culprit)
+    return None
+
+
+def _where(failure: Failure) -> Iterator[str]:
+    if failure.source is not None:
+        line, *callers = failure.source.frames
+        yield f"{line.place} {plain(failure.source.did)}"
+        if line.code:
+            yield f"  {line.code}"
+        yield from (f"through {callee.place}" for callee in reversed(failure.source.through))
+        yield from (f"called from {caller.place}" for caller in callers)
+    elif failure.request is not None:
+        yield plain(failure.request)

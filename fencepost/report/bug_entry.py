@@ -1,0 +1,158 @@
+"""What a reader is told about one bug, and its forms for a terminal and for Markdown. `templates/entry.html` has HTML.
+
+An entry is made once, from the run that shows the bug, and stored in that run's `bugs.json` and in its finding. Every
+command and report shows that entry. It is stored without `replay`, which depends on where the reader is.
+"""
+
+from __future__ import annotations
+
+import re
+import textwrap
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import msgspec
+from rich.console import Console
+from rich.text import Text
+
+from checker.severity import is_safety
+from fencepost.atomic_files import write_json
+from fencepost.command_hints import NAME, command
+from fencepost.report.request_diagram import Diagram
+from fencepost.terminal_escaping import escape_controls, indented
+
+FILE = "bugs.json"
+#: The columns of a summary.
+WIDTH = 100
+#: The labels of the rows that are code or commands, and so are never wrapped.
+VERBATIM = ("", "Docs", "Calls", "Report", "Bisect", "Replay")
+
+#: A label and its text. An empty label continues the row above.
+Row = tuple[str, str]
+
+
+@dataclass(frozen=True, slots=True)
+class BugEntry:
+    """One bug. A field that the evidence does not fill is empty.
+
+    `where` has the place, followed by its code and its callers. `docs` is the manual's page on the `fix`. A bug that
+    matches no known mistake has a `hint` instead. `more` has further rows, such as the bug's other symptoms.
+    """
+
+    claim: str
+    sentence: str
+    id: str = ""
+    where: tuple[str, ...] = ()
+    when: str = ""
+    cause: str = ""
+    fix: str = ""
+    docs: str = ""
+    hint: str = ""
+    more: tuple[Row, ...] = ()
+    replay: str = ""
+    diagram: Diagram | None = None
+
+    @property
+    def safety(self) -> bool:
+        return is_safety(self.claim)
+
+    def shown_with(self, *rows: Row, replay: str = "") -> BugEntry:
+        """Return the entry with what only its reader's situation can add."""
+        return replace(self, more=(*self.more, *rows), replay=replay or self.replay)
+
+    def rows(self) -> list[Row]:
+        rows = [
+            *labelled("Where", self.where),
+            ("When", self.when),
+            ("Cause", self.cause),
+            ("Fix", self.fix),
+            ("Docs", self.docs and f"{NAME} docs {self.docs}"),
+            ("Hint", self.hint),
+            *self.more,
+            ("Replay", self.replay),
+        ]
+        return [(label, text) for label, text in rows if text]
+
+    @staticmethod
+    def is_code(label: str) -> bool:
+        return label in VERBATIM
+
+    def lines(self, prefix: str = "") -> Iterator[str]:
+        """Yield the entry for a terminal, with control characters escaped. `prefix` is a text such as "1. "."""
+        yield from wrapped(prefix, self.sentence)
+        for name, text in self.rows():
+            label = " " * len(prefix) + (name and f"{name}:").ljust(8)
+            if name == "Docs":  # here, the reader can start Fencepost as this process was started
+                yield indented(label + command(["docs", self.docs]))
+            elif self.is_code(name):
+                yield indented(label + text)
+            else:
+                yield from wrapped(label, text)
+
+    def text(self) -> str:
+        """Return the entry and its diagram as plain text, as JUnit needs it."""
+        drawn = [] if self.diagram is None else ["", *self.diagram.lines()]
+        return "\n".join([*self.lines(), *drawn])
+
+    def markdown(self) -> str:
+        """Return the rows and the diagram as Markdown. The caller makes a heading of the sentence."""
+        lines = []
+        for name, text in self.rows():
+            shown = _code_span(text.strip()) if self.is_code(name) else escaped(text)
+            lines.append(f"- **{name}:** {shown}" if name else f"  - {shown}")
+        if self.diagram is not None:  # nothing in its text can end an indented block
+            drawn = "\n".join(self.diagram.lines())
+            lines += ["", "Calls and requests:", "", textwrap.indent(drawn, "    ")]
+        return "\n".join(lines) + "\n"
+
+
+def labelled(label: str, lines: Sequence[str]) -> list[Row]:
+    """Return the rows of a text of several lines."""
+    return [("" if number else label, line) for number, line in enumerate(lines)]
+
+
+def read(folder: Path) -> list[BugEntry]:
+    """Return the entries in the directory of a run, test or finding, the worst first. Earlier releases stored none."""
+    try:
+        return msgspec.json.decode((folder / FILE).read_bytes(), type=list[BugEntry])
+    except (OSError, msgspec.DecodeError):
+        return []
+
+
+def write(folder: Path, entries: Iterable[BugEntry]) -> None:
+    """Store the entries in a directory. Raises OSError."""
+    write_json(folder / FILE, msgspec.to_builtins([replace(entry, replay="") for entry in entries]))
+
+
+def replay_command(target: str, store: Path) -> str:
+    """Return the command that replays a bug ID, or a directory, of a store."""
+    elsewhere = [] if store.absolute() == Path("store").absolute() else ["--store", str(store)]
+    return command(["repro", target, *elsewhere])
+
+
+def show(lines: Iterable[str], console: Console) -> None:
+    """Print the lines of a summary, with its headings and its verdict emphasized."""
+    for line in lines:
+        text = Text(line)
+        text.highlight_regex(r"^(\d+\.|NEW|KNOWN) .*|^[A-Z][\w ,]+:", "bold")
+        for verdict, colour in (("VALID", "green"), ("INVALID", "red"), ("UNKNOWN", "yellow")):
+            text.highlight_regex(f"^{verdict}: .*", colour)
+        console.print(text, soft_wrap=True)
+
+
+def wrapped(label: str, text: str) -> list[str]:
+    """Return the lines of a text that follows a label, indented to the label's width."""
+    lines = textwrap.wrap(escape_controls(text), WIDTH - len(label), break_long_words=False, break_on_hyphens=False)
+    return (label + indented("\n".join(lines)).replace("\n    ", "\n" + " " * len(label))).splitlines()
+
+
+def escaped(text: str) -> str:
+    """Return text on one line, in a form that neither Markdown nor HTML interprets."""
+    line = escape_controls(text).replace("&", "&amp;").replace("<", "&lt;").replace("\n", " ")
+    return re.sub(r"[\\`*_|\[\]#]", r"\\\g<0>", line)
+
+
+def _code_span(text: str) -> str:
+    """Return Markdown from which a command can be copied as it is, unless it could be taken for markup."""
+    return escaped(text) if re.search(r"[`\n]|<\S", text) else f"`{escape_controls(text)}`"
