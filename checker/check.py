@@ -10,7 +10,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING
 
 from checker import run_warnings
-from checker.claims import coverage, coverage_floor, fencing, node_exits, unexpected_exceptions
+from checker.claims import coverage, coverage_floor, fencing, node_exits, replica_digests, unexpected_exceptions
 from checker.claims.catalog import BY_TOKENS, CATALOG, EXCLUSION, of_family
 from checker.claims.claim import GRAPH_OPERATIONS_MAX as GRAPH_OPERATIONS_MAX
 from checker.claims.claim import Case, Family
@@ -63,6 +63,8 @@ def check(
             wanted.append("told")
         if node_exits.CLAIM not in wanted and node_exits.exits(history.events):
             wanted.append(node_exits.CLAIM)
+        if replica_digests.CLAIM not in wanted and replica_digests.is_implied(history.events, options):
+            wanted.append(replica_digests.CLAIM)
         exemptions = exemptions_of(history.operations, Timeline.of(history.events), options)
         timeline, promises = exemptions.timeline, exemptions.promises
         found = coverage.measure(history, timeline)
@@ -90,6 +92,8 @@ def check(
         warnings += (*unexpected_exceptions.warnings(results.get(unexpected_exceptions.CLAIM)),)
         if node_exits.CLAIM in wanted:
             warnings += (*node_exits.notes(history.events, timeline),)
+        if replica_digests.CLAIM in wanted and options.evidence is None:
+            warnings += (*replica_digests.warnings(history.events),)
         if options.plan is not None:
             warnings += (*run_warnings.skipped(history.events), *run_warnings.exceptions(history.operations))
             warnings += (*run_warnings.hangs(history.operations), *run_warnings.overload(timeline))

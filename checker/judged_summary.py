@@ -26,7 +26,7 @@ PHRASES: Mapping[str, tuple[str, ...]] = {
     "protects": ("{judged write}", "{by_holders_past_their_lease update} lost to holders past their lease"),
     "leases": ("{judged lease}", "the latest ended {latest_s} s late"),
     "ghosts": ("{judged key} after healing",),
-    "agreement": ("{entries log record} on {nodes node}",),
+    "agreement": ("{entries log record} on {nodes node}", "{comparisons comparison} of replicas"),
     "recovery": ("served again within {seconds} s of healing, of {seconds_max} s allowed", "{leader_changes election}"),
     "crashes": ("{judged exit}", "{expected} of them expected"),
     "progress": ("{judged call} in {judged_s} s with a connected majority",),

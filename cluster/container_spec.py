@@ -15,8 +15,8 @@ TRANSFER, REMOVE_MEMBER, ADD_MEMBER = "transfer", "remove-member", "add-member"
 
 
 @dataclass(frozen=True, slots=True)
-class LeaderProbe:
-    """Asks a node whether it leads: it does if the probe succeeds and its output contains `match`.
+class Probe:
+    """A question to a node, whose answer counts if the probe succeeds and its output contains `match`.
 
     In `command` and `match`, `{node}` stands for the node's name.
     """
@@ -29,6 +29,10 @@ class LeaderProbe:
     command: tuple[str, ...] = ()
     #: A regular expression.
     match: str = ""
+
+
+#: A released name.
+LeaderProbe = Probe
 
 
 class Role(StrEnum):
@@ -73,7 +77,7 @@ class Deployment:
     port: int | None = None
     #: An image reference that replaces every image of the same repository, such as the subject of an audit.
     substitute: str | None = None
-    leader: LeaderProbe | None = None
+    leader: Probe | None = None
     #: Values for the variables that Compose expands, where the environment does not set them.
     variables: tuple[tuple[str, str], ...] = ()
     #: The directories of a node that disk faults apply to, with `{node}` for its name; none: all its volumes.
@@ -84,6 +88,8 @@ class Deployment:
     commands: tuple[tuple[str, tuple[str, ...]], ...] = ()
     #: Derived from the files when a scenario is loaded.
     tiers: tuple[Tier, ...] = field(default=(), compare=False)
+    #: Its pattern has the groups `position` and `digest`.
+    replica: Probe | None = None
 
     def other_services(self) -> tuple[str, ...]:
         """Return the services other than nodes that can be killed, paused and partitioned."""

@@ -2,8 +2,8 @@
 everything that was acknowledged to a client.
 
 It needs evidence from inside the nodes: the entries that each applied in each incarnation (from a start to the next
-restart), and internal failures, such as two leaders in one term or a node that stopped on a broken invariant. Without
-evidence the claim is `unknown`.
+restart), and internal failures, such as two leaders in one term or a node that stopped on a broken invariant. A probe's
+readings (`checker.claims.replica_digests`) are evidence too. Without either, the claim is `unknown`.
 
 1. The entry at an index is the same on every node and in every incarnation, including its term: two leaders may begin
    with equal entries, and only one of them can be committed.
@@ -19,6 +19,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator
 
+from checker.claims import replica_digests
 from checker.claims.log_replay import Replay, RuleViolation
 from checker.committed_log import Applied, CommittedLog, Evidence
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
@@ -26,7 +27,7 @@ from checker.history import History, Operation
 from checker.timeline import Timeline
 from checker.verdict import ClaimResult, Finding, Verdict
 
-CLAIM = "agreement"
+CLAIM = replica_digests.CLAIM
 
 
 #: The entries that any node applied, by index, each with the first node to show it.
@@ -42,6 +43,9 @@ def check(
     clock_error: float = 0.0,
     late_s_max: float | None = None,
 ) -> ClaimResult:
+    comparisons, differences = replica_digests.compare(history.events, timeline)
+    if evidence is None and any(replica_digests.rounds(history.events)):
+        return _result(differences, {"comparisons": comparisons}, comparisons)
     if evidence is None:
         message = "there is no record of what the nodes applied: this place or system does not provide one"
         return ClaimResult(Verdict.UNKNOWN, (Finding(CLAIM, Verdict.UNKNOWN, message, data={"kind": "no-evidence"}),))
@@ -56,9 +60,16 @@ def check(
     if evidence.log.agreed:
         replay = Replay(evidence.log, history.events, timeline, clock_error, late_s_max)
         findings += (_broken(broken, log, narrator) for broken in replay.broken())
+    numbers = {"entries": len(log), "nodes": len(evidence.applied)}
+    if comparisons:
+        numbers["comparisons"] = comparisons
+    # Where the logs show the damage, different digests are only its consequence.
+    return _result(findings or differences, numbers, len(log) + comparisons)
+
+
+def _result(findings: list[Finding], numbers: dict[str, int], judged: int) -> ClaimResult:
     verdict = Verdict.INVALID if findings else Verdict.VALID
-    numbers = {"entries": len(log), "nodes": len(evidence.applied), "violations": len(findings)}
-    return ClaimResult(verdict, tuple(findings[:FINDINGS_MAX]), numbers, judged=len(log))
+    return ClaimResult(verdict, tuple(findings[:FINDINGS_MAX]), {**numbers, "violations": len(findings)}, judged=judged)
 
 
 def _disagreements(evidence: Evidence, log: _Log, narrator: FindingBuilder) -> Iterator[Finding]:

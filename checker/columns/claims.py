@@ -22,6 +22,7 @@ from checker.claims import (
     mutual_exclusion,
     node_exits,
     recovery,
+    replica_digests,
 )
 from checker.columns import sweep as column_sweep
 from checker.columns.cross_key_tokens import Locks
@@ -60,8 +61,8 @@ TASKS_PER_PROCESS = 4
 def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int = 1) -> Results:
     """Check the `wanted` claims, which must be in `COLUMN_CLAIMS`, using `jobs` processes."""
     timeline = Timeline.of(columns.others)
-    if node_exits.exits(columns.others):
-        raise UnsupportedHistoryError("a node exited by itself")
+    if node_exits.exits(columns.others) or replica_digests.is_implied(columns.others, options):
+        raise UnsupportedHistoryError("a node exited by itself, or replicas were read")
     if recovery.CLAIM in wanted and timeline.final is not None:
         unserved = (columns.index > timeline.final) & (columns.f == ACQUIRE) & (columns.outcome != OK)
         if unserved.any():

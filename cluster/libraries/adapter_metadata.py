@@ -28,7 +28,7 @@ CLOCKS = "clocks"
 
 _ATTRIBUTES = ("server", "packages", "promises", "unpromised", "python", "safe_for")
 #: The scenario fields with which an adapter describes the user's own containers.
-CLUSTER_FIELDS = ("compose", "image", "nodes", "leader", "ready_timeout", "auth", "tls")
+CLUSTER_FIELDS = ("compose", "image", "nodes", "leader", "replica", "ready_timeout", "auth", "tls")
 #: The methods that define each form of adapter class, in order of precedence.
 _FORMS = {"calls": NEEDED_CALLS, "context": ("lock",), "election": ("campaign",)}
 #: Ways of using a lock that it may promise to withstand.

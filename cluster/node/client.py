@@ -167,12 +167,12 @@ class Client(asyncio.Protocol):
         """Transfer leadership to `node`. Succeeds once the transfer has started."""
         return await self._call(MoveLeadership(self._new_id(), node, forward))
 
-    async def status(self) -> dict[str, Any]:
+    async def status(self, *, digest: bool = False) -> dict[str, Any]:
         """Return the node's status (see `Core.status`). Raises ConnectionError, TimeoutError."""
         id = self._new_id()
         self._check_connected()
         reply = self._statuses[id] = asyncio.get_running_loop().create_future()
-        self._transport.write(self._channel.seal(StatusRequest(id)))
+        self._transport.write(self._channel.seal(StatusRequest(id, digest)))
         try:
             async with asyncio.timeout(self._timeout_s):
                 status: dict[str, Any] = await reply

@@ -69,7 +69,7 @@ class Node(Protocol):
     config: Config
     connections: Connections
 
-    def status(self) -> dict[str, Any]: ...
+    def status(self, *, digest: bool = False) -> dict[str, Any]: ...
     def on_request(self, number: int, request: LockRequest) -> None: ...
     def on_peer_message(self, peer: str, message: PeerMessage) -> None: ...
     def client_gone(self, number: int) -> None: ...
@@ -200,7 +200,7 @@ class Connection(asyncio.Protocol):
             case Ping():
                 self.send(Pong())
             case StatusRequest():
-                self.send(StatusReply(message.id, self._node.status()))
+                self.send(StatusReply(message.id, self._node.status(digest=message.digest)))
             case Hello():
                 self._greet(message)
             case _ if isinstance(message, LockRequest):

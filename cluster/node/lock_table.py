@@ -7,6 +7,8 @@ exactly what the applied table will answer later (see `leader_requests`).
 
 from __future__ import annotations
 
+import hashlib
+import json
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -71,6 +73,10 @@ class LockTable:
         """Return the token that holds `key`, or None if it is free."""
         hold = self.held.get(key)
         return None if hold is None else hold.token
+
+    def digest(self) -> str:
+        state = json.dumps([self.last_token, self.held], sort_keys=True)
+        return hashlib.blake2b(state.encode(), digest_size=8).hexdigest()
 
     def copy(self) -> LockTable:
         return type(self)(dict(self.held), self.last_token)

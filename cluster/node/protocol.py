@@ -104,6 +104,8 @@ class Ping(Message, frozen=True):
 
 class StatusRequest(Message, frozen=True):
     id: int
+    #: Whether to add a digest of the lock table, which takes time in proportion to its size.
+    digest: bool = False
 
 
 # ---- node to client

@@ -144,12 +144,14 @@ class Server:
         except OSError as error:
             raise NodeFailedError(f"cannot serve the admin port at {host}:{port}: {error.strerror}") from error
 
-    def status(self) -> dict[str, Any]:
+    def status(self, *, digest: bool = False) -> dict[str, Any]:
         """Return the core's status with I/O statistics and clock readings added."""
         status = dict(self.core.status())
         status |= {"connections": len(self.connections.open), "log_bytes": self._storage.log_bytes}
         status |= {"clock_ns": self._clock(), "wall_ns": time.time_ns()}
         status["counters"] |= {"fsyncs": self._disk.fsyncs, "fsync_seconds": self._disk.fsync_seconds}
+        if digest:
+            status["digest"] = self.core.table.digest()
         return status
 
     # ---- inputs

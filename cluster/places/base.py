@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from pathlib import Path
@@ -19,7 +19,7 @@ from cluster.places.fault_values import Link as Link
 from cluster.places.fault_values import LinkCounts as LinkCounts
 from cluster.places.fault_values import PortCut as PortCut
 from cluster.places.fault_values import Shaping as Shaping
-from cluster.systems.base import Address, Feature, NodeStatus, System, features
+from cluster.systems.base import Address, Feature, NodeStatus, ReplicaState, System, features
 
 
 class ProcessState(StrEnum):
@@ -290,6 +290,12 @@ class SupportsLeaderProbe(Protocol):
 
     def leader_probe_problem(self) -> str | None:
         """Describe why the probe seems to be wrong, or return None."""
+
+
+@runtime_checkable
+class SupportsReplicaProbe(Protocol):
+    def replica_probe(self) -> Callable[[str, float], Awaitable[ReplicaState]] | None:
+        """Return the user's `replica` probe, if any. It takes a node and a timeout, and raises NodeUnreachable."""
 
 
 @runtime_checkable

@@ -5,6 +5,7 @@ One module per system implements `System`; nothing else in the testbed knows a s
 
 from __future__ import annotations
 
+import hashlib
 import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
@@ -145,6 +146,21 @@ class NodeStatus(msgspec.Struct, frozen=True):
     term_is_counted: bool = False
 
 
+class ReplicaState(NamedTuple):
+    """A digest of what a node has applied, read atomically with its `position`, such as a log index.
+
+    All nodes of one `group` must have the same digest at the same position.
+    """
+
+    position: int
+    digest: str
+    group: str = ""
+
+    @classmethod
+    def of(cls, position: int, state: bytes, group: str = "") -> ReplicaState:
+        return cls(position, hashlib.blake2b(state, digest_size=8).hexdigest(), group)
+
+
 class Outcome(msgspec.Struct, frozen=True):
     """How a client's call ended.
 
@@ -255,6 +271,18 @@ class ChangesMembers(Protocol):
 
     async def remove_member(self, leader: Address, node: str, timeout: float) -> Outcome:
         """Remove a node, which may be the leader."""
+
+
+@runtime_checkable
+class SupportsReplicaStates(Protocol):
+    async def replica_state(self, address: Address, timeout: float) -> ReplicaState:
+        """Return one node's own state, without forwarding to the leader. Raises NodeUnreachable."""
+
+
+@runtime_checkable
+class SupportsPastReplicaStates(Protocol):
+    async def replica_state_at(self, address: Address, position: int, timeout: float) -> ReplicaState:
+        """Return the state that a node had at an earlier position. Raises NodeUnreachable, also if that is gone."""
 
 
 @runtime_checkable

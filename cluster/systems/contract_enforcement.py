@@ -41,9 +41,11 @@ def _unreachable(words: str) -> Any:
     raise NodeUnreachable(words)
 
 
+#: The calls that a run can continue without.
+_READINGS = ("status", "replica_state", "replica_state_at")
 #: The asynchronous calls, and the result of each when it is unanswered.
 _UNANSWERED: Mapping[str, Callable[[str], Any]] = {
-    "status": _unreachable,
+    **dict.fromkeys(_READINGS, _unreachable),
     "connect": _unreachable,
     **dict.fromkeys(("ready", "probe", "probe_port"), lambda _: False),
     **dict.fromkeys(("move_leadership", "add_member", "remove_member"), lambda words: Outcome("info", error=words)),
@@ -89,7 +91,7 @@ class Contract:
             except Exception as problem:
                 words = f"{name} raised {problem!r}"
                 self.note(words)
-                if name == "status":
+                if name in _READINGS:
                     raise NodeUnreachable(words) from problem
                 raise ContractError(words) from problem
 

@@ -25,6 +25,7 @@ from cluster.systems.base import (
     NodeUnreachable,
     NodeView,
     Outcome,
+    ReplicaState,
 )
 
 #: Any key works: readiness only requires that a linearizable read completes.
@@ -102,16 +103,24 @@ class Lockd:
         return Launch([*program, *arguments], {**node.python.env, "LOCKD_SECRET": self._secret})
 
     async def status(self, address: Address, timeout: float) -> NodeStatus:
+        return node_status(await self._status(address, timeout))
+
+    async def replica_state(self, address: Address, timeout: float) -> ReplicaState:
+        says = await self._status(address, timeout, digest=True)
+        if "digest" not in says:
+            raise NodeUnreachable(f"{address} runs a release that reports no digest")
+        return ReplicaState(says["applied"], says["digest"])
+
+    async def _status(self, address: Address, timeout: float, *, digest: bool = False) -> dict[str, Any]:
         try:
             async with asyncio.timeout(timeout):
                 client = await self._client(address, timeout)
                 try:
-                    says = await client.status()
+                    return await client.status(digest=digest)
                 finally:
                     await client.close()
         except OSError as problem:  # timeouts and broken connections
             raise NodeUnreachable(f"{address} did not report its status within {timeout:g}s: {problem!r}") from problem
-        return node_status(says)
 
     async def ready(self, address: Address, timeout: float) -> bool:
         clock = asyncio.get_running_loop().time

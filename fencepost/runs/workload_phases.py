@@ -39,6 +39,7 @@ from nemesis.faults.clients import ClientPauses
 from nemesis.faults.clocks import ClockBound
 from nemesis.faults.lost_replies import LostReplies
 from nemesis.nemesis import Nemesis
+from nemesis.replica_monitor import ReplicaMonitor
 from nemesis.spec import FaultSpec
 from nemesis.step_signals import Signals
 from workloads import kinds, script_thread_mapping
@@ -113,6 +114,9 @@ class RecordedPhases:
         # A simulated node cannot exit unnoticed, and polls would change the order of its events.
         active, shared = lambda: self._nemesis.active, not service.owns_nodes
         self._exits = ExitWatcher(place, place.nodes if real else (), record, active, shared=shared)
+        # Servers that the run did not start hold other people's data, and a simulation has the nodes' whole logs.
+        probed = real and not scenario.servers and not service.undisturbed
+        self._replicas = ReplicaMonitor(place, record) if probed else None
         self._problems: list[str] = []
         self._lost = asyncio.Event()
         #: The nodes that were serving after the faults were healed.
@@ -130,6 +134,8 @@ class RecordedPhases:
         watches.append(asyncio.create_task(self._provider.watch_cpu(self._busy), name="busy"))
         if self._exits.nodes and not self._undisturbed:  # otherwise the recovery phase looks for dead nodes
             watches.append(asyncio.create_task(self._exits.run(), name="exits"))
+        if self._replicas is not None:
+            watches.append(asyncio.create_task(self._replicas.run(), name="replicas"))
         # A `starve` fault must not count as a busy machine.
         if self._scenario.system != "lockd" and Capability.STARVE_CPU not in fault_plan.needs(self._scenario):
             watches.append(asyncio.create_task(self._starvation.watch(self._starved), name="starved"))
@@ -142,6 +148,8 @@ class RecordedPhases:
                 await self._recovery()
             if self._continuing:
                 await self._final()
+            if self._continuing and self._replicas is not None:
+                await self._replicas.read_settled(self._serving)
             if self._continuing:
                 await self._exits.look()
             if self._continuing and (lost := await place_health.check(self._place)) is not None:

@@ -16,7 +16,7 @@ from typing import Any
 import yaml
 
 from cluster import places, redaction, systems
-from cluster.container_spec import ADD_MEMBER, REMOVE_MEMBER, Deployment, LeaderProbe
+from cluster.container_spec import ADD_MEMBER, REMOVE_MEMBER, Deployment, Probe
 from cluster.errors import PlaceError
 from cluster.libraries.adapter_metadata import CLUSTER_FIELDS, Adapter
 from cluster.quantities import format_duration
@@ -33,6 +33,9 @@ _AN_IMAGE = "an image, such as redis:7.2"
 _A_SERVICE = "a service's name, or NAME:PORT"
 _COMMON = ("port", "substitute", "variables", "data", "previous", "commands")
 _A_PROBE = "a path such as /leader, {http: PATH, match: REGEX} or {command: COMMAND, match: REGEX}"
+_PROBES = ("leader", "replica")
+#: The default pattern of `replica`: the two fields of a JSON object, in either order.
+_REPLICA_JSON = r'(?s)\A(?=.*?"position"\s*:\s*"?(?P<position>[\w.]+))(?=.*?"digest"\s*:\s*(?P<digest>"[^"]*"|-?\d+))'
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,11 +43,12 @@ class Cluster:
     """The values of CLUSTER_FIELDS. `nodes` is 0 if it is not given."""
 
     deployment: Deployment | None = None
-    leader: LeaderProbe | None = None
+    leader: Probe | None = None
     nodes: int = 0
     ready_timeout_ns: int | None = None
     auth: Auth = field(default_factory=Auth)
     tls: Tls | None = None
+    replica: Probe | None = None
 
     def with_files(self, files: Sequence[str]) -> Cluster:
         """Return the cluster with other Compose files, if any are given, and the same services and port."""
@@ -56,7 +60,7 @@ class Cluster:
     def applied_to(self, scenario: Scenario) -> Scenario:
         return replace(
             scenario,
-            deployment=self.deployment and replace(self.deployment, leader=self.leader),
+            deployment=self.deployment and replace(self.deployment, leader=self.leader, replica=self.replica),
             nodes=self.nodes,
             ready_timeout_ns=self.ready_timeout_ns,
             auth=self.auth,
@@ -67,15 +71,17 @@ class Cluster:
 def read(fields: Fields, folder: Path, defaults: Cluster) -> Cluster:
     """Read CLUSTER_FIELDS, whose paths are relative to `folder`. Absent ones are taken from `defaults`."""
     own = _deployment(fields, folder)
-    if "leader" in fields and own is None and defaults.deployment is None:
-        fields.document.add_problem("leader", "this field without containers", "`compose` or `image` as well")
+    for name in _PROBES:
+        if name in fields and own is None and defaults.deployment is None:
+            fields.document.add_problem(name, "this field without containers", "`compose` or `image` as well")
     return Cluster(
         own or defaults.deployment,
-        fields.get("leader", _leader, defaults.leader),
+        fields.get("leader", _probe, defaults.leader),
         fields.get("nodes", lambda item: item.integer(1, NODES_MAX), 0 if own and own.files else defaults.nodes),
         fields.get("ready_timeout", value_parsers.time_limit_ns, defaults.ready_timeout_ns),
         fields.get("auth", lambda item: credentials.read_auth(item, folder), defaults.auth),
         fields.get("tls", lambda item: credentials.read_tls(item, folder), defaults.tls),
+        fields.get("replica", _replica, defaults.replica),
     )
 
 
@@ -84,20 +90,26 @@ def of_adapter(adapter: Adapter | None) -> Cluster:
     if adapter is None or not adapter.cluster:
         return Cluster()
     said = dict(adapter.cluster)
+    if not _is_probe(said.get("replica")):  # an adapter for an earlier release may have its own use for the name
+        said.pop("replica", None)
     if not (whole := "compose" in said or "image" in said):
         # Such an adapter may have its own use for these names, but a probe also serves a scenario's containers.
-        probe = said.get("leader")
-        said = {"leader": probe} if isinstance(probe, dict) or str(probe).startswith("/") else {}
+        said = {name: said[name] for name in _PROBES if _is_probe(said.get(name))}
     document = Document(str(adapter.file))
     node = yaml.compose(json.dumps(said, default=str, skipkeys=True, ensure_ascii=False), yaml.SafeLoader)
     assert node is not None
     fields = Item(document, "", node).fields(CLUSTER_FIELDS)
-    found = (
-        read(fields, adapter.file.parent, Cluster()) if whole else Cluster(leader=fields.get("leader", _leader, None))
-    )
+    if whole:
+        found = read(fields, adapter.file.parent, Cluster())
+    else:
+        found = Cluster(leader=fields.get("leader", _probe, None), replica=fields.get("replica", _replica, None))
     if document.problems:
         raise ScenarioError(replace(problem, line=None) for problem in document.problems)
     return found
+
+
+def _is_probe(value: object) -> bool:
+    return isinstance(value, dict) or str(value).startswith("/")
 
 
 def _deployment(fields: Fields, folder: Path) -> Deployment | None:
@@ -136,13 +148,21 @@ def _image(item: Item) -> Deployment:
     )
 
 
-def _leader(item: Item) -> LeaderProbe:
+def _replica(item: Item) -> Probe:
+    probe = _probe(item)
+    pattern = probe.match or _REPLICA_JSON
+    if not {"position", "digest"} <= re.compile(pattern).groupindex.keys():
+        raise InvalidValueError(f"the pattern {pattern!r}", "one with the groups (?P<position>...) and (?P<digest>...)")
+    return replace(probe, match=pattern)
+
+
+def _probe(item: Item) -> Probe:
     if not item.is_mapping():
-        return LeaderProbe(http=_http_path(item))
+        return Probe(http=_http_path(item))
     fields = item.fields(("http", "port", "command", "match"))
     if ("http" in fields) == ("command" in fields) or ("port" in fields and "command" in fields):
         raise InvalidValueError(f"the fields {', '.join(fields.items) or 'none'}", _A_PROBE)
-    return LeaderProbe(
+    return Probe(
         fields.get("http", _http_path, None),
         fields.get("port", lambda port: port.integer(1, 65535), None),
         fields.get("command", _probe_command, ()),
@@ -360,8 +380,9 @@ def to_dict(scenario: Scenario) -> dict[str, Any]:
         return fields
     common = _given(port=one.port, substitute=one.substitute, variables=dict(one.variables), data=list(one.data))
     common |= _given(previous=one.previous, commands={name: list(words) for name, words in one.commands})
-    if one.leader is not None:
-        fields["leader"] = _given(**asdict(one.leader) | {"command": list(one.leader.command)})
+    for name in _PROBES:
+        if (probe := getattr(one, name)) is not None:
+            fields[name] = _given(**asdict(probe) | {"command": list(probe.command)})
     if one.image is None:
         return {"compose": _given(file=list(one.files), services=list(one.services), **common), **fields}
     image = _given(name=one.image, command=list(one.command), environment=dict(one.environment), **common)

@@ -90,7 +90,7 @@ class QuietServer(Server):
             if number in self.connections.open:
                 self.connections.open[number].send(answer)
 
-    def status(self) -> dict[str, Any]:
+    def status(self, *, digest: bool = False) -> dict[str, Any]:
         return dict(self.core.status())
 
     def call_soon(self, action: Callable[[], None]) -> None:

@@ -91,6 +91,7 @@ def test_a_run_leaves_a_verdict_and_a_whole_folder(tmp_path: Path) -> None:
     entries = document["claims"]["agreement"]["numbers"]
     assert (entries["nodes"], entries["violations"]) == (3, 0)
     assert entries["entries"] > 10
+    assert entries["comparisons"] > 0
     found = node_evidence.read(folder)
     assert found is not None
     assert (found.whole, bool(found.proposals)) == (True, True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
@@ -13,7 +13,7 @@ from docker.models.containers import Container
 
 from cluster.code_identity import Subject
 from cluster.concurrency import all_of
-from cluster.container_spec import Deployment
+from cluster.container_spec import Deployment, Probe
 from cluster.errors import PlaceError
 from cluster.faulty.control import DiskMode
 from cluster.places import fuse_mount, node_names, ownership_markers
@@ -28,6 +28,7 @@ from cluster.places.docker.compose import (
     mounts,
     ports,
     project,
+    replica_probe,
     sockets,
     start_order,
     tiers,
@@ -39,12 +40,13 @@ from cluster.places.docker.compose.directory import Host, directory_of
 from cluster.places.docker.compose.health_checks import HealthChecks
 from cluster.places.docker.compose.leader_probe import LeaderTracker
 from cluster.places.docker.compose.node_disks import NodeDisks
+from cluster.places.docker.compose.probe_runner import ProbeRunner
 from cluster.places.docker.container_settings import Containers
 from cluster.places.docker.node_base import ContainerNode
 from cluster.places.docker.place_base import AGENT, ContainerPlace
 from cluster.reaping import MARK_VARIABLE
 from cluster.redaction import redact
-from cluster.systems.base import Address, NodeStatus, NodeUnreachable, System
+from cluster.systems.base import Address, NodeStatus, NodeUnreachable, ReplicaState, System
 from cluster.systems.server import ask
 
 _SERVICE_LABEL = "com.docker.compose.service"
@@ -86,6 +88,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         self._directory: tuple[float, Directory] | None = None
         self._relays = contextlib.AsyncExitStack()
         self._leader = None if deployment.leader is None else LeaderTracker(deployment.leader, system, self._execute)
+        self._replica = None if deployment.replica is None else ProbeRunner(deployment.replica, system, self._execute)
         entries = nodes if deployment.image else project.node_services(self._project, deployment.services, system.name)
         client_ports = project.client_ports(self._project, entries, deployment.port, system, built=True)
         self._services = {node: entry.partition(":")[0] for node, entry in zip(nodes, entries, strict=True)}
@@ -162,8 +165,9 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         self._agent_containers = {host: one.container for host, one in laid_out.by_node.items()}
         self._agents.set_other_services(others := self._services.keys() - self.nodes)
         await self._names.open({host: one.inner.host for host, one in laid_out.by_node.items()})
-        if self._leader is not None and self._leader.probe.port and not self._networks.direct:
-            raise PlaceError("`leader.port` needs an engine whose containers this machine reaches; use `command`")
+        for field, asker in (("leader", self._leader), ("replica", self._replica)):
+            if asker is not None and asker.probe.port and not self._networks.direct:
+                raise PlaceError(f"`{field}.port` needs an engine whose containers this machine reaches; use `command`")
         await self._proxy_links()
         for node in self.nodes if Capability.CUT_CLIENTS in self._equipment else ():
             self._status_addresses[node] = await self._relays.enter_async_context(self._agents.route_from_inside(node))
@@ -332,9 +336,20 @@ class ComposePlace(ContainerPlace[ContainerNode]):
     async def probe_leader(self, node: str, timeout: float) -> NodeStatus | None:
         if self._leader is None:
             return None
-        port, own = self._leader.probe.port, self._networks.by_node[node].inner
-        address = self.address(node) if port in (None, own.port) else Address(own.host, port or own.port)
-        return await self._leader.status(node, address, timeout)
+        return await self._leader.status(node, self._probe_address(self._leader.probe, node), timeout)
+
+    def replica_probe(self) -> Callable[[str, float], Awaitable[ReplicaState]] | None:
+        if (runner := self._replica) is None:
+            return None
+
+        async def read(node: str, timeout: float) -> ReplicaState:
+            return replica_probe.state_of(await runner.ask(node, self._probe_address(runner.probe, node), timeout))
+
+        return read
+
+    def _probe_address(self, probe: Probe, node: str) -> Address:
+        own = self._networks.by_node[node].inner
+        return self.address(node) if probe.port in (None, own.port) else Address(own.host, probe.port or own.port)
 
     def leader_probe_problem(self) -> str | None:
         return None if self._leader is None else self._leader.problem()
@@ -393,6 +408,8 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         self._checks.close()
         if self._leader is not None:
             self._leader.close()
+        if self._replica is not None:
+            self._replica.close()
         self._names.close()
         await self._relays.aclose()
         try:
