@@ -11,12 +11,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from itertools import pairwise
+from math import inf
 from typing import Any
 
 import msgspec
 
 from checker.events import NEMESIS, Event
+from checker.intervals import IntervalIndex
 from checker.verdict import Fault
 
 NANOSECONDS = 1_000_000_000
@@ -88,7 +91,7 @@ class Ready(msgspec.Struct, frozen=True):
     error: str | None
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Timeline:
     """The faults and cluster events of a run.
 
@@ -146,14 +149,19 @@ class Timeline:
 
     def active(self, start: int, end: int) -> tuple[Fault, ...]:
         """Return the faults that were active at any time between two history positions, inclusive."""
-        return tuple(fault for fault in self.faults if fault.start <= end and (fault.end is None or fault.end >= start))
+        return tuple(self._by_position.overlapping(start, end))
 
     def during(self, start_ns: int, end_ns: int) -> tuple[Fault, ...]:
         """Return the faults that were active at any time in the interval."""
-        start_s, end_s = start_ns / NANOSECONDS, end_ns / NANOSECONDS
-        return tuple(
-            fault for fault in self.faults if fault.start_s <= end_s and (fault.end_s is None or fault.end_s >= start_s)
-        )
+        return tuple(self._by_time.overlapping(start_ns / NANOSECONDS, end_ns / NANOSECONDS))
+
+    @cached_property
+    def _by_position(self) -> IntervalIndex[Fault]:
+        return IntervalIndex(self.faults, lambda fault: (fault.start, inf if fault.end is None else fault.end))
+
+    @cached_property
+    def _by_time(self) -> IntervalIndex[Fault]:
+        return IntervalIndex(self.faults, lambda fault: (fault.start_s, inf if fault.end_s is None else fault.end_s))
 
     def busy_ns(self, start_ns: int, end_ns: int) -> int:
         """Return the nanoseconds of CPU starvation within the interval."""

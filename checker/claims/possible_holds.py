@@ -66,8 +66,8 @@ def possible_spans(operations: Sequence[Operation], exemptions: Exemptions, late
 def _interrupted(acquire: Operation, exemptions: Exemptions) -> Iterator[Span]:
     assert acquire.completion is not None
     start, end = acquire.invoke.time, acquire.completion.time
-    own = (one for one in exemptions.impacts.affecting(acquire) if one.clients is not None and one.kind not in CLOCKS)
-    if healed := [one.end for one in own if start <= one.start <= end]:
+    felt = exemptions.impacts.affecting(acquire, start, end)
+    if healed := [one.end for one in felt if one.clients is not None and one.kind not in CLOCKS and start <= one.start]:
         settled = max(healed) + SETTLE_NS
         yield Span(start, settled if max(healed) > end else min(end, settled), acquire)
 
@@ -76,8 +76,8 @@ def _delivered_late(acquire: Operation, exemptions: Exemptions, grace_ns: int) -
     if acquire.reason is not Reason.RAISED or refused(acquire):
         return
     start, end = acquire.invoke.time, acquire.last_time
-    faults = (one for one in exemptions.impacts.affecting(acquire) if one.kind not in CLOCKS)
-    if delivered := [one.delivered for one in faults if one.start <= end <= one.end]:
+    faults = exemptions.impacts.affecting(acquire, end, end)
+    if delivered := [one.delivered for one in faults if one.kind not in CLOCKS]:
         yield Span(start, min(FOREVER, max(delivered) + SETTLE_NS + grace_ns), acquire)
 
 

@@ -16,13 +16,14 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import cached_property
-from itertools import pairwise
+from itertools import accumulate, pairwise
 from typing import NamedTuple
 
 from checker.bounds import DETECTION_NS, SETTLE_NS
 from checker.error_reasons import Reason
 from checker.faults.affected_clients import CLIENT
-from checker.faults.fault_scope import CLOCKS, FOREVER, PROBE_NS, Impact, Impacts, nanoseconds
+from checker.faults.fault_scope import CLOCKS, FOREVER, PROBE_NS, Impact, Impacts, by_period, nanoseconds
+from checker.intervals import IntervalIndex, indexed
 from checker.operations import LOST, Operation, refused, wait_end
 from checker.timeline import Timeline
 
@@ -48,18 +49,30 @@ class Interruption(NamedTuple):
     connected: bool = False
 
 
+class _FirstEnds:
+    """Finds the first end among the calls that began at some point or later. `calls` are sorted (beginning, end)."""
+
+    def __init__(self, calls: Sequence[Span]) -> None:
+        self._began = [began for began, _ in calls]
+        self._ends = list(accumulate((end for _, end in reversed(calls)), min))[::-1]
+
+    def since(self, point: int, default: int) -> int:
+        place = bisect_left(self._began, point)
+        return self._ends[place] if place < len(self._ends) else default
+
+
 class _Service(NamedTuple):
     """What the calls to one server show. All lists are sorted, and times are in nanoseconds."""
 
     #: The calls that got no answer, or a late one.
-    troubled: list[Span]
+    troubled: IntervalIndex[Span]
     #: Those that got none.
-    failed: list[Span]
+    failed: IntervalIndex[Span]
     #: When calls were answered, and when a lock was granted or renewed without delay.
     answered: list[int]
     granted: list[int]
-    #: The history positions at which those prompt calls began, and their ends.
-    grants: list[tuple[int, int]]
+    #: The ends of those prompt calls, by the history positions at which they began.
+    grants: _FirstEnds
 
 
 class Contact:
@@ -70,26 +83,36 @@ class Contact:
         self._timeline = timeline
         self._operations = operations
         self._pinned = pinned
-        self._found: dict[tuple[int, str | None, int], list[Interruption]] = {}
+        self._found: dict[tuple[int, str | None, int], IntervalIndex[Interruption]] = {}
         self._services: dict[tuple[str | None, int], _Service] = {}
 
-    def interruptions(self, call: Operation, needed_ns: int) -> list[Interruption]:
+    def interruptions(self, call: Operation, needed_ns: int) -> IntervalIndex[Interruption]:
         """Return what interrupted the call's client. A server that answers within `needed_ns` is serving."""
         key = self._impacts.client(call), call.node, needed_ns
         if key not in self._found:
             faults = (one for one in self._impacts.affecting(call) if one.kind not in CLOCKS)
-            self._found[key] = [found for one in faults for found in self._caused_by(one, *key)]
+            found = (interruption for one in faults for interruption in self._caused_by(one, *key))
+            self._found[key] = IntervalIndex(found, lambda one: (one.impact.start, one.impact.end))
         return self._found[key]
 
     def resumed(self, restart: Impact) -> int:
         """Return the latest time (ns) at which the servers can have begun to serve again after a restart."""
-        answers = (one.last_time for one in self._operations if _answered(one) and one.invoke.time >= restart.heals)
-        seen = (time for one in self._timeline.leaders if (time := nanoseconds(one.time_s)) >= restart.heals)
-        first = min(min(answers, default=restart.end), min(seen, default=FOREVER))
+        leaders = self._timeline.leaders
+        place = bisect_left(leaders, restart.heals, key=lambda one: nanoseconds(one.time_s))
+        seen = nanoseconds(leaders[place].time_s) if place < len(leaders) else FOREVER
+        first = min(self._answers.since(restart.heals, default=restart.end), seen)
         if not restart.probed:
             return max(restart.end, first)
-        failures = (one.last_time for one in self._operations if _failed(one) and one.last_time <= first)
-        return max(restart.end + PROBE_NS, max(failures, default=0))
+        failures = bisect_right(self._failures, first)
+        return max(restart.end + PROBE_NS, self._failures[failures - 1] if failures else 0)
+
+    @cached_property
+    def _answers(self) -> _FirstEnds:
+        return _FirstEnds([(one.invoke.time, one.last_time) for one in self._operations if _answered(one)])
+
+    @cached_property
+    def _failures(self) -> list[int]:
+        return sorted(one.last_time for one in self._operations if _failed(one))
 
     def _caused_by(self, one: Impact, client: int, node: str | None, needed_ns: int) -> Iterator[Interruption]:
         out = self._among_servers(one)
@@ -109,7 +132,8 @@ class Contact:
             return
         joint = [(part.start, part.end) for part in self._impacts.joint_losses(out, self._outages)]
         end = _failing_until(service, one) if joint and one.restarts else one.end + SETTLE_NS
-        troubled = _between(_joined(_within(service.troubled, one.start, end), DETECTION_NS), service.answered)
+        calls = _within(service.troubled.overlapping(one.start, end), one.start, end)
+        troubled = _between(_joined(calls, DETECTION_NS), service.answered)
         unserved = _between(_joined([*joint, *self._leaderless(out, service), *troubled], -1), service.granted)
         for start, end in unserved:
             if end - start >= needed_ns:
@@ -145,45 +169,56 @@ class Contact:
         return outage._replace(nodes=isolated)
 
     @cached_property
-    def _outages(self) -> list[Impact]:
-        return [self._among_servers(one) for one in self._impacts.all if one.outage]
+    def _outages(self) -> IntervalIndex[Impact]:
+        return by_period(self._among_servers(one) for one in self._impacts.all if one.outage)
+
+    @cached_property
+    def _terms(self) -> IntervalIndex[tuple[str, Span]]:
+        """Return each leader, with the period in which it was the last one seen to lead."""
+        leaders = self._timeline.leaders
+        changes = [0, *(nanoseconds(one.time_s) for one in leaders[1:]), FOREVER]
+        return IntervalIndex(zip((one.node for one in leaders), pairwise(changes), strict=False), lambda term: term[1])
 
     def _leaderless(self, outage: Impact, service: _Service) -> Iterator[Span]:
         """Yield the parts of an outage in which one of its servers was the last one seen to lead, and not replaced."""
-        leaders = self._timeline.leaders
-        changes = [0, *(nanoseconds(one.time_s) for one in leaders[1:]), FOREVER]
         deposed = self._impacts.leaders(outage.start, outage.start) if outage.kind == "transfer" else outage.nodes
-        terms = (term for one, term in zip(leaders, pairwise(changes), strict=False) if one.node in deposed)
-        later = service.grants[bisect_right(service.grants, (outage.injected_at, FOREVER)) :]
-        replaced = min((time for _, time in later), default=FOREVER) if outage.kind in _UNBROKEN else FOREVER
+        terms = (term for leader, term in self._terms.overlapping(outage.start, outage.end) if leader in deposed)
+        replaced = service.grants.since(outage.injected_at + 1, FOREVER) if outage.kind in _UNBROKEN else FOREVER
         return _within(terms, outage.start, min(outage.end, replaced))
 
     def _service(self, node: str | None, needed_ns: int) -> _Service:
         if (node, needed_ns) not in self._services:
-            found = _Service([], [], [], [], [])
-            for one in self._operations:
-                if one.node != node or one.f == LOST:  # a library may answer that question without its server
-                    continue
-                due = wait_end(one) if one.f == "acquire" else one.invoke.time
-                if _answered(one) and one.last_time - due < needed_ns:
-                    found.answered.append(one.last_time)
-                    if one.outcome == "ok" and one.last_time - one.invoke.time < needed_ns:
-                        found.granted.append(one.last_time)
-                        found.grants.append((one.index, one.last_time))
-                elif (_failed(one) or one.last_time - due >= needed_ns) and not self._own_fault(one):
-                    found.troubled.append((self._failing_since(one) if _failed(one) else due, one.last_time))
-                    found.failed.extend(found.troubled[-1:] * _failed(one))
-            self._services[node, needed_ns] = _Service(*map(sorted, found))  # type: ignore[arg-type]
+            # A library may answer the question `lost` without its server.
+            calls = (one for one in self._operations if one.node == node and one.f != LOST)
+            self._services[node, needed_ns] = self._shown_by(calls, needed_ns)
         return self._services[node, needed_ns]
+
+    def _shown_by(self, calls: Iterable[Operation], needed_ns: int) -> _Service:
+        late, failed, answered, grants = [], [], [], []
+        for call in calls:
+            due = wait_end(call) if call.f == "acquire" else call.invoke.time
+            ended = call.last_time
+            if _answered(call) and ended - due < needed_ns:
+                answered.append(ended)
+                if call.outcome == "ok" and ended - call.invoke.time < needed_ns:
+                    grants.append((call.index, ended))
+            elif _failed(call):
+                if not self._own_fault(call):
+                    failed.append((self._failing_since(call), ended))
+            elif ended - due >= needed_ns and not self._own_fault(call):
+                late.append((due, ended))
+        granted = sorted(ended for _, ended in grants)
+        return _Service(indexed([*late, *failed]), indexed(failed), sorted(answered), granted, _FirstEnds(grants))
 
     def _failing_since(self, call: Operation) -> int:
         """Return since when (ns) a failed call shows trouble. One that a kill ended may have been waiting its turn."""
-        kills = (one.start for one in self._outages if one.closes and 0 <= call.last_time - one.start <= DETECTION_NS)
+        since = call.last_time - DETECTION_NS
+        outages = self._outages.overlapping(since, call.last_time)
+        kills = (one.start for one in outages if one.closes and one.start >= since)
         return max(call.invoke.time, *kills, 0)
 
     def _own_fault(self, call: Operation) -> bool:
-        faults = (one for one in self._impacts.affecting(call) if one.clients is not None)
-        return any(one.start <= call.last_time and call.invoke.time <= one.end for one in faults)
+        return any(one.clients is not None for one in self._impacts.affecting(call, call.invoke.time, call.last_time))
 
 
 def _answered(call: Operation) -> bool:
@@ -203,9 +238,13 @@ def _failing_until(service: _Service, restart: Impact) -> int:
     server that has answered the monitor again: some libraries overrun their wait for a held lock.
     """
     since, calls = restart.end, service.failed if restart.probed else service.troubled
-    answered = service.answered[bisect_left(service.answered, since) :][:1]
-    later = _within(calls, since, min(answered, default=FOREVER))
-    _, end = _joined([(since, since), *later], DETECTION_NS)[0]
+    place = bisect_left(service.answered, since)
+    answered = service.answered[place] if place < len(service.answered) else FOREVER
+    end = since
+    for began, ended in calls.since(since):
+        if began >= answered or began - end > DETECTION_NS:
+            break
+        end = max(end, min(ended, answered))
     return end if end - since >= SETTLE_NS else since
 
 

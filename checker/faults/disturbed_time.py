@@ -15,6 +15,8 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cached_property
+from operator import attrgetter
 
 from checker.bounds import (
     BLOCKED_TRIP_NS,
@@ -28,12 +30,13 @@ from checker.error_reasons import Reason
 from checker.faults.exemptions import SLOW_REQUESTS, STARVATION, Exemptions, doubted
 from checker.faults.faults_during_calls import FaultWindows
 from checker.history import Operation
+from checker.intervals import Interval, IntervalIndex, Postponements, between, indexed
 from checker.verdict import ClaimResult, Verdict
 
-Interval = tuple[int, int]
+_ENDED = attrgetter("last_time")
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class DisturbedTime:
     """The faults and stalls of each client of one history. All times are in nanoseconds."""
 
@@ -43,17 +46,17 @@ class DisturbedTime:
     #: The suspected stalls that count, by client; those under None reached every client.
     suspected: Mapping[int | None, Sequence[Interval]] = field(default_factory=dict)
 
-    @property
+    @cached_property
     def faults(self) -> FaultWindows:
         return FaultWindows(self.exemptions.impacts)
 
     def stalled_ns(self, call: Operation, start: int, end: int) -> int:
         """Return for how long the call's client was stalled between two times."""
-        return _covered_ns([*self.exemptions.timeline.busy, *self._suspected(call)], start, end)
+        return _covered_ns(self._busy.overlapping(start, end) + self._suspected(call, start, end), start, end)
 
     def suspected_ns(self, call: Operation, start: int, end: int) -> int:
         """Return the part of `stalled_ns` that is only suspected."""
-        return _covered_ns(self._suspected(call), start, end)
+        return _covered_ns(self._suspected(call, start, end), start, end)
 
     def running_ns(self, call: Operation, start: int, end: int) -> int:
         """Return the time between `start` and `end` in which the call's client was not stalled."""
@@ -67,13 +70,15 @@ class DisturbedTime:
         """
         if call.reason is not Reason.RAISED:
             return False
-        healed = max((one.end for one in self.faults.during(call, since=0) if one.clients is None), default=None)
+        healed = self._server_faults.last_end(call.last_time)
         if healed is None:
             return False
-        since = [one for one in self.operations if one.f == "acquire" and healed <= one.last_time <= call.invoke.time]
-        if {one.reason for one in since if one.key == call.key} == {Reason.RAISED}:
+        of_key, granted_by = self._acquires
+        reasons = (one.reason for one in between(of_key.get(call.key, []), healed, call.invoke.time, _ENDED))
+        if next(reasons, None) is Reason.RAISED and all(reason is Reason.RAISED for reason in reasons):
             return True
-        return not any(one.node == call.node and one.outcome == "ok" and healed <= one.invoke.time for one in since)
+        grants = between(granted_by.get(call.node, []), healed, call.invoke.time, _ENDED)
+        return not any(healed <= one.invoke.time for one in grants)
 
     def judge(self, check: Callable[[DisturbedTime], ClaimResult]) -> ClaimResult:
         """Return the result of `check`, changed to `unknown` if suspected stalls explain all of its violations."""
@@ -93,10 +98,34 @@ class DisturbedTime:
                 result = lenient
         return result
 
-    def _suspected(self, call: Operation) -> list[Interval]:
+    @cached_property
+    def _server_faults(self) -> Postponements:
+        return Postponements((one.start, one.end) for one in self.exemptions.impacts.all if one.clients is None)
+
+    @cached_property
+    def _acquires(self) -> tuple[dict[str, list[Operation]], dict[str | None, list[Operation]]]:
+        """Return the acquires of each key, and the grants of each node, in the order in which they ended."""
+        of_key: dict[str, list[Operation]] = {}
+        granted_by: dict[str | None, list[Operation]] = {}
+        for acquire in sorted((one for one in self.operations if one.f == "acquire"), key=_ENDED):
+            of_key.setdefault(acquire.key, []).append(acquire)
+            if acquire.outcome == "ok":
+                granted_by.setdefault(acquire.node, []).append(acquire)
+        return of_key, granted_by
+
+    @cached_property
+    def _busy(self) -> IntervalIndex[Interval]:
+        return indexed(self.exemptions.timeline.busy)
+
+    @cached_property
+    def _suspected_by_client(self) -> dict[int | None, IntervalIndex[Interval]]:
+        return {client: indexed(stalls) for client, stalls in self.suspected.items()}
+
+    def _suspected(self, call: Operation, start: int, end: int) -> list[Interval]:
         if not self.suspected:
             return []
-        return [*self.suspected.get(None, ()), *self.suspected.get(self.exemptions.impacts.client(call), ())]
+        clients = self.suspected.keys() & {None, self.exemptions.impacts.client(call)}
+        return [stall for client in clients for stall in self._suspected_by_client[client].overlapping(start, end)]
 
     def _starved_servers(self) -> Mapping[int | None, Sequence[Interval]]:
         """Return the servers' stalls, each with time to catch up, or for an election if it was long enough for one."""

@@ -26,6 +26,7 @@ from checker.bounds import DETECTION_NS, GRACE_NS, SETTLE_NS
 from checker.faults.client_contact import CUT_OFF, NO_QUORUM, Contact, Interruption, silences
 from checker.faults.fault_scope import CLOCKS, FOREVER, Impact, Impacts, nanoseconds
 from checker.faults.grant_evidence import KeyEvidence, completed
+from checker.intervals import IntervalIndex, Postponements, between
 from checker.lock.grant_intervals import LeaseTerms
 from checker.lock.token_order_exclusion import NEVER, Moment
 from checker.operations import OPEN, Operation
@@ -160,7 +161,7 @@ class Exemptions:
         # A file lock's session is its process, which no server times out.
         local = promises.session_timeout_s is None and any("lock_file" in one for one in timeline.details.values())
         self._connected = promises.lease == "renewed" or (promises.lease == "session" and not local)
-        self._by_client: dict[tuple[int, str | None, int | None], list[Threat]] = {}
+        self._by_client: dict[tuple[int, str | None, int | None] | None, IntervalIndex[Threat]] = {}
         self._by_grant: dict[int, list[Threat]] = {}
         nests_until = 0 if abandons else OPEN if timeline.final is None else timeline.final
         self.terms = self.strict = LeaseTerms(clock_error, promises.lease != "ends", nests_until=nests_until)
@@ -208,27 +209,22 @@ class Exemptions:
         """
         return self._expires_by(last, since, life_ns, self._lease_restarts)
 
-    def _expires_by(self, last: Operation, since: int, life_ns: int, restarts: Iterable[tuple[int, int]]) -> int:
+    def _expires_by(self, last: Operation, since: int, life_ns: int, restarts: Postponements) -> int:
         if last.outcome == "info":
-            for one in self.impacts.affecting(last):
-                if one.start <= since and not one.closes and one.kind not in CLOCKS:
-                    since = max(since, one.delivered)
-        for start, end in restarts:
-            if start <= since + life_ns:
-                since = max(since, end)
-        return min(FOREVER, since + life_ns)
+            since = self.impacts.delivered_by(last, since)
+        return min(FOREVER, restarts.postpone(since, life_ns) + life_ns)
 
     @cached_property
-    def _lease_restarts(self) -> list[tuple[int, int]]:
+    def _lease_restarts(self) -> Postponements:
         spans = list(self.elections)
         for one in self.impacts.all:
             leads = one.quorum or (one.outage and not self.timeline.leaders)
             if one.kind == "clock" or (leads and (one.restarts or self.impacts.servers > 1)):
                 spans.append((one.start, one.end + SETTLE_NS))
-        return sorted(spans)
+        return Postponements(spans)
 
     @cached_property
-    def _seen_lease_restarts(self) -> list[tuple[int, int]]:
+    def _seen_lease_restarts(self) -> Postponements:
         """Return `_lease_restarts` without the end of a fault during which the other servers elected a leader."""
         replaced = {
             (one.start, one.end + SETTLE_NS)
@@ -236,7 +232,7 @@ class Exemptions:
             if one.outage and self.timeline.leaders and not one.nodes & self.impacts.leaders(one.heals, one.end)
             if not self.impacts.no_majority_without(one.nodes) and one.nodes & self.impacts.leaders(one.start, one.end)
         }
-        return [span for span in self._lease_restarts if span not in replaced]
+        return Postponements(span for span in self._lease_restarts.intervals if span not in replaced)
 
     @cached_property
     def elections(self) -> list[tuple[int, int]]:
@@ -254,22 +250,33 @@ class Exemptions:
         return LeaseTerms(self.strict.clock_error, self.strict.endless, ends, self.strict.nests_until)
 
     def _of(self, grant: Operation) -> list[Threat]:
-        """Return the faults and other causes that can have ended this grant."""
+        """Return the faults and other causes that can have ended this grant, up to the first that is not in doubt."""
         if grant.index not in self._by_grant:
-            client = self.impacts.client(grant), grant.node, grant.lease_ns
-            if client not in self._by_client:
-                threats = [*self._state_losses(), *(self._contact_losses(grant) if self._connected else ())]
-                self._by_client[client] = sorted(threats, key=lambda one: one.start)
-            threats = self._by_client[client]
-            if threats:
-                granted, key = self._granted_from(grant), self._keys[grant.key]
-                released = key.released(grant)
-                bounded = (self._bounded(one, grant) for one in threats if one.end >= granted and one.start <= released)
-                threats = [one for one in bounded if one is not None]
-            if threats and self._connected:
-                threats = list(self._after_honours(threats, grant))
-            self._by_grant[grant.index] = threats
+            self._by_grant[grant.index] = list(self._threats_to(grant))
         return self._by_grant[grant.index]
+
+    def _threats_to(self, grant: Operation) -> Iterator[Threat]:
+        until = honoured = None
+        for threat in self._threats_to_client(grant).since(self._granted_from(grant)):
+            if until is None:
+                until = self._keys[grant.key].released(grant)
+            if threat.start > until:
+                return
+            if (bounded := self._bounded(threat, grant)) is None:
+                continue
+            if honoured is None:
+                honoured = self._honoured_until(grant) if self._connected else (-FOREVER, -FOREVER)
+            for one in _after_honours(bounded, *honoured):
+                yield one
+                if one.doubt is None:
+                    until = min(until, one.start)
+
+    def _threats_to_client(self, grant: Operation) -> IntervalIndex[Threat]:
+        client = (self.impacts.client(grant), grant.node, grant.lease_ns) if self._connected else None
+        if client not in self._by_client:
+            threats = [*self._state_losses(), *(self._contact_losses(grant) if self._connected else ())]
+            self._by_client[client] = IntervalIndex(threats, lambda one: (one.start, one.end))
+        return self._by_client[client]
 
     def _state_losses(self) -> Iterator[Threat]:
         """Yield the events that the lock does not promise to survive."""
@@ -302,7 +309,7 @@ class Exemptions:
     def _may_fail_over(self, outage: Impact) -> bool:
         if not self.timeline.leaders:
             return self._fails_over is True
-        return any(start <= outage.end and outage.start <= end for start, end in self.elections)
+        return any(between(self.elections, outage.start, outage.end + SETTLE_NS, lambda election: election[1]))
 
     @property
     def _timeout_assumed(self) -> bool:
@@ -313,8 +320,10 @@ class Exemptions:
         life = lifetime_ns(self.promises, grant.lease_ns)
         return round((min(life, grant.lease_ns or life) if self._timeout_assumed else life) * RENEWED_WITH_LEFT)
 
-    def _interruptions(self, call: Operation, grant: Operation) -> list[Interruption]:
-        return self._contact.interruptions(call, self._margin_ns(grant))
+    def _interruptions(
+        self, call: Operation, grant: Operation, start: int = 0, end: int = FOREVER
+    ) -> list[Interruption]:
+        return self._contact.interruptions(call, self._margin_ns(grant)).overlapping(start, end)
 
     def _contact_losses(self, grant: Operation) -> Iterator[Threat]:
         """Yield the causes that can have kept the grant's client from renewing its lease or session."""
@@ -327,7 +336,8 @@ class Exemptions:
                 sure = "restart" not in promises.survives
                 yield Threat(one.start, one.end, CLOSED, sure, resumed=self._resumed([one]))
         for start, end in silences((one.impact for one in interruptions), margin):
-            causes = [one for one in interruptions if start <= one.impact.start <= end and one.impact.lag >= margin]
+            begun = between(interruptions, start, end, lambda one: one.impact.start)
+            causes = [one for one in begun if one.impact.lag >= margin]
             sure = end - start >= margin / RENEWED_WITH_LEFT and any(
                 one.lag == FOREVER and (one.clients is not None or self.impacts.servers == 1) for one, _, _ in causes
             )
@@ -374,24 +384,13 @@ class Exemptions:
         for doubt, spans, needed in (
             (SHORT_SESSION, unstarved if self._timeout_assumed else (), shortest),
             (OTHER_SERVER, silences(elsewhere, margin), margin),
-            (STARVATION, [span for span in stalled if span not in unstarved], shortest),
+            (STARVATION, sorted(set(stalled) - set(unstarved)), shortest),
         ):
             for start, end in spans:
                 yield Threat(start + needed, end, doubt, doubt=doubt)
 
     def _hits_leader(self, one: Impact) -> bool:
         return bool(one.nodes & self.impacts.leaders(one.start, one.end))
-
-    def _after_honours(self, threats: Iterable[Threat], grant: Operation) -> Iterator[Threat]:
-        """Yield the threats, none of which can have ended the grant while its server still honoured it."""
-        surely, perhaps = self._honoured_until(grant)
-        for one in threats:
-            if one.reason in STATE_LOSSES or one.reason == POWER_LOSS:
-                yield one
-                continue
-            if max(one.start, surely) < perhaps:
-                yield one._replace(start=max(one.start, surely), doubt=one.doubt or HONOURED)
-            yield one._replace(start=max(one.start, surely, perhaps))
 
     def _honoured_until(self, grant: Operation) -> tuple[int, int]:
         """Return the last times (ns) at which the holder's server surely, and perhaps, honoured the grant; 0 if never.
@@ -400,10 +399,10 @@ class Exemptions:
         counts only if the holder never lost its own server, and is sure only if that server could not yet have heard
         from the others.
         """
-        interruptions, surely, perhaps = self._interruptions(grant, grant), 0, 0
+        surely = perhaps = 0
         for call in self._keys[grant.key].confirmations(grant):
             end = completed(call)
-            met = [one for one in interruptions if one.impact.start <= end and one.impact.end >= completed(grant)]
+            met = self._interruptions(grant, grant, completed(grant), end)
             apart = any(one.impact.start <= call.invoke.time and end <= one.impact.heals for one in met)
             connected = bool(met) and all(one.connected for one in met)
             if call.f == "renew" or (apart and connected):
@@ -415,12 +414,11 @@ class Exemptions:
     def _granted_from(self, grant: Operation) -> int:
         """Return the earliest time (ns) of the grant: shortly before its reply, unless a fault delayed the reply."""
         earliest = completed(grant) - SETTLE_NS
-        if earliest > grant.invoke.time:
-            faults = (one for one in self.impacts.affecting(grant) if one.kind not in CLOCKS)
-            spans = [(one.delivered, one.start) for one in faults if self._may_delay(one, grant)]
-            for end, start in sorted(spans, reverse=True):
-                if end >= earliest:
-                    earliest = min(earliest, start)
+        while earliest > grant.invoke.time:
+            faults = (one for one in self.impacts.delaying(grant, earliest) if one.start < earliest)
+            if (first := next((one for one in faults if self._may_delay(one, grant)), None)) is None:
+                break
+            earliest = first.start
         return max(earliest, grant.invoke.time)
 
     def _may_delay(self, one: Impact, call: Operation) -> bool:
@@ -460,11 +458,11 @@ class Exemptions:
 
     def _disturbed(self, call: Operation, grant: Operation) -> bool:
         """Return whether a fault reached the call. A library that cannot reach its servers may refuse a free lock."""
-        faults = self.impacts.affecting(call)
-        if self._connected:
-            faults = [one for one in faults if not one.outage]
-            faults += [one.impact for one in self._interruptions(call, grant)]
-        return any(one.start <= completed(call) and call.invoke.time <= one.end + SETTLE_NS for one in faults)
+        period = call.invoke.time - SETTLE_NS, completed(call)
+        faults = self.impacts.affecting(call, *period)
+        if not self._connected:
+            return bool(faults)
+        return any(not one.outage for one in faults) or bool(self._interruptions(call, grant, *period))
 
     @cached_property
     def _keys(self) -> dict[str, KeyEvidence]:
@@ -472,6 +470,16 @@ class Exemptions:
         for one in self._operations:
             by_key.setdefault(one.key, []).append(one)
         return {key: KeyEvidence(operations) for key, operations in by_key.items()}
+
+
+def _after_honours(threat: Threat, surely: int, perhaps: int) -> Iterator[Threat]:
+    """Yield the threat, which cannot have ended a grant while its server `surely` or `perhaps` still honoured it."""
+    if threat.reason in STATE_LOSSES or threat.reason == POWER_LOSS:
+        yield threat
+        return
+    if max(threat.start, surely) < perhaps:
+        yield threat._replace(start=max(threat.start, surely), doubt=threat.doubt or HONOURED)
+    yield threat._replace(start=max(threat.start, surely, perhaps))
 
 
 def doubted(finding: Finding, doubt: str) -> Finding:

@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import math
 import re
+from bisect import bisect_right
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Any, NamedTuple
 
 from checker.faults import affected_clients
 from checker.faults.traits import Effect, kinds_with, traits
+from checker.intervals import IntervalIndex, Postponements
 from checker.operations import OPEN, Operation
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import Fault
@@ -76,11 +78,28 @@ class Impact(NamedTuple):
         return self.end + (self.lag if self.kind == "delay" and self.lag < FOREVER else 0)
 
 
+def by_period(impacts: Iterable[Impact]) -> IntervalIndex[Impact]:
+    """Return an index of the periods in which the faults were active."""
+    return IntervalIndex(impacts, lambda one: (one.start, one.end))
+
+
+class _ClientImpacts:
+    """The faults that can affect one client, indexed for each kind of question."""
+
+    def __init__(self, impacts: Sequence[Impact]) -> None:
+        self.active = by_period(impacts)
+        delaying = [one for one in impacts if one.kind not in CLOCKS]
+        self.delaying = IntervalIndex(delaying, lambda one: (one.start, one.delivered))
+        self.deliveries = Postponements((one.start, one.delivered) for one in delaying if not one.closes)
+
+
 class Impacts:
     """The faults of a run that were severe enough to affect a lock or a call, ordered by start time."""
 
     def __init__(self, timeline: Timeline, operations: Sequence[Operation]) -> None:
         self._timeline = timeline
+        self._leader_times = [nanoseconds(one.time_s) for one in timeline.leaders]
+        self._unanswered = IntervalIndex(timeline.unanswered, lambda gap: gap[1:])
         faults = timeline.with_attempts().faults
         self._clients = timeline.clients or affected_clients.count(operations)
         named = {name for fault in faults for name in _servers(fault)} | {one.node for one in timeline.leaders}
@@ -92,23 +111,42 @@ class Impacts:
         ]
         found = [one._replace(quorum=one.outage and (one.quorum or self._reaches_quorum(one))) for one in found]
         minor = [one for one in found if one.outage and not one.quorum]
-        joint = [part for one in minor for part in self.joint_losses(one, minor)]
+        outages = by_period(minor)
+        joint = [part for one in minor for part in self.joint_losses(one, outages)]
         self.all = sorted([*found, *joint], key=lambda one: one.start)
+        self._of_any_client = _ClientImpacts([one for one in self.all if one.clients is None])
+        self._of_client = {
+            client: _ClientImpacts([one for one in self.all if one.clients is None or client in one.clients])
+            for client in {client for one in self.all for client in one.clients or ()}
+        }
 
     def client(self, operation: Operation) -> int:
         """Return the number of the client that made the call."""
         return operation.process % self._clients
 
-    def affecting(self, operation: Operation) -> list[Impact]:
-        """Return the faults that can affect the operation: all server faults, and those of its own client."""
-        client = self.client(operation)
-        return [one for one in self.all if one.clients is None or client in one.clients]
+    def affecting(self, operation: Operation, start: int = 0, end: int = FOREVER) -> list[Impact]:
+        """Return the faults between two times that can affect the operation: those of servers, and of its client.
+
+        A rule that asks for each call must give the times, or its cost grows with calls times faults.
+        """
+        return self._of(operation).active.overlapping(start, end)
+
+    def delaying(self, operation: Operation, time: int) -> list[Impact]:
+        """Return the faults that may be holding up a message of the operation's client at `time`."""
+        return self._of(operation).delaying.overlapping(time, time)
+
+    def delivered_by(self, operation: Operation, sent: int) -> int:
+        """Return the time by which a message that the operation's client had `sent` has arrived, if it ever does."""
+        return self._of(operation).deliveries.postpone(sent)
+
+    def _of(self, operation: Operation) -> _ClientImpacts:
+        return self._of_client.get(operation.process % self._clients, self._of_any_client)
 
     def leaders(self, start: int, end: int) -> set[str]:
         """Return the servers that were seen to lead between two times."""
-        seen = [(nanoseconds(one.time_s), one.node) for one in self._timeline.leaders]
-        before = [node for time, node in seen if time <= start][-1:] or [node for _, node in seen[:1]]
-        return {*before, *(node for time, node in seen if start < time <= end)}
+        first = max(0, bisect_right(self._leader_times, start) - 1)
+        after = max(first + 1, bisect_right(self._leader_times, end))
+        return {one.node for one in self._timeline.leaders[first:after]}
 
     def _impact(self, fault: Fault) -> Impact:
         kind, detail = fault.kind, self._timeline.details.get(fault.id, {})
@@ -123,8 +161,8 @@ class Impacts:
         restarts = outage and (kind in RESTARTS or "memory" in detail)
         closes = detail.get("closes", traits(kind).closes and detail.get("mode") != "silent")
         lag = _lag_ns(kind, detail)
-        gaps = self._timeline.unanswered if restarts else ()
-        back = [until - PROBE_NS for node, since, until in gaps if node in nodes and since <= end and until >= heals]
+        gaps = self._unanswered.overlapping(heals, end) if restarts else []
+        back = [until - PROBE_NS for node, _, until in gaps if node in nodes]
         end, closes = max([end, *back]), restarts or bool(closes)
         vital = detail.get("outage") is True  # the nodes lost another service, which they may all need
         impact = Impact(kind, start, heals, end, touched, nodes, outage, vital, lag, closes, restarts, fault.cuts)
@@ -148,12 +186,12 @@ class Impacts:
             return True
         return self.no_majority_without(one.nodes)
 
-    def joint_losses(self, one: Impact, outages: Sequence[Impact]) -> Iterator[Impact]:
+    def joint_losses(self, one: Impact, outages: IntervalIndex[Impact]) -> Iterator[Impact]:
         """Yield the periods in which the outage `one` and other `outages` together left no quorum.
 
         Only outages that are at least as severe as `one` count.
         """
-        others = [other for other in outages if other.lag >= one.lag and other.start <= one.end]
+        others = [other for other in outages.overlapping(one.start, one.end) if other.lag >= one.lag]
         for start in sorted({max(one.start, other.start) for other in others}):
             active = [other for other in others if other.start <= start <= other.end]
             ends = [

@@ -52,6 +52,6 @@ class FaultWindows:
 
     def during(self, operation: Operation, since: int | None = None) -> list[Impact]:
         """Return the faults from `since` (default: `SETTLE_NS` before the call) to the end of the call."""
-        start, end = operation.invoke.time - SETTLE_NS if since is None else since, operation.last_time
-        felt = self._impacts.affecting(operation)
-        return [one for one in felt if one.start <= end and one.end >= start and one.kind not in self._ignored]
+        start = operation.invoke.time - SETTLE_NS if since is None else since
+        felt = self._impacts.affecting(operation, start, operation.last_time)
+        return [one for one in felt if one.kind not in self._ignored] if self._ignored else felt
