@@ -6,11 +6,18 @@ here. `extend_import_path` adds directories to the import path.
 
 from __future__ import annotations
 
+import contextlib
 import importlib
+import importlib.util
 import sys
-from collections.abc import Mapping
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+from importlib.machinery import ModuleSpec, PathFinder
 from pathlib import Path
+from types import ModuleType
 from typing import Any
+
+from cluster import local_modules
 
 
 class UnknownNameError(ValueError):
@@ -24,6 +31,8 @@ def is_own(name: str) -> bool:
 
 #: The directories that `extend_import_path` has added to `sys.path`.
 _added: set[Path] = set()
+#: Starts the name under which a user's module is loaded if an installed package has its own name.
+_ALIAS = "_fencepost_local_"
 
 
 def extend_import_path(*folders: Path) -> None:
@@ -36,7 +45,7 @@ def extend_import_path(*folders: Path) -> None:
 
 def home(module_name: str) -> Path | None:
     """Return the import root of a loaded module, or None if it is not loaded or has no file."""
-    file = getattr(sys.modules.get(module_name), "__file__", None)
+    file = getattr(sys.modules.get(_ALIAS + module_name) or sys.modules.get(module_name), "__file__", None)
     if file is None:
         return None
     path = Path(file).resolve()
@@ -57,6 +66,67 @@ def hidden(name: str, folder: Path) -> Path | None:
     return next((file for file in files if file.is_file()), None)
 
 
+def _import_own(module_name: str) -> ModuleType:
+    """Import a user's module. It and its helpers win over installed packages, which stay usable for Fencepost."""
+    if loaded := sys.modules.get(_ALIAS + module_name):
+        return loaded
+    top = module_name.partition(".")[0]
+    spec = PathFinder.find_spec(top, [entry for entry in sys.path if Path(entry) in _added])
+    if spec is None or spec.origin is None or home(module_name) in _added:
+        return importlib.import_module(module_name)
+    file = Path(spec.origin)
+    if spec.submodule_search_locations is not None:  # a package imports itself by name, so it cannot have an alias
+        with _LocalFinder({top} - local_modules.RESERVED, file.parents[1]).first():
+            return importlib.import_module(module_name)
+    if top != module_name:
+        return importlib.import_module(module_name)
+    helpers = list(filter(_is_installed, local_modules.imported_by(file, file.parent)))
+    installed = {name: sys.modules.pop(name) for name in helpers if name in sys.modules}
+    try:
+        with _LocalFinder(helpers, file.parent).first():
+            return _load_as(_ALIAS + top, file) if _is_installed(top) else importlib.import_module(top)
+    finally:
+        for name in helpers:
+            sys.modules.pop(name, None)
+        sys.modules.update(installed)
+
+
+def _is_installed(name: str) -> bool:
+    """Return whether a module of this name exists outside the directories of `extend_import_path`."""
+    spec = importlib.util.find_spec(name)
+    return spec is not None and Path(spec.origin or "").parent not in _added
+
+
+def _load_as(name: str, file: Path) -> ModuleType:
+    spec: Any = importlib.util.spec_from_file_location(name, file)
+    module = sys.modules[name] = importlib.util.module_from_spec(spec)
+    try:
+        spec.loader.exec_module(module)
+    except BaseException:
+        del sys.modules[name]
+        raise
+    return module
+
+
+@dataclass(frozen=True)
+class _LocalFinder:
+    """An import hook that finds the modules `names` in `folder`."""
+
+    names: Collection[str]
+    folder: Path
+
+    def find_spec(self, name: str, *_: object) -> ModuleSpec | None:
+        return PathFinder.find_spec(name, [str(self.folder)]) if name in self.names else None
+
+    @contextlib.contextmanager
+    def first(self) -> Iterator[None]:
+        sys.meta_path.insert(0, self)
+        try:
+            yield
+        finally:
+            sys.meta_path.remove(self)
+
+
 def resolve(what: str, builtin: Mapping[str, str], name: str) -> Any:
     """Import the object for `name`, which is a key of `builtin` or a `module:attribute`. Raises UnknownNameError."""
     path = builtin.get(name, name)
@@ -65,7 +135,7 @@ def resolve(what: str, builtin: Mapping[str, str], name: str) -> Any:
         choice = ", ".join(builtin)
         raise UnknownNameError(f"unknown {what} {name!r}: expected {choice}, or your own as package.module:Class")
     try:
-        module = importlib.import_module(module_name)
+        module = importlib.import_module(module_name) if name in builtin else _import_own(module_name)
     except ModuleNotFoundError as problem:
         if problem.name is None or not f"{module_name}.".startswith(f"{problem.name}."):
             raise UnknownNameError(

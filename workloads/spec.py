@@ -112,5 +112,14 @@ class WorkloadSpec:
         return self.prefix + (similar_name(number) if self.names == ALIKE else f"k{number}")
 
     def key_names(self) -> tuple[str, ...]:
-        """Return the names of all keys; those whose locks are never released come last."""
-        return tuple(self.key_name(number) for number in range(1, self.keys + self.left + 1))
+        """Return the names of all keys; those whose locks are never released come last.
+
+        The names that steps choose take the place of the ordinary keys that no step uses.
+        """
+        numbered = [self.key_name(number) for number in range(1, self.keys + self.left + 1)]
+        acquires_first = sorted(self.steps or (), key=lambda step: step.do != "acquire")
+        used = dict.fromkeys(step.key for step in acquires_first if step.key)
+        taken = set(numbered)
+        chosen = (key for key in used if key not in taken)
+        ordinary = [name if name in used else next(chosen, name) for name in numbered[: self.keys]]
+        return (*ordinary, *numbered[self.keys :])

@@ -1,7 +1,8 @@
-"""The entry point of a Python client's process: `python client_main.py FD ROOT FILE MODULE NAME`.
+"""The entry point of a Python client's process: `python client_main.py FD ROOT FILE MODULE NAME [LOCAL...]`.
 
 It runs in the library's environment, where Fencepost is not installed, so it loads the `runtime` package by its path.
-FD is a stream socket for one client, or a packet socket for a fork server.
+FD is a stream socket for one client, or a packet socket for a fork server. LOCAL names the modules in ROOT that take
+precedence over installed ones.
 """
 
 import sys
@@ -12,6 +13,7 @@ if __name__ == "__main__" and not getattr(sys.flags, "safe_path", False):
 import functools
 import gc
 import importlib
+import importlib.machinery
 import importlib.util
 import os
 import socket
@@ -37,13 +39,25 @@ def load_file(name: str, file: str) -> Any:
     return module
 
 
-def load_adapter(root: str, file: str, module: str, name: str) -> Any:
+class LocalFinder:
+    """An import hook that finds the modules `names` in `root`."""
+
+    def __init__(self, root: str, *names: str) -> None:
+        self._root = root
+        self._names = names
+
+    def find_spec(self, name: str, *_: object) -> Any:
+        return importlib.machinery.PathFinder.find_spec(name, [self._root]) if name in self._names else None
+
+
+def load_adapter(root: str, file: str, module: str, name: str, *local: str) -> Any:
     """Import and return the adapter `name`.
 
     An adapter named redis.py must not hide the library, so its module gets another name and its directory comes last in
     `sys.path`.
     """
     sys.path.append(root)
+    sys.meta_path.insert(0, LocalFinder(root, *local))
     return getattr(importlib.import_module(module) if "." in module else load_file(f"{module}_adapter", file), name)
 
 

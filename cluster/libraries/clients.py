@@ -28,7 +28,7 @@ import psutil
 
 from checker.error_reasons import DECLARES_NONE, EXPECTED, GAVE_UP, HELD, NOT_HELD, RAISED, REASON, Reason
 from checker.operations import UNCONFIRMED, UNLIMITED
-from cluster import pip_requirements, venvs
+from cluster import local_modules, pip_requirements, venvs
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.libraries import client_network, fork_launcher, process_tree
@@ -239,6 +239,7 @@ class LibraryClients:
     async def _open_adapter(self, process: ClientProcess, server: Mapping[str, Any]) -> None:
         adapter = self.adapter
         argv = [self._python, "-u", DRIVER, CHANNEL, adapter.root, adapter.file, adapter.module, adapter.class_name]
+        argv += self._local_modules
         stage = f"{process.name} did not start"
         environment = self._environment(process.name)
         process.on_blocked = self.blocking_calls.add
@@ -269,6 +270,10 @@ class LibraryClients:
 
     def _environment(self, client: str) -> dict[str, str]:
         return self._common_environment | client_network.environment(self._networks.get(client))
+
+    @cached_property
+    def _local_modules(self) -> list[str]:
+        return preferred_modules(self.adapter, self._python)
 
     @cached_property
     def _common_environment(self) -> dict[str, str]:
@@ -347,6 +352,17 @@ class LibraryClients:
                 await network.close()
             if self._launcher is None:
                 await self._reaper.stop()
+
+
+def preferred_modules(adapter: Adapter, python: Path) -> list[str]:
+    """Return the modules beside the adapter that its clients import even if `python` has a package of that name.
+
+    What `packages` installs is the code under test, which its sources beside the adapter must never replace.
+    """
+    if not venvs.is_own(python) or any(map(pip_requirements.is_folder, adapter.packages)):
+        return []
+    declared = [pip_requirements.normalized_name(package) for package in adapter.packages]
+    return local_modules.imported_by(adapter.file, adapter.root, declared)
 
 
 class LibraryClient:

@@ -21,12 +21,15 @@ def show(scenario: Scenario, folder: RunFolder, console: Console) -> None:
     workload = scenario.workload
     mutant = f" (mutant {scenario.mutant})" if scenario.mutant else ""
     size = f"{counted(workload.clients, 'client')}, {counted(workload.keys, 'key')}"
+    load = f"up to {workload.rate:g}/s"
+    if workload.steps is not None:
+        load = f"{counted(len(workload.steps), 'step')}, lease {workload.lease_ms / 1000:g}s"
     lines = [
         ("seed", str(scenario.seed)),
         ("scenario", scenario.name),
         *([] if scenario.library is None else [("library", adapters.describe(scenario))]),
         ("system", f"{counted(scenario.nodes, 'node')} of {scenario.system}{mutant} at {scenario.place}"),
-        ("workload", f"{workload.kind}: {size}, up to {workload.rate:g}/s"),
+        ("workload", f"{workload.kind}: {size}, {load}"),
         ("time limit", format_duration(scenario.time_limit_ns)),
         ("checks", ", ".join(scenario.checks)),
         *(("adjusted" if scenario.deployment else "shortened", change) for change in scenario.adjusted),

@@ -39,7 +39,7 @@ def _fault(item: Item) -> FaultSpec:
     kind = fields.need("fault", one_of(tuple(KINDS)), "", f"one of {', '.join(KINDS)}")
     return FaultSpec(
         fault=kind,
-        target=fields.get("target", _client_target if _hits_clients(kind) else _target, None),
+        target=fields.get("target", _client_target if _hits_clients(kind) else _target, None) if kind else None,
         shape=fields.get("shape", one_of(tuple(SHAPES)), None),
         at_ns=fields.get("at", value_parsers.time_ns, None),
         every_ns=fields.get("every", value_parsers.duration_ns, None),

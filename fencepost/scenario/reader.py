@@ -59,7 +59,13 @@ from fencepost.scenario.syntax.yaml_document import (
     one_of,
     open_yaml,
 )
-from fencepost.scenario.workload import LIBRARY_PLACEHOLDER, PLACEHOLDER, WORKLOAD_FIELDS, read_workload
+from fencepost.scenario.workload import (
+    LIBRARY_PLACEHOLDER,
+    PLACEHOLDER,
+    WORKLOAD_FIELDS,
+    read_workload,
+    script_time_limit_ns,
+)
 from workloads import kinds
 from workloads.spec import WorkloadSpec
 
@@ -95,6 +101,7 @@ FIELDS = (
     "expect",
     "test",
 )
+_GUESSES = {"steps": "workload.steps", "faults": "nemesis", "adapter": "library"}
 #: With a snapshot after every entry, the log would have no entries to replicate.
 SNAPSHOT_EVERY_MIN = 2
 NAME_CHARACTERS_MAX = 100
@@ -281,7 +288,12 @@ def _validate(scenario: Scenario, document: Document, *, with_hosts: bool = True
         for complaint in rule_violations(scenario)
         if not any(document.broken(field) for field in (complaint.field, *complaint.rests_on))
     ]
+    seen_in_script = set()
     for complaint in justified:
+        if "workload.steps" in complaint.rests_on:  # one wrong name would be reported at each of its uses
+            if (complaint.found, complaint.remedy) in seen_in_script:
+                continue
+            seen_in_script.add((complaint.found, complaint.remedy))
         document.add_problem(complaint.field, complaint.found, complaint.remedy)
     if with_hosts:
         _validate_hosts(scenario, document)
@@ -310,21 +322,31 @@ def _validate_hosts(scenario: Scenario, document: Document) -> None:
 
 
 def _scenario(root: Item, path: Path) -> Scenario:
-    fields = root.fields(FIELDS)
+    fields = root.fields(FIELDS, _GUESSES)
     library = fields.get("library", value_parsers.text("the name of a library's adapter, such as redis-py"), None)
     usual = PLACEHOLDER if library is None else LIBRARY_PLACEHOLDER
     test = fields.get("test", lock_test.read, LockTestSpec()) if "test" in fields else None
     for name in lock_test.GENERATED:
         if test is not None and name in fields:
             root.document.add_problem(name, "both this field and `test`", f"no {name}: each case of a test has its own")
+    defaults = adapters.defaults(library, path)
     workload = (
         usual
         if test
         else fields.need(
-            "workload", lambda item: read_workload(item, usual), usual, f"the fields {', '.join(WORKLOAD_FIELDS)}"
+            "workload",
+            lambda item: read_workload(item, usual, defaults.adapter),
+            usual,
+            f"the fields {', '.join(WORKLOAD_FIELDS)}",
         )
     )
-    defaults = adapters.defaults(library, path)
+    nemesis = fields.get("nemesis", read_nemesis, ())
+    if test:
+        time_limit_ns = test.usual_ns
+    elif workload.steps is None and "workload" not in root.document.misspelt:
+        time_limit_ns = fields.need("time_limit", value_parsers.time_limit_ns, 1, quantities.A_DURATION)
+    else:
+        time_limit_ns = fields.get("time_limit", value_parsers.time_limit_ns, script_time_limit_ns(workload, nemesis))
     place = fields.get("place", value_parsers.known(places.names(), "the name of a place"), None)
     inherits = "servers" not in fields and place in (None, "docker")
     cluster = container_fields.read(
@@ -350,9 +372,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         snapshot_every=fields.get("snapshot_every", lambda item: item.integer(SNAPSHOT_EVERY_MIN, COUNT_MAX), None),
         simulation=fields.get("simulation", _simulation, DEFAULT_OPTIONS),
         seed=fields.get("seed", lambda item: item.integer(0, SEED_MAX), 0),
-        time_limit_ns=test.usual_ns
-        if test
-        else fields.need("time_limit", value_parsers.time_limit_ns, 1, quantities.A_DURATION),
+        time_limit_ns=time_limit_ns,
         clock_error=assumptions.clock_error,
         late_ns=assumptions.late_ns,
         leader_changes_max=assumptions.leader_changes_max,
@@ -362,7 +382,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         settle=assumptions.settle == SETTLE_FROM_LOG,
         connects_to=assumptions.connects_to,
         workload=replace(workload, asks=defaults.asks, handover=defaults.handover),
-        nemesis=fields.get("nemesis", read_nemesis, ()),
+        nemesis=nemesis,
         recovery=fields.get("recovery", one_of((RECOVER_ALL, RECOVER_QUORUM)), RECOVER_ALL),
         checks=fields.get("checks", _claims, _default_claims(workload, defaults.checks)),
         coverage=fields.get("coverage", _coverage, {}),

@@ -47,12 +47,16 @@ def schema() -> dict[str, Any]:
         "network": _one_of(NETWORKS),
         "mutant": _one_of(mutants.names()),
         "time_limit": duration,
-        "workload": _object(workload, ("kind", "clients", "keys", "rate", "lease", "hold")),
+        "workload": {
+            **_object(workload, ()),
+            "anyOf": [{"required": ["kind", "clients", "keys", "rate", "lease", "hold"]}, {"required": ["steps"]}],
+        },
         "nemesis": {"anyOf": [{"const": "random"}, {"type": "array", "items": _object(fault, ("fault",))}]},
         "checks": {"type": "array", "items": _one_of(CLAIMS)},
         "coverage": _object({key: {"type": "integer"} for key in MINIMUM_KEYS}, ()),
     }
-    required = [{"required": ["time_limit", "workload"]}, {"required": ["library", "test"]}]
+    scripted = {"required": ["workload"], "properties": {"workload": {"required": ["steps"]}}}
+    required = [{"required": ["time_limit", "workload"]}, scripted, {"required": ["library", "test"]}]
     draft = "http://json-schema.org/draft-07/schema#"
     return {"$schema": draft, "title": "Fencepost scenario", **_object(fields, ()), "anyOf": required}
 

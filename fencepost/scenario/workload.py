@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from dataclasses import replace
+from typing import TypeVar
 
-from checker.operations import UNLIMITED
 from cluster import quantities
-from fencepost.scenario.nemesis import read_signals, read_trigger
+from cluster.libraries.adapter_metadata import Adapter
+from cluster.quantities import NS_PER_MS
+from fencepost.scenario.lock_test import LEASE_MS
+from fencepost.scenario.steps import CLIENTS_MAX, completed, read_steps
 from fencepost.scenario.syntax import value_parsers
-from fencepost.scenario.syntax.value_parsers import COUNT_MAX, SEED_MAX
-from fencepost.scenario.syntax.yaml_document import Fields, Item, one_of
+from fencepost.scenario.syntax.value_parsers import COUNT_MAX
+from fencepost.scenario.syntax.yaml_document import Item, one_of
+from nemesis.spec import FaultSpec
 from workloads import kinds
-from workloads.scripted_steps import ACTIONS
 from workloads.similar_keys import ALIKE, PLAIN
 from workloads.spec import Step, WorkloadSpec
+
+T = TypeVar("T")
 
 WORKLOAD_FIELDS = (
     "kind",
@@ -36,39 +42,41 @@ WORKLOAD_FIELDS = (
     "latency",
     "host_names",
 )
-#: The arguments that a step can pass to its operation.
-VALUE_FIELDS = ("lease_ms", "wait_ms", "abandon_ms", "token", "grant", "data", "guarded", "shared")
-#: The boolean ones among them.
-SWITCHES = ("guarded", "shared")
-STEP_FIELDS = ("at", "client", "do", "key", "value", "grant", "when", "lose", "id", "after", "retry")
-REPEAT_FIELDS = ("until", "turns", "hold")
-USAGE_FIELDS = ("thread", "child", "instance", "reuse", "cancel", "callback_raises", "slow_files")
-LANES_MAX = 200
 RESOURCE_FIELDS = ("write_delay",)
-CLIENTS_MAX = 10_000
 LEFT_MAX = 1_000_000
+#: Steps are not paced, so their rate only limits what `coverage` may demand.
+SCRIPT_RATE = 100.0
 #: A placeholder for an unreadable workload, so that the rest of the file can still be checked.
 PLACEHOLDER = WorkloadSpec("mutex", 1, 1, 1.0, 1, (0, 0))
 #: The placeholder for libraries. Most cannot read a lock's state, and have longer timeouts of their own.
 LIBRARY_PLACEHOLDER = replace(PLACEHOLDER, reads=0.0, timeout_ms=20_000)
 
 
-def read_workload(item: Item, usual: WorkloadSpec = PLACEHOLDER) -> WorkloadSpec:
+def read_workload(item: Item, usual: WorkloadSpec = PLACEHOLDER, adapter: Adapter | None = None) -> WorkloadSpec:
     """Parse a scenario's `workload` field. If it omits `reads` or `timeout`, use the values in `usual`."""
     fields = item.fields(WORKLOAD_FIELDS + RESOURCE_FIELDS)
-    kind = fields.need("kind", one_of(kinds.names()), PLACEHOLDER.kind, f"one of {', '.join(kinds.names())}")
+    steps = fields.get("steps", lambda item: read_steps(item, adapter), None)
+    if steps is None and item.document.broken(f"{item.path}.steps"):
+        steps = ()
+    implied = PLACEHOLDER if steps is None else _implied_by(steps)
+
+    def need(name: str, parse: Callable[[Item], T], default: T, remedy: str) -> T:
+        return fields.need(name, parse, default, remedy) if steps is None else fields.get(name, parse, default)
+
+    a_count = f"a whole number from 1 to {CLIENTS_MAX}"
+    kind = need("kind", one_of(kinds.names()), implied.kind, f"one of {', '.join(kinds.names())}")
     if not item.document.broken(f"{item.path}.kind") and not kinds.uses_resource(kind):
         for name in RESOURCE_FIELDS:
             if name in fields:
                 remedy = f"{name} only for a kind that writes to the resource"
                 item.document.add_problem(f"{item.path}.{name}", f"this field for the kind {kind}", remedy)
-    return WorkloadSpec(
+    spec = WorkloadSpec(
         kind=kind,
-        clients=_count(fields, "clients", CLIENTS_MAX),
-        keys=_count(fields, "keys", CLIENTS_MAX),
-        rate=fields.need("rate", value_parsers.rate, 1.0, quantities.A_RATE),
-        lease_ms=fields.need("lease", value_parsers.lease_ms, 1, quantities.A_DURATION),
-        hold_ms=fields.need("hold", value_parsers.range_ms, (0, 0), quantities.A_RANGE_MS),
+        clients=need("clients", _count, implied.clients, a_count),
+        keys=need("keys", _count, implied.keys, a_count),
+        rate=need("rate", value_parsers.rate, implied.rate, quantities.A_RATE),
+        lease_ms=need("lease", value_parsers.lease_ms, implied.lease_ms, quantities.A_DURATION),
+        hold_ms=need("hold", value_parsers.range_ms, implied.hold_ms, quantities.A_RANGE_MS),
         wait_ms=fields.get("wait", value_parsers.duration_ms, 0),
         overrun=fields.get("overrun", value_parsers.share, 0.0),
         reads=fields.get("reads", value_parsers.share, usual.reads),
@@ -78,60 +86,42 @@ def read_workload(item: Item, usual: WorkloadSpec = PLACEHOLDER) -> WorkloadSpec
         names=fields.get("names", one_of((PLAIN, ALIKE)), PLAIN),
         left=fields.get("left", lambda item: item.integer(0, LEFT_MAX), 0),
         shared=fields.get("shared", lambda item: item.integer(1, CLIENTS_MAX), 1),
-        steps=fields.get("steps", lambda item: item.each("steps of clients", _step), None),
+        steps=steps,
         prefix=fields.get("prefix", value_parsers.text("a prefix for every key's name"), ""),
         wire=fields.get("wire", Item.boolean, None),
         host_names=fields.get("host_names", Item.boolean, False),
         latency_ms=fields.get("latency", value_parsers.duration_ms, 0),
     )
+    return spec if steps is None else replace(spec, steps=completed(spec))
 
 
-def _step(item: Item) -> Step:
-    fields = item.fields(STEP_FIELDS + REPEAT_FIELDS + USAGE_FIELDS)
-    return Step(
-        at_ns=fields.get("at", value_parsers.time_ns, 0),
-        client=fields.need(
-            "client", lambda number: number.integer(0, CLIENTS_MAX), 0, "the number of a client, from 0"
-        ),
-        do=fields.need("do", one_of(ACTIONS), ACTIONS[0], f"one of {', '.join(ACTIONS)}"),
-        key=fields.need("key", value_parsers.text("a key"), "", "a key"),
-        value=fields.get("value", _value, ()),
-        grant=fields.get("grant", value_parsers.text("a name for the grant"), None),
-        when=fields.get("when", read_trigger, None),
-        lose=fields.get("lose", one_of(("request", "reply")), None),
-        id=fields.get("id", value_parsers.text("a name for the step"), None),
-        after=fields.get("after", read_signals, ()),
-        retry_ns=fields.get("retry", value_parsers.duration_ns, 0),
-        thread=fields.get("thread", lambda number: number.integer(0, LANES_MAX), None),
-        child=fields.get("child", lambda number: number.integer(1, LANES_MAX), 0),
-        instance=fields.get("instance", lambda number: number.integer(0, LANES_MAX), 0),
-        reuse=fields.get("reuse", Item.boolean, False),
-        cancel_ms=fields.get("cancel", value_parsers.duration_ms, None),
-        callback_raises=fields.get("callback_raises", Item.boolean, False),
-        slow_files_ms=fields.get("slow_files", value_parsers.duration_ms, 0),
-        until=fields.get("until", read_signals, ()),
-        turns=fields.get("turns", lambda number: number.integer(1, COUNT_MAX), 0),
-        hold_ns=fields.get("hold", value_parsers.time_ns, 0),
+def _implied_by(steps: Sequence[Step]) -> WorkloadSpec:
+    """Return the smallest workload that the steps fit into.
+
+    Only acquires count towards its keys, so that a misspelt key in another step is reported.
+    """
+    uses_resource = any(step.do in ("write", "read") for step in steps)
+    leases_ms = [value for step in steps for name, value in step.value if name == "lease_ms"]
+    return WorkloadSpec(
+        kind="guarded-resource" if uses_resource else "mutex",
+        clients=1 + max((step.client for step in steps), default=0),
+        keys=len({step.key for step in steps if step.key and step.do == "acquire"}) or 1,
+        rate=SCRIPT_RATE,
+        lease_ms=max(leases_ms, default=0) or LEASE_MS,
+        hold_ms=(0, 0),
     )
 
 
-def _value(item: Item) -> tuple[tuple[str, int | bool], ...]:
-    fields = item.fields(VALUE_FIELDS)
-    parts: dict[str, int | bool] = {}
-    for name in VALUE_FIELDS:
-        if name in fields:
-            number = _wait_ms if name == "wait_ms" else _part
-            parts[name] = fields.get(name, Item.boolean, True) if name in SWITCHES else fields.get(name, number, 0)
-    return tuple(parts.items())
+def script_time_limit_ns(spec: WorkloadSpec, faults: Sequence[FaultSpec]) -> int:
+    """Return a time limit that suffices even if no step or fault overlaps another. The run ends when they are done."""
+    total_ns = (kinds.longest_lease_ms(spec) + spec.wait_ms + spec.timeout_ms) * NS_PER_MS
+    total_ns += sum((fault.at_ns or 0) + (fault.every_ns or 0) + fault.for_ns for fault in faults)
+    for step in spec.steps or ():
+        wait_ms = max(0, dict(step.value).get("wait_ms", 0))
+        turn_ns = (wait_ms + spec.timeout_ms) * NS_PER_MS + step.retry_ns + 2 * step.hold_ns
+        total_ns += step.at_ns + turn_ns * (step.turns or 1)
+    return min(total_ns, value_parsers.TIME_LIMIT_NS_MAX)
 
 
-def _wait_ms(item: Item) -> int:
-    return item.integer(UNLIMITED, SEED_MAX)
-
-
-def _part(item: Item) -> int:
-    return item.integer(0, SEED_MAX)
-
-
-def _count(fields: Fields, name: str, high: int) -> int:
-    return fields.need(name, lambda item: item.integer(1, high), 1, f"a whole number from 1 to {high}")
+def _count(item: Item) -> int:
+    return item.integer(1, CLIENTS_MAX)

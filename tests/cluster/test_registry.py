@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+import importlib
+import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -7,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from cluster import places, registry, systems
+from cluster.libraries import adapter_metadata, clients
 from cluster.places.local import LocalPlace
 from cluster.registry import UnknownNameError
 from cluster.systems.lockd import Lockd
@@ -95,3 +98,36 @@ def test_a_module_that_is_hidden_by_one_of_the_same_name_is_told(tmp_path: Path)
     assert registry.hidden("registry_test_twin:Locks", tmp_path / "one") is None
     assert registry.hidden("registry_test_twin:Locks", tmp_path / "three") is None
     assert registry.hidden("registry_test_twin:Locks", tmp_path / "two") == tmp_path / "two" / "registry_test_twin.py"
+
+
+@pytest.mark.usefixtures("path")
+def test_a_module_and_its_helper_win_over_installed_packages_which_stay_usable(tmp_path: Path) -> None:
+    (tmp_path / "yaml.py").write_text("import psutil, yaml\nclass Locks: uses = psutil.OWN, yaml.safe_load('1')")
+    (tmp_path / "psutil.py").write_text("OWN = 'helper'")
+    registry.extend_import_path(tmp_path)
+    assert registry.resolve("system", {}, "yaml:Locks").uses == ("helper", 1)
+    assert registry.home("yaml") == tmp_path.resolve()
+    assert hasattr(importlib.import_module("yaml"), "safe_load")
+    assert hasattr(importlib.import_module("psutil"), "Process")
+
+
+@pytest.mark.parametrize(("packages", "local"), [([], True), (["psutil"], False)])
+def test_a_client_prefers_the_module_beside_its_adapter_to_an_undeclared_package(
+    packages: list[str], local: bool, tmp_path: Path
+) -> None:
+    (tmp_path / "mine.py").write_text(
+        f"import psutil, yaml\npackages = {packages}\n"
+        "def lock(server, key, lease_s): return hasattr(psutil, 'OWN'), hasattr(yaml, 'safe_load')"
+    )
+    (tmp_path / "psutil.py").write_text("OWN = True")
+    (tmp_path / "yaml.py").write_text("import yaml  # another adapter, named after its library")
+    adapter = adapter_metadata.find("mine:lock", [tmp_path])
+    arguments = [
+        str(tmp_path),
+        str(adapter.file),
+        "mine",
+        "lock",
+        *clients.preferred_modules(adapter, Path(sys.executable)),
+    ]
+    load = f"import runpy; print(runpy.run_path({str(clients.DRIVER)!r})['load_adapter'](*{arguments})(0, 0, 0))"
+    assert subprocess.check_output([sys.executable, "-c", load], text=True).strip() == str((local, True))

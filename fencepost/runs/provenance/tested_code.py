@@ -17,8 +17,9 @@ from typing import Any
 from cluster import code_identity, registry, venvs
 from cluster.code_identity import Subject, SupportsSubjects
 from cluster.libraries.adapter_metadata import Adapter
+from cluster.libraries.clients import preferred_modules
 from cluster.libraries.program_adapter import Program, prepare
-from cluster.pip_requirements import is_folder
+from cluster.pip_requirements import is_folder, normalized_name
 from cluster.systems.base import Launch, NodeView
 from cluster.systems.server import Server
 from fencepost.atomic_files import write_text
@@ -66,8 +67,9 @@ class Provenance:
         built = {one.name for one in self._clients}
         published = (environment.subject(package) for package in adapter.packages if not is_folder(package))
         self._clients += [one for one in published if one is not None and one.name not in built]
+        shadowing = installed.keys() - set(map(normalized_name, preferred_modules(adapter, environment.python)))
         self._clients += self._store(
-            LIBRARY, source_files.of_module(adapter.file, adapter.root, installed), adapter.root
+            LIBRARY, source_files.of_module(adapter.file, adapter.root, shadowing), adapter.root
         )
         substitute = stored.get(adapters.substitute(self.scenario) or "")
         return {

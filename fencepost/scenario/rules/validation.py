@@ -25,9 +25,10 @@ from cluster.systems.server import Server, has_client
 from fencepost.scenario import adapters, container_fields, credentials, fault_plan
 from fencepost.scenario.model import RECOVER_QUORUM, Scenario
 from fencepost.scenario.rules import step_capability_checks, trigger_validation
+from fencepost.scenario.steps import WITHOUT_GRANT
 from fencepost.scenario.syntax.yaml_document import choice
 from nemesis import other_services
-from nemesis.kinds import LOSE_REPLY, WIRE_FAULTS
+from nemesis.kinds import KINDS, LOSE_REPLY, WIRE_FAULTS, TargetType
 from nemesis.random_faults import RANDOM_THROUGHOUT
 from nemesis.spec import FaultSpec, first_start_ns, validate
 from workloads import kinds
@@ -198,7 +199,7 @@ def _credentials(scenario: Scenario) -> Iterator[RuleViolation]:
 def _usage(scenario: Scenario) -> Iterator[RuleViolation]:
     with contextlib.suppress(UnknownNameError):  # reported by _library
         for field, found, remedy in step_capability_checks.problems(scenario.workload, adapters.for_scenario(scenario)):
-            yield RuleViolation(field, found, remedy, ("library",))
+            yield RuleViolation(field, found, remedy, ("library", "workload.steps"))
 
 
 def _sharing(scenario: Scenario) -> Iterator[RuleViolation]:
@@ -255,7 +256,8 @@ def _workload(scenario: Scenario) -> Iterator[RuleViolation]:
         writers = " or ".join(kind for kind in kinds.names() if kinds.uses_resource(kind))
         found = f"resource, which the workload kind {spec.kind} does not write to"
         yield RuleViolation("checks", found, f"the kind {writers}, or no `resource` in checks", ("workload.kind",))
-    yield from _steps(spec)
+    for violation in _steps(spec):  # an unreadable step may be the one that defines a key or a grant
+        yield replace(violation, rests_on=(*violation.rests_on, "workload.steps"))
 
 
 def _leases_end(scenario: Scenario) -> bool:
@@ -278,8 +280,12 @@ def _steps(spec: WorkloadSpec) -> Iterator[RuleViolation]:
         if step.client >= spec.clients:
             found = f"client {step.client} of {counted(spec.clients, 'client')}, numbered from 0"
             yield RuleViolation(f"{path}.client", found, "one of them", ("workload.clients",))
-        if step.key not in keys:
+        if step.key and step.key not in keys:
             yield RuleViolation(f"{path}.key", repr(step.key), f"one of {', '.join(keys[:5])}", ("workload.keys",))
+            if step.do != "acquire":
+                continue  # it has no acquire for the same reason
+        elif not step.key and step.do in WITHOUT_GRANT:
+            yield RuleViolation(f"{path}.key", "nothing", "a key, because the steps use several")
         if step.do in ("write", "read") and not kinds.uses_resource(spec.kind):
             yield RuleViolation(
                 f"{path}.do", step.do, "a workload kind that uses the resource, or a lock operation", ("workload.kind",)
@@ -307,7 +313,10 @@ def _steps(spec: WorkloadSpec) -> Iterator[RuleViolation]:
                 f"{path}.grant", f"{step.grant}, which no earlier acquire defines", "the grant of an earlier acquire"
             )
         elif step.do in GRANT_STEPS and step.grant is None and not {"token", "grant"} & dict(step.value).keys():
-            yield RuleViolation(path, f"a {step.do} without a token", "the grant of an earlier acquire, or a token")
+            found = f"a call on a lock that client {step.client} has not acquired"
+            yield RuleViolation(path, found, "an earlier acquire by this client, its `grant`, or a token")
+        elif not step.key and {"token", "grant"} & dict(step.value).keys():
+            yield RuleViolation(f"{path}.key", "nothing", "a key, because the steps use several")
 
 
 def _faults(scenario: Scenario) -> Iterator[RuleViolation]:
@@ -341,7 +350,9 @@ def _faults(scenario: Scenario) -> Iterator[RuleViolation]:
         for problem in validate(
             spec, (*nodes, *services) if named else nodes, scenario.time_limit_ns, capabilities, *known
         ):
-            rests_on = (path, "nodes", "time_limit", "place")
+            rests_on: tuple[str, ...] = (path, "nodes", "time_limit", "place", "library")
+            if problem.field == "target" and spec.fault in KINDS and KINDS[spec.fault].aims is TargetType.CLIENTS:
+                rests_on += ("workload.clients", "workload.steps")
             yield RuleViolation(f"{path}.{problem.field}", problem.found, problem.remedy, rests_on)
 
 

@@ -14,8 +14,8 @@ from __future__ import annotations
 
 import difflib
 import re
-from collections.abc import Callable, Collection, Iterable
-from dataclasses import dataclass, field
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from pathlib import Path
 from typing import TypeVar
@@ -90,6 +90,8 @@ class Document:
     problems: list[Problem] = field(default_factory=list)
     lines: dict[str, int] = field(default_factory=dict)
     visited: int = 0
+    #: The absent fields that an unknown field was probably meant to be. Their absence is no second mistake.
+    misspelt: set[str] = field(default_factory=set)
 
     def add_problem(self, path: str, found: str, remedy: str) -> None:
         """Record a problem at the line of the field `path`, or of its nearest enclosing field."""
@@ -97,7 +99,8 @@ class Document:
 
     def broken(self, path: str) -> bool:
         """Return whether a problem was recorded for the field, an ancestor or a descendant."""
-        return any(_within(problem.field, path) or _within(path, problem.field) for problem in self.problems)
+        wrong = (*(problem.field for problem in self.problems), *self.misspelt)
+        return any(_within(one, path) or _within(path, one) for one in wrong)
 
     def finish(self) -> None:
         """Raise ScenarioError with the recorded problems in line order, if there are any."""
@@ -124,11 +127,15 @@ class Item:
     path: str
     node: yaml.Node
 
-    def fields(self, allowed: Collection[str]) -> Fields:
-        """Read a mapping, recording unknown and repeated fields. Raises InvalidValueError for other types."""
+    def fields(self, allowed: Collection[str], guesses: Mapping[str, str] | None = None) -> Fields:
+        """Read a mapping, recording unknown and repeated fields. Raises InvalidValueError for other types.
+
+        `guesses` maps top-level names that users tend to try to the paths of the right fields.
+        """
         if not isinstance(self.node, yaml.MappingNode):
             raise InvalidValueError(self.found(), f"fields: {', '.join(allowed)}")
         items: dict[str, Item] = {}
+        unknown: dict[str, int] = {}
         for key_node, value_node in self.node.value:
             self.document.visit()
             line = key_node.start_mark.line + 1
@@ -137,7 +144,12 @@ class Item:
             path = f"{self.path}.{name}" if self.path else name
             if name in allowed and value_node.tag == _NULL:
                 self.document.lines[path] = line  # a null field counts as absent
+            elif guesses and name in guesses:
+                self.document.misspelt.add(guesses[name].partition(".")[0])
+                remedy = " under ".join(f"`{part}`" for part in reversed(guesses[name].split(".")))
+                self.document.problems.append(Problem(self.document.file, line, path, "an unknown field", remedy))
             elif name not in allowed:
+                unknown[name] = len(self.document.problems)
                 remedy = choice(name, allowed)
                 if self.node.flow_style and value_node.tag == _NULL:
                     remedy = "name: value (inside braces a comma ends a value, so write 1.5s and [n1, n2])"
@@ -148,7 +160,14 @@ class Item:
             else:
                 self.document.lines[path] = line
                 items[name] = Item(self.document, path, value_node)
-        return Fields(self.document, self.path, items)
+        fields = Fields(self.document, self.path, items)
+        for name, position in unknown.items():
+            close = difflib.get_close_matches(name, allowed, n=1)
+            if close and close[0] not in items:
+                self.document.misspelt.add(fields.path_of(close[0]))
+            else:
+                fields.unexplained.append(position)
+        return fields
 
     def items(self, what: str) -> list[Item]:
         """Read a list of `what`. A single value or comma-separated text also counts. Raises InvalidValueError."""
@@ -254,6 +273,11 @@ class Fields:
     document: Document
     path: str
     items: dict[str, Item]
+    #: The unknown fields that resemble no absent one, as positions in the document's problems.
+    unexplained: list[int] = field(default_factory=list)
+
+    def path_of(self, name: str) -> str:
+        return f"{self.path}.{name}" if self.path else name
 
     def __contains__(self, name: str) -> bool:
         return name in self.items
@@ -274,9 +298,17 @@ class Fields:
 
         `remedy` describes the expected value when the field is absent.
         """
-        if name not in self.items:
-            self.document.add_problem(f"{self.path}.{name}" if self.path else name, "nothing", remedy)
-        return self.get(name, parse, stand_in)
+        path = self.path_of(name)
+        if name in self.items or path in self.document.misspelt:
+            return self.get(name, parse, stand_in)
+        if self.unexplained:  # probably another word for it, such as `duration` for `for`
+            position = self.unexplained.pop(0)
+            problem = self.document.problems[position]
+            self.document.problems[position] = replace(problem, found=f"{problem.found}, and no `{name}`")
+            self.document.misspelt.add(path)
+        else:
+            self.document.add_problem(path, "nothing", remedy)
+        return stand_in
 
 
 def choice(name: str, allowed: Collection[str]) -> str:

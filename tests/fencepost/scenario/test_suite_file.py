@@ -89,7 +89,6 @@ def test_what_a_suite_changes_is_validated_with_its_scenario(folder: Path) -> No
         (
             "scenario: []\n",
             [
-                "scenarios: found nothing; expected a list of scenario files",
                 "1: scenario: found an unknown field; expected one of suite, description, scenarios, planted"
                 " (did you mean scenarios?)",
             ],
