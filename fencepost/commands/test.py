@@ -82,9 +82,8 @@ def run_test(
     no_fork: Annotated[
         bool, typer.Option("--no-fork", help="Start each Python client as a new process instead of a fork. Slower.")
     ] = False,
-    keep_going: Annotated[
-        bool, typer.Option("--keep-going", help="Also run the cases that would only repeat a fault-free failure.")
-    ] = False,
+    # Every case runs anyway. Scripts written for earlier releases still pass this.
+    _keep_going: Annotated[bool, typer.Option("--keep-going", hidden=True)] = False,
     exit_first: Annotated[
         bool, typer.Option("--exit-first", "-x", help="Stop at the first confirmed failure that is not tolerated.")
     ] = False,
@@ -146,7 +145,6 @@ def run_test(
             store,
             console,
             jobs,
-            keep_going=keep_going,
             tolerance=tolerance,
             exit_first=exit_first,
             verbose=verbose,

@@ -156,6 +156,9 @@ def _of_check(check: BasicCheck) -> _Entry:
 
 
 def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Path, root: Path) -> _Entry:
+    repeating = {run.name for run in runs if run.confirms is None}
+    # The faults of the cases that only repeat a trace's failure must not become part of its ID.
+    runs = [run for run in runs if not run.inherits(cause)] or runs
     # A confirming run has the lines of the lock's code, but one under another fault is no example of this cause.
     example = findings.confirmation(cause)
     if example is None or (cause not in example.causes and example.confirms != cause):
@@ -185,7 +188,7 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
         f"{requests} in {cause.origin}" if requests else root_causes.dropped_request(attempt),
         f"{title} ({cause.origin})" if cause.fault and cause.origin not in title else title,
         headline(finding),
-        tuple(sorted({run.name for run in first_runs})),
+        tuple(sorted(repeating.union(run.name for run in first_runs))),
         relative(attempt, folder),
         _trigger(cause, requests, faultless=faultless),
         source=line and source_lines.describe(line, blame, traces, root),

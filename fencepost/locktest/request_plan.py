@@ -3,7 +3,7 @@
 The fault-free traces come first. The cases that target a call's requests follow as soon as a trace has recorded them.
 
 A failure without a fault must not hide another bug, and must not be blamed on every fault either. So the cases that
-start like a failed trace leave out the claims that it broke. They are skipped only if it had too many holders.
+start like a failed trace run with all their checks, and inherit the trace's cause for what they merely repeat.
 """
 
 from __future__ import annotations
@@ -17,17 +17,19 @@ from dataclasses import replace
 from checker.claims.catalog import EXCLUSION
 from checker.severity import is_safety
 from cluster.libraries.fork_launcher import shared_launcher
+from fencepost.locktest import root_causes
 from fencepost.locktest.case_executor import Executor
 from fencepost.locktest.cases import (
     baseline_requests,
     combined_cases,
     neighbour_cases,
+    request_cases,
     server_cases,
     standard_cases,
     traced_cases,
 )
 from fencepost.locktest.cases.baseline_cases import ACQUIRE, REFUSED, WAIT, Situation, situations_of
-from fencepost.locktest.cases.case_scenario import Case
+from fencepost.locktest.cases.case_scenario import Case, Cause, Symptom
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.next_cases import RUNS_MAX, Done, Job, Value
 from fencepost.locktest.results.result import State
@@ -36,7 +38,9 @@ from fencepost.locktest.run_log import Findings, Run
 
 class RequestPlan:
     def __init__(self, subject: LockUnderTest, executor: Executor, findings: Findings) -> None:
-        self._subject, self._executor, self._findings = subject, executor, findings
+        self._subject = subject
+        self._executor = executor
+        self._findings = findings
         self.jobs: dict[str, Job] = {}
         #: Whether the first traces have shown that the lock works without faults.
         self.works = False
@@ -48,6 +52,7 @@ class RequestPlan:
         self._traces: dict[str, Run] = {}
         #: The claims that each trace violates.
         self._broken: dict[str | None, set[str]] = {}
+        self._symptoms: dict[str | None, list[tuple[Symptom, Cause]]] = {}
         for situation in self._unplanned:
             self._add(situation.traced(subject), Value.URGENT)
 
@@ -83,17 +88,19 @@ class RequestPlan:
         disputed = (one.answer.claim for one in findings.basics if one.wrong and one.again and not one.confirmed)
         unrepeated = any(map(is_safety, disputed))
         for name in [one for one in self.new if one not in unsettled]:
-            run, later = self.new.pop(name), self.jobs[name].case.then
+            run = self.new.pop(name)
+            later = self.jobs[name].case.then
             shared = (one for each in findings.of(name) if not each.attempt.case.own_server for one in each.causes)
             unrepeated |= any(one.safety and not findings.is_repeated(one) for one in shared)
             if name in self._situations and name not in self._traces:
                 self._read_trace(self._situations[name], run)
             for case in (one for one in later if one.name not in self.jobs):
                 findings.agenda.close(case.name)  # `_add` lists those again that apply
-            if run.attempt.state is State.HELD:
+            if run.attempt.gap is None:
                 self._add_all(later)
-            for case in (one for one in later if run.causes and subject.spec.selects(one.name)):
-                findings.skip(case, f"{name} failed", blocks=False)
+            elif run.causes:
+                for case in (one for one in later if subject.spec.selects(one.name)):
+                    findings.skip(case, f"{name} did not show that the lock supports them", blocks=False)
         if unrepeated and neighbour_cases.BESIDE_OTHERS not in self.jobs:
             self._add(neighbour_cases.holder(subject), Value.URGENT)
         contended = REFUSED if REFUSED.name in self._situations else WAIT
@@ -119,18 +126,22 @@ class RequestPlan:
             self._combine()
         if not self._unplanned:
             findings.agenda.complete = True
-            if claims := ", ".join(sorted(set().union(*self._broken.values()) - set(EXCLUSION))):
-                findings.notes.append(f"{claims} failed without a fault, so that call's faults did not check it")
+            requests = [request for trace in findings.protocol.values() for request in trace]
+            if self._subject.networked and requests and not any(request.can_fail for request in requests):
+                reason = "the requests are encrypted, or Fencepost knows no error reply in their protocol"
+                findings.not_tested(request_cases.REJECTED, reason)
 
     def _read_trace(self, situation: Situation, run: Run) -> None:
         attempt, findings = run.attempt, self._findings
-        self._traces[situation.name], findings.protocol[situation] = run, []
+        self._traces[situation.name] = run
+        findings.protocol[situation] = []
         if attempt.history is not None:
             wire, clients = attempt.evidence.wire, attempt.case.scenario.workload.clients
             findings.protocol[situation] = baseline_requests.requests(situation, attempt.history, wire, clients)
         # A violation that no rerun repeats is a race, which other cases may expose better.
         sure = any(map(findings.is_repeated, run.causes))
         self._broken[situation.name] = set(attempt.violated if sure else ())
+        self._symptoms[situation.name] = list(root_causes.symptoms_of(attempt, run.causes)) if sure else []
 
     def _unusable(self, contended: Situation) -> str | None:
         """Return the reason if no case could show anything: a free lock is not granted, or a held one is. Else None."""
@@ -155,17 +166,12 @@ class RequestPlan:
                 self._add_all(combined_cases.cases(self._subject, protocol))
 
     def _add_all(self, cases: Iterable[Case]) -> None:
-        spec, findings = self._subject.spec, self._findings
+        spec = self._subject.spec
         for case in cases:
             if case.name in self.jobs or not any(spec.selects(one.name) for one in (case, *case.then)):
                 continue
-            if not self._overlaps(case.situation):
-                self._add(case.without(self._broken[ACQUIRE.name] | self._broken.get(case.situation, set())))
-            elif findings.keep_going:
-                self._add(case)
-            else:
-                findings.selected += 1
-                findings.skip(case)
+            inherited = (*self._symptoms.get(case.situation, ()), *self._symptoms[ACQUIRE.name])
+            self._add(replace(case, inherited=inherited))
 
     def _add(self, case: Case, value: Value = Value.USUAL) -> None:
         value = Value.URGENT if case.then or case.name in self._subject.spec.first else value

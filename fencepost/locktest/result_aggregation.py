@@ -22,7 +22,7 @@ from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import BASICS, UNCONFIRMED, CaseResult, KnownLimit, LockTestResult, State
 from fencepost.locktest.results.verdict import decide
-from fencepost.locktest.run_log import REPETITIVE, BasicCheck, Findings, Run
+from fencepost.locktest.run_log import BasicCheck, Findings, Run
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.runs.results.caveats import caveats
 from fencepost.scenario.adapters import wall_clock_limit
@@ -68,7 +68,7 @@ def summarize(
         cases=cases,
         reruns=list(runs.values()),
         unconfirmed=unconfirmed,
-        skipped=sum(reason == REPETITIVE for _, reason, _ in findings.not_run),
+        not_tested={row: reason for row, (reason, _) in findings.impossible.items()},
         unusable=findings.unusable is not None,
         only=subject.spec.only,
         limits=_known_limits(subject, findings),
@@ -222,7 +222,10 @@ def _gaps(
 
 def _not_run(findings: Findings, *, blocking: bool) -> Iterator[str]:
     reasons = Counter(reason for _, reason, blocks in findings.not_run if blocks is blocking)
-    return (f"{counted(count, 'case')} did not run: {reason}" for reason, count in reasons.items())
+    yield from (f"{counted(count, 'case')} did not run: {reason}" for reason, count in reasons.items())
+    for row, (reason, blocks) in findings.impossible.items():
+        if blocks is blocking:
+            yield f"'{row}' was not tested: {reason}"
 
 
 def _notes(subject: LockUnderTest, findings: Findings) -> Iterator[str]:

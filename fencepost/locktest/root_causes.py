@@ -1,9 +1,11 @@
-"""Gives each violation in a run of a case its cause, from the evidence of that run alone.
+"""Gives each violation in a run of a case its cause, from the evidence of that run and of its traces.
 
 A cause is what a signature names, so accepting one failure never accepts another. Only the display merges causes.
 """
 
 from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
 
 from checker import Finding
 from checker.claims import mutual_exclusion, node_exits
@@ -12,9 +14,10 @@ from checker.severity import is_safety
 from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.blame import Blame
 from fencepost.locktest.cases.baseline_cases import NO_FAULT, PAUSED, USAGE
-from fencepost.locktest.cases.case_scenario import Cause, Suspect
+from fencepost.locktest.cases.case_scenario import Cause, Suspect, Symptom
 from fencepost.locktest.cases.client_fault_cases import CLOCK_JUMP, DISCONNECTED
 from fencepost.locktest.cases.contention_cases import CONTENTION
+from workloads.script_thread_mapping import STEP
 
 #: The cases of these rows are variations of one event.
 _ALIKE = {PAUSED: DISCONNECTED, DISCONNECTED: DISCONNECTED, CLOCK_JUMP: CLOCK_JUMP}
@@ -25,15 +28,49 @@ def causes_of(attempt: Attempt) -> dict[Cause, Finding]:
     causes: dict[Cause, Finding] = {}
     # A node's exit explains why the service does not answer, not the reverse.
     findings = sorted(attempt.violations, key=lambda one: (not is_safety(one.claim), one.claim != node_exits.CLAIM))
+    recurring = _recurring(attempt)
     for place, finding in enumerate(findings):
         if not any(_follows(finding, one) for one in findings[:place]):
-            causes.setdefault(_cause(attempt, finding), finding)
+            causes.setdefault(_inherited(attempt, finding, recurring) or _cause(attempt, finding), finding)
         # There may be more, on any key. Those of `mutual-exclusion` make room for each further key.
         keys = [one.key for one in findings[: place + 1] if one.claim == finding.claim]
         listed = set(keys) if finding.claim == mutual_exclusion.CLAIM else keys
         if attempt.case.cause_of is not None and len(listed) >= FINDINGS_MAX:
             causes.setdefault(attempt.case.cause_of(finding.claim, None), finding)
     return causes
+
+
+def symptoms_of(attempt: Attempt, causes: Mapping[Cause, Finding]) -> Iterator[tuple[Symptom, Cause]]:
+    """Yield the symptom of each of a run's violations, with the one of its `causes` that it has or follows from."""
+    for finding in attempt.violations:
+        roots = [cause for cause, first in causes.items() if first is finding or _follows(finding, first)]
+        yield _symptom(attempt, finding), roots[0] if roots else _cause(attempt, finding)
+
+
+def _symptom(attempt: Attempt, finding: Finding) -> Symptom:
+    kind = finding.data.get("kind")
+    if not (cited := blame_of(attempt, finding).cited):
+        return Symptom(finding.claim, kind, None, None)
+    return Symptom(finding.claim, kind, cited[-1].f, cited[-1].value.get(STEP))
+
+
+def _recurring(attempt: Attempt) -> dict[Symptom, Cause]:
+    """Return the symptoms of a case's traces that its run shows again, at the same step."""
+    if not attempt.case.inherited:
+        return {}
+    shown = {_symptom(attempt, finding) for finding in attempt.violations}
+    return {symptom: cause for symptom, cause in attempt.case.inherited if symptom.step and symptom in shown}
+
+
+def _inherited(attempt: Attempt, finding: Finding, recurring: Mapping[Symptom, Cause]) -> Cause | None:
+    """Return the cause in a trace that a finding repeats; None if it is the run's own."""
+    if not recurring:
+        return None
+    symptom = _symptom(attempt, finding)
+    if symptom in recurring or is_safety(finding.claim):
+        return recurring.get(symptom)
+    # A call that is late or raises without a fault does so in the steps that the trace lacks too.
+    return next((cause for known, cause in recurring.items() if known._replace(step=symptom.step) == symptom), None)
 
 
 def _follows(finding: Finding, worse: Finding) -> bool:

@@ -32,8 +32,6 @@ from fencepost.locktest.cases.neighbour_cases import BESIDE_OTHERS
 from fencepost.locktest.cases.requirements import NEVER_WAITS
 from fencepost.locktest.results.result import State
 
-REPETITIVE = "they would only repeat a failure without a fault; --keep-going runs them"
-
 
 @dataclass(frozen=True, eq=False)
 class Run:
@@ -51,6 +49,10 @@ class Run:
     @cached_property
     def name(self) -> str:
         return self.attempt.case.name
+
+    def inherits(self, cause: Cause) -> bool:
+        """Return whether a trace had shown the cause before this run's case was planned."""
+        return any(cause == known for _, known in self.attempt.case.inherited)
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,8 +91,6 @@ class Findings:
     protocol: dict[Situation, list[Request]] = field(default_factory=dict)
     #: Why the cases with faults were not run.
     unusable: str | None = None
-    #: Whether even the cases run that a failure without a fault makes meaningless.
-    keep_going: bool = False
     #: What the schedulers have to tell the user.
     notes: list[str] = field(default_factory=list)
     #: Whether the clients of first runs are forks of one process, which the lock does not promise to allow.
@@ -102,14 +102,20 @@ class Findings:
     misjudged: set[Run] = field(default_factory=set)
     #: The cases that the scheduler decided against, each with the reason, and whether that leaves the test incomplete.
     not_run: list[tuple[Case, str, bool]] = field(default_factory=list)
+    #: The kinds of fault that cannot be injected here, each with the reason, and whether that is a gap.
+    impossible: dict[str, tuple[str, bool]] = field(default_factory=dict)
 
     def add(self, attempt: Attempt, *, confirms: Cause | None = None, earlier: tuple[str, ...] = ()) -> Run:
         self.log.append(run := Run(attempt, root_causes.causes_of(attempt), confirms, earlier))
         return run
 
-    def skip(self, case: Case, reason: str = REPETITIVE, *, blocks: bool = True) -> None:
+    def skip(self, case: Case, reason: str, *, blocks: bool = True) -> None:
         self.agenda.close(case.name)
         self.not_run.append((case, reason, blocks))
+
+    def not_tested(self, row: str, reason: str, *, blocks: bool = False) -> None:
+        """Record that a kind of fault cannot be injected here. If it `blocks`, the test is incomplete."""
+        self.impossible[row] = reason, blocks
 
     @property
     def runs(self) -> list[Run]:

@@ -59,7 +59,6 @@ def run(
     console: Console,
     jobs: int | None = None,
     *,
-    keep_going: bool = False,
     tolerance: Tolerance | None = None,
     exit_first: bool = False,
     verbose: bool = False,
@@ -67,8 +66,8 @@ def run(
 ) -> tuple[LockTestResult, Outcome]:
     """Run the cases of a scenario with a `test` field, `jobs` at a time, and print the result. Raises UserError.
 
-    With `keep_going`, even the cases run that a failure without a fault makes meaningless. With `exit_first`, the
-    test ends at the first confirmed failure that is not tolerated. With `dask`, its workers run the cluster cases.
+    With `exit_first`, the test ends at the first confirmed failure that is not tolerated. With `dask`, its workers run
+    the cluster cases.
     """
     subject = subject_of(scenario)
     if dask is not None and userns_fork.is_needed(subject.base):  # a user namespace has no route to the scheduler
@@ -79,7 +78,7 @@ def run(
             interrupted, folder = _prepare(subject.base, console), layout.create(store, subject.base.name)
         except (venvs.InstallError, layout.StoreError) as problem:
             raise UserError(str(problem)) from problem
-        test = _Test(subject, folder, jobs, keep_going, exit_first, tolerance or Tolerance(), dask)
+        test = _Test(subject, folder, jobs, exit_first, tolerance or Tolerance(), dask)
         test.interrupts.first = interrupted
         with layout.logging_to(folder.log), test.interrupts.deferred(folder.path), event_loop.responsive():
             end_with_caller()
@@ -125,15 +124,14 @@ class _Test:
     _subject: LockUnderTest
     _folder: RunFolder
     _jobs: int | None
-    _keep_going: bool
     _exit_first: bool
     _tolerance: Tolerance
     _dask: DaskPool | None = None
 
     def __post_init__(self) -> None:
-        subject, keep_going = self._subject, self._keep_going
+        subject = self._subject
         self.interrupts = Interrupts()
-        self._findings = Findings(keep_going=keep_going, forks=subject.forks and "fork" not in subject.adapter.safe_for)
+        self._findings = Findings(forks=subject.forks and "fork" not in subject.adapter.safe_for)
         self._ended: list[tuple[Exit, str]] = []
         self._server: Service | None = None
         self._executor: Executor | None = None

@@ -79,6 +79,15 @@ class Cause(NamedTuple):
         return self._replace(fault="", faultless=False) if self.fault else self
 
 
+class Symptom(NamedTuple):
+    """How a violation showed: its claim, the checker's `kind`, and the call and the step that completed it."""
+
+    claim: str
+    kind: str | None
+    call: str | None
+    step: str | None
+
+
 class Waiver(NamedTuple):
     """The claims that a lock need not keep after one event of a case, and why. Most locks need a `usual` waiver.
 
@@ -131,7 +140,7 @@ class Case:
     test, and their violations have one cause.
 
     `requires` states the situation that a run must reach. If it does not, `fallback` runs next, or else it is repeated.
-    The cases in `then` run only after this one has held. An `optional` case tries something that an adapter need not
+    The cases in `then` run if this one was exercised. An `optional` case tries something that an adapter need not
     support, and is not repeated. Without an `essential` case, the others of its row show too little.
     """
 
@@ -155,6 +164,8 @@ class Case:
     shown_s: float = math.inf
     #: The name of the trace that it starts like.
     situation: str | None = None
+    #: What its traces showed without its fault, each with the cause. The fault is not to blame if that recurs.
+    inherited: tuple[tuple[Symptom, Cause], ...] = ()
     #: Returns the cause of a violation of a claim on a key, for a case whose keys differ in their use.
     cause_of: Callable[[str, str | None], Cause] | None = None
 

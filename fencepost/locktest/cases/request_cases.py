@@ -166,11 +166,12 @@ class RequestFault:
 
 
 STALLED, PAIRS_ROW = "reply stalled", "two faults"
+REJECTED = "error reply"
 FAULTS = (
     RequestFault("timeout", STALLED, "the reply to {} stalls", HOLD_REPLY, _lost),
     RequestFault("drop-reply", "reply lost", "the reply to {} is lost", DROP_REPLY, _lost),
     RequestFault("drop-request", "request lost", "{} is lost", DROP_REQUEST, _lost),
-    RequestFault("error-reply", "error reply", "{} is answered with an error", ERROR_REPLY, _lost),
+    RequestFault("error-reply", REJECTED, "{} is answered with an error", ERROR_REPLY, _lost),
     RequestFault("hold-request", "request delayed", "{} is delayed", HOLD_REQUEST, _overtaken),
     RequestFault("hold-reply", "reply delayed", "the reply to {} is delayed", HOLD_REPLY, _overtaken),
     RequestFault("kill", "killed at a request", "the client is killed after {}", HOLD_REPLY, _killed),

@@ -135,9 +135,14 @@ def unsupported(base: Scenario) -> str | None:
     return problem or f"the system {base.system} does not declare where its data is (Feature.DATA)"
 
 
-def recorded(timeline: Timeline) -> tuple[dict[str, int], int]:
-    """Return the calls that the target of a case's power cut made, and the milliseconds to wait for one of them."""
-    cut = next(one for one in timeline.logged if one.kind == POWER_CUT)
+def recorded(timeline: Timeline) -> tuple[dict[str, int], int] | None:
+    """Return the calls that the target of a case's power cut made, and the milliseconds to wait for one of them.
+
+    Return None if the power was not cut.
+    """
+    cut = next((one for one in timeline.logged if one.kind == POWER_CUT), None)
+    if cut is None or not timeline.details.get(cut.id, {}).get("calls"):
+        return None
     (calls,) = timeline.details[cut.id]["calls"].values()
     # The phase began with its command, or when the latest fault before the cut started or ended.
     edges = (edge for one in timeline.logged for edge in (one.start_ns, one.end_ns or 0) if edge < cut.start_ns)

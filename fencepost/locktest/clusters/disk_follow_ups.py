@@ -14,7 +14,6 @@ from fencepost.locktest.cases.case_scenario import OF_CLIENTS, Waiver
 from fencepost.locktest.clusters import disk_faults
 from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned
 from fencepost.locktest.clusters.faults import ClusterFault
-from fencepost.locktest.results.result import State
 from fencepost.locktest.run_log import Run
 from nemesis.faults.power_cuts import OFF_DISK
 
@@ -82,11 +81,11 @@ class DiskFollowUps:
             return
         if any(cause.safety for cause in run.causes) and not attempt.case.waiver.claims:
             self._note(disk_faults.ADVICE)
-        if fault in self._plan.recording:
-            if attempt.state is State.HELD:
-                self._recordings[planned] = disk_faults.recorded(attempt.evidence.timeline)
-            elif run.causes:
-                self._note("no power cut before single disk calls was tried where a plain one had already failed")
+        # A run that missed its situation is repeated, or leaves a gap.
+        if fault not in self._plan.recording or (attempt.gap and not run.causes):
+            return
+        if (recorded := disk_faults.recorded(attempt.evidence.timeline)) is not None:
+            self._recordings[planned] = recorded
 
     def most(self, pending: list[Planned]) -> int:
         """Return how many more cases there can be, unless the test is thorough."""

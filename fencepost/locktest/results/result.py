@@ -200,7 +200,7 @@ class LockTestResult(msgspec.Struct, frozen=True):
     line how bad the result is.
 
     `cases` has each case's worst run, and `reruns` all other runs.
-    `unconfirmed` has the failures that no rerun repeated. `skipped` counts the cases that a failure made meaningless.
+    `unconfirmed` has the failures that no rerun repeated. `skipped` is 0, except in results of earlier releases.
     `left_out` has the names of the cases that did not run, by fault, and `only` the patterns of `-k`.
     """
 
@@ -225,6 +225,8 @@ class LockTestResult(msgspec.Struct, frozen=True):
     only: tuple[str, ...] = ()
     #: Whether the lock failed so plainly without faults that none were tried.
     unusable: bool = False
+    #: The kinds of fault that could not be injected, each with the reason.
+    not_tested: dict[str, str] = {}
 
     def __post_init__(self) -> None:
         force_setattr(self, "summary", self.summary or "; ".join([self.news, *self.caveats]))
@@ -317,7 +319,9 @@ class LockTestResult(msgspec.Struct, frozen=True):
 
     @property
     def untested(self) -> list[str]:
-        return [*self.unexercised, *(one for one in self.left_out if all(case.fault != one for case in self.cases))]
+        tried = {case.fault for case in self.cases}
+        left_out = [fault for fault in self.left_out if fault not in tried]
+        return list(dict.fromkeys([*self.unexercised, *left_out, *self.not_tested]))
 
     @property
     def passed(self) -> bool:

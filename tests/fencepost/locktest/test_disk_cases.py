@@ -116,10 +116,9 @@ async def test_a_failure_names_the_call_and_the_file(run):
     assert all("create N.tmp" in one.attempt.case.title for one in findings.runs if one.causes)
 
 
-async def test_no_call_is_tried_where_a_plain_power_cut_fails(run):
-    happened, findings = await run(("power-catch-up",), {"*": power_cut(TWO_HOLDERS)})
-    assert not [name for name in happened if "before" in name]
-    assert disk_faults.ADVICE in findings.notes
+async def test_single_calls_are_tried_even_where_a_plain_power_cut_fails(run):
+    happened, _ = await run(("power-catch-up",), {"*": power_cut(TWO_HOLDERS)})
+    assert "power-catch-up.before-sync-wal.follower" in happened
 
 
 async def test_deferred_syncs_are_not_suggested_for_a_lock_that_is_only_unavailable(run):

@@ -19,7 +19,7 @@ ONLY = ("release.DEL.hold-request", "holder-killed", "threads", "fork-exit", "tr
 
 
 def run(folder, histories, tolerance=None, basics=()):
-    return result_of(folder, histories, basics, tolerance, only=ONLY, keep_going=True)
+    return result_of(folder, histories, basics, tolerance, only=ONLY)
 
 
 @pytest.mark.parametrize(

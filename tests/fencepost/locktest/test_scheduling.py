@@ -53,13 +53,12 @@ async def test_combined_cases_do_not_wait_for_the_rerun_of_another_calls_trace(t
     async with asyncio.timeout(PATIENCE_S):
         await scripted_lock.schedule(scripted_lock.subject(("combined.",)), executor, findings, jobs=2)
     assert findings.agenda.complete
-    assert any(run.name.startswith("combined.late-release") for run in findings.runs) == (again == FINE)
+    assert any(run.name.startswith("combined.late-release") for run in findings.runs)
 
 
-@pytest.mark.parametrize("keep_going", [False, True])
-def test_a_failure_without_a_fault_absorbs_its_repeats(tmp_path, keep_going):
+def test_a_failure_without_a_fault_absorbs_its_repeats(tmp_path):
     broken = dict.fromkeys(("overrun", "fractional-lease", "holder-paused"), TWO_HOLDERS)
-    result = result_of(tmp_path, broken, [EARLY], keep_going=keep_going)
+    result = result_of(tmp_path, broken, [EARLY])
     (failure,) = result.failures
     assert (result.exit_code, failure.claim) == (1, "mutual-exclusion")
     cases = {case for part in failure.parts for case in part.cases}
@@ -69,13 +68,13 @@ def test_a_failure_without_a_fault_absorbs_its_repeats(tmp_path, keep_going):
 
 
 def test_a_failure_without_a_fault_hides_no_race_from_a_suite(tmp_path):
-    result = result_of(tmp_path, {"overrun": TWO_HOLDERS, RACE: LATE_RELEASE}, only=("overrun", RACE), keep_going=True)
+    result = result_of(tmp_path, {"overrun": TWO_HOLDERS, RACE: LATE_RELEASE}, only=("overrun", RACE))
     assert entries(result) == [("mutual-exclusion", None), ("mutual-exclusion", "DEL in release")]
 
 
 @pytest.mark.parametrize("second", ["overrun", "holder-paused", "server-restart"])
 def test_an_accepted_failure_without_a_fault_accepts_none_in_another_situation(tmp_path, second):
-    rounded, options = {"fractional-lease": TWO_HOLDERS}, {"keep_going": True, "only": ("fractional-lease", second)}
+    rounded, options = {"fractional-lease": TWO_HOLDERS}, {"only": ("fractional-lease", second)}
     (known,) = result_of(tmp_path / "before", rounded, **options).parts
     tolerance = Tolerance(accepted={known.id: Accepted(known.id, "whole seconds only")})
     result = result_of(tmp_path / "after", rounded | {second: TWO_HOLDERS}, (), tolerance, **options)
@@ -122,15 +121,15 @@ def test_a_race_in_contention_is_not_taken_for_a_late_release(tmp_path):
     assert [one.cases for one in result.failures] == [("late-release",), ("contend-expired",)]
 
 
-@pytest.mark.parametrize("keep_going", [False, True])
-def test_two_holders_in_a_trace_skip_only_the_cases_that_start_like_it(tmp_path, keep_going):
-    result = result_of(tmp_path, {"wait": CONCURRENT, RACE: LATE_RELEASE}, keep_going=keep_going)
+def test_two_holders_in_a_trace_keep_no_case_from_running(tmp_path):
+    result = result_of(tmp_path, {"wait": CONCURRENT, RACE: LATE_RELEASE})
     assert len(result.failures) == 2
-    assert ("wait.SET.kill" in ran(result), not result.skipped, not result.left_out) == (keep_going,) * 3
+    assert ("wait.SET.kill" in ran(result), result.left_out, result.problems) == (True, {}, [])
 
 
 def test_a_lesser_failure_in_a_trace_hides_no_race_and_is_blamed_on_no_fault(tmp_path):
-    result = result_of(tmp_path, {RACE: LATE_RELEASE, "release*": SLOW}, only=("release.",))
+    slow = SLOW.replace("wait_ms=1000", 'wait_ms=1000 step="last"')
+    result = result_of(tmp_path, {RACE: LATE_RELEASE, "release*": slow}, only=("release.",))
     assert entries(result)[:2] == [("mutual-exclusion", "DEL in release"), ("timely", None)]
     assert not any(one.request for one in result.parts if one.claim == "timely")
 
