@@ -11,7 +11,7 @@ from typing import Annotated
 
 import typer
 
-from checker import CLAIMS
+from checker import CLAIMS, Options
 from cluster import places, systems
 from fencepost import scenario as scenarios
 from fencepost import worker_pools
@@ -19,7 +19,7 @@ from fencepost.atomic_files import write_text
 from fencepost.commands.app import EPILOG, QuietOption, StoreOption, expect_writable, make_console, write_file
 from fencepost.commands.simulation_options import JobsOption, engine_named, seconds, with_mutant
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.report import explanation, operation_diagram
+from fencepost.report import explanation, operation_diagram, timeline_drawing
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
 from fencepost.scenario import adapters
@@ -59,7 +59,7 @@ def shrink(
     """Minimize a failing scenario.
 
     Removes and shortens faults, and reduces nodes, clients, keys, operations and time, as long as the same claim stays
-    violated. Writes a scenario for `repro` and a sequence diagram (Mermaid and SVG). Ctrl-C writes the smallest
+    violated. Writes a scenario for `repro` and two diagrams (Mermaid and SVG). Ctrl-C writes the smallest
     scenario so far. Exits with 0 if there is a result, and with 2 if the original scenario has shown no violation.
 
     Scenarios are simulated where possible, which makes the result deterministic. On real nodes, each candidate runs
@@ -68,8 +68,7 @@ def shrink(
     if claim is not None and claim not in CLAIMS:
         raise UserError(f"--claim: found {claim!r}; expected one of {', '.join(CLAIMS)}")
     target = out or Path(f"{scenario.stem}.min.yaml")
-    pictures = {".mmd": operation_diagram.mermaid, ".svg": operation_diagram.svg}
-    if target.suffix in pictures:
+    if target.suffix in (".mmd", ".svg"):
         raise UserError(f"--out: found {out}, which is a diagram's name; expected a YAML file, such as small.yaml")
     expect_writable(target)
     console = make_console(False, quiet=quiet)
@@ -129,8 +128,14 @@ def shrink(
     write_file(target, partial(write_text, text=scenarios.dump(adapters.moved(small, target))))
     finding = simpler.finding(best)
     assert finding is not None
-    for suffix, draw in pictures.items():
-        write_file(target.with_suffix(suffix), partial(write_text, text=draw(best.events, finding)))
+    options = Options(small.clock_error, promises=adapters.promises(small))
+    explained = explanation.explain_finding(finding.claim, finding, best.events, options)
+    pictures = {
+        ".mmd": operation_diagram.mermaid(best.events, finding),
+        ".svg": timeline_drawing.svg(explained, alone=True),
+    }
+    for suffix, picture in pictures.items():
+        write_file(target.with_suffix(suffix), partial(write_text, text=picture))
     console.print(f"\n{finding.message}\n", markup=False, highlight=False, soft_wrap=True)
     took = time.monotonic() - started
     console.print(f"smallest    {shrinking.size(best)}, after {shrinker.tried} runs in {took:.0f} s", markup=False)

@@ -1,13 +1,12 @@
 """Draws a finding as a sequence diagram of its operations, the surrounding faults and the leaders.
 
-`diagram_lines` selects the lines, and `mermaid` and `svg` render them. The SVG needs no script, font or other file.
+`diagram_lines` selects the lines, and `mermaid` renders them.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from html import escape
 from typing import Literal
 
 from msgspec import structs
@@ -83,53 +82,6 @@ def mermaid(events: Sequence[Event], finding: Finding) -> str:
     return "\n".join(lines) + "\n"
 
 
-#: The column width, row height, margin and header height in pixels.
-COLUMN, ROW, MARGIN, HEAD = 190, 26, 20, 40
-CHARACTERS_MAX = 60
-
-
-def svg(events: Sequence[Event], finding: Finding) -> str:
-    """Return the diagram as SVG."""
-    lines = diagram_lines(events, finding)
-    named = {name: None for line in lines for name in (line.source, line.target) if name is not None}
-    clients = sorted((name for name in named if name.startswith(_CLIENT)), key=lambda name: int(name[len(_CLIENT) :]))
-    columns = [*clients, *sorted(name for name in named if name not in clients and name != NEMESIS), NEMESIS]
-    at = {name: MARGIN + COLUMN * (number + 0.5) for number, name in enumerate(columns)}
-    width, height = 2 * MARGIN + COLUMN * len(columns), HEAD + ROW * (len(lines) + 1) + MARGIN
-    headline = (finding.message.splitlines() or [""])[0]
-    parts = [
-        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" width="{width}" height="{height}"'
-        ' font-family="sans-serif" font-size="12" role="img">',
-        f"<title>{escape(headline)}</title>",
-        '<defs><marker id="head" markerWidth="8" markerHeight="8" refX="7" refY="4" orient="auto">'
-        '<path d="M0,0 L8,4 L0,8 z"/></marker></defs>',
-        f'<rect width="{width}" height="{height}" fill="#ffffff"/>',
-    ]
-    for name, x in at.items():
-        parts.append(f'<line x1="{x:g}" y1="{HEAD}" x2="{x:g}" y2="{height - MARGIN}" stroke="#bbb"/>')
-        parts.append(f'<text x="{x:g}" y="{HEAD - 14}" text-anchor="middle" font-weight="bold">{escape(name)}</text>')
-    for number, line in enumerate(lines, 1):
-        parts += _drawn(line, HEAD + ROW * number, at)
-    return "\n".join([*parts, "</svg>", ""])
-
-
-def _drawn(line: Line, y: float, at: dict[str, float]) -> list[str]:
-    start = at[line.source]
-    text = line.text if len(line.text) <= CHARACTERS_MAX else line.text[: CHARACTERS_MAX - 1] + "…"
-    if line.target is None:
-        return [
-            f'<rect x="{start - COLUMN / 2 + 5:g}" y="{y - 14:g}" width="{COLUMN - 10}" height="19" fill="#fff6d6"/>',
-            f'<text x="{start:g}" y="{y:g}" text-anchor="middle" font-size="11">{escape(text)}</text>',
-        ]
-    end = at[line.target]
-    dashes = "" if line.kind == "call" else ' stroke-dasharray="5 3"'
-    colour = "#b5532d" if line.kind == "lost" else "#333"
-    return [
-        f'<line x1="{start:g}" y1="{y:g}" x2="{end:g}" y2="{y:g}" stroke="{colour}"{dashes} marker-end="url(#head)"/>',
-        f'<text x="{(start + end) / 2:g}" y="{y - 4:g}" text-anchor="middle" fill="{colour}">{escape(text)}</text>',
-    ]
-
-
 def _call(invoke: Event, end: Event, settled: int | None, *, marked: bool) -> list[Line]:
     """Return the request and reply arrows of one call.
 
@@ -159,11 +111,8 @@ def _notes(timeline: Timeline) -> dict[int, tuple[str, str]]:
     return notes
 
 
-_CLIENT = "client_"
-
-
 def _client(event: Event) -> str:
-    return f"{_CLIENT}{event.process}"
+    return f"client_{event.process}"
 
 
 def _node(event: Event) -> str:

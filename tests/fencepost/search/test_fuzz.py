@@ -23,7 +23,7 @@ from fencepost import worker_pools
 from fencepost.commands import fuzz as fuzz_command
 from fencepost.commands import shrink as shrink_command
 from fencepost.exits import Exit, Finished
-from fencepost.report import explanation, operation_diagram
+from fencepost.report import explanation, operation_diagram, timeline_drawing
 from fencepost.runs import quorum_recovery, runner
 from fencepost.scenario import Expectation, Scenario
 from fencepost.scenario.rules.validation import rule_violations
@@ -316,9 +316,9 @@ def test_a_failure_is_made_small_and_fails_the_same_way(tmp_path: Path) -> None:
     assert "part of the finding" in story
     tokens = {operation.token for operation in finding.operations}
     assert all(f", token {token}\n" in story for token in tokens), "where they came from"
-    picture = operation_diagram.svg(run.events, finding)
+    picture = timeline_drawing.svg(explanation.explain_finding(finding.claim, finding, run.events), alone=True)
     assert ElementTree.fromstring(picture).tag == "{http://www.w3.org/2000/svg}svg"
-    assert "part of the finding" in picture
+    assert "both held it" in picture
 
 
 @pytest.mark.slow
