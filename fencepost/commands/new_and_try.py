@@ -27,7 +27,7 @@ from fencepost.libraries.adapter_checks import AdapterChecks, CheckStatus
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import adapters
 from fencepost.scenario.lock_test import LockTestSpec
-from fencepost.store import layout
+from fencepost.store import layout, server_data
 from fencepost.terminal_escaping import indented
 
 app = typer.Typer()
@@ -130,6 +130,9 @@ def try_adapter(
         raise Finished(Exit.VIOLATED if CheckStatus.WRONG in marks else Exit.UNKNOWN) from None
     except (UnknownNameError, InstallError) as problem:
         raise UserError(str(problem)) from problem
+    finally:
+        if marks and CheckStatus.WRONG not in marks:
+            server_data.discard(folder)
     console.print()
     for claim in adapters.CLAIMS:
         if claim in OF_SEVERAL and not promises.several:

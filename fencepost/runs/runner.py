@@ -40,7 +40,7 @@ from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, adapters, container_fields, hosts_file, shipped
 from fencepost.scenario.writer import dump_repro
-from fencepost.store import layout
+from fencepost.store import layout, server_data
 from nemesis.spec import FaultSpec
 
 #: The time allowed for checking and reporting, in addition to the budgets of the phases.
@@ -108,6 +108,7 @@ def run(
     if (retry := loopback_fallback.retry_of(outcome)) is not None:
         console.print(Text(f"warning     {loopback_fallback.NOTICE}", style="yellow"), soft_wrap=True)
         first, outcome = outcome, _run_here(retry, store_folder, console, stop_at_first, accept_new_host_keys)
+        server_data.discard(first.folder.path)
         with _best_effort("the first attempt's directory could not be moved into the retry's"):
             shutil.move(first.folder.path, outcome.folder.path / "in-namespaces")
     console.print(tables.outcome_table(outcome), soft_wrap=True)
@@ -133,6 +134,8 @@ def _run_here(
                 outcome = _run(scenario, folder, console, stop_at_first)
         except KeyboardInterrupt as signal:
             outcome = Outcome(scenario, folder, None, interrupted=str(signal) or "SIGINT")
+        if outcome.failure is None and (outcome.expected or outcome.verdict is not checker.Verdict.INVALID):
+            server_data.discard(folder.path)
         try:
             write_json(folder.results, outcome.to_dict())
         except OSError as problem:

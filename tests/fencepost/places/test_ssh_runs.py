@@ -53,7 +53,7 @@ def test_the_demo_is_valid_on_hosts_and_every_fault_has_evidence(tmp_path: Path,
     for node in ("n1", "n2", "n3", "n4", "n5"):
         assert "event=started" in (folder / "nodes" / node / "node.log").read_text()
         assert "filtering with nft" in (folder / "nodes" / node / "agent.log").read_text()
-        assert any((folder / "nodes" / node / "data").iterdir())
+        assert not (folder / "nodes" / node / "data").exists(), "a passed run keeps no server data"
 
 
 class Lasting:

@@ -1,0 +1,25 @@
+"""Decides which servers' data a `fencepost test` keeps."""
+
+from __future__ import annotations
+
+from fencepost.exits import Exit
+from fencepost.locktest.results.result import LockTestResult
+from fencepost.run_folder import RunFolder
+from fencepost.store import server_data
+
+
+def discard_server_data(test: RunFolder, result: LockTestResult) -> None:
+    """Delete the servers' data of a finished test, except for one example of each bug that fails it.
+
+    A pooled cluster's data stays if a failure showed only there. So does all data if Fencepost itself failed.
+    """
+    if result.exit_code == Exit.HARNESS:
+        return
+    bugs = [bug for bug in (*result.failures, *result.unconfirmed) if not all(part.tolerated for part in bug.parts)]
+    examples = {test.path / bug.folder for bug in bugs if bug.folder is not None}
+    runs = {test.path, *test.cases.glob("*")} - examples
+    of_clusters = [example for example in examples if example.name.startswith("cluster.")]
+    if all(any(example.glob("nodes/*/data/*")) for example in of_clusters):
+        runs.update(test.path.glob("clusters/*"))
+    for run in runs:
+        server_data.discard(run)
