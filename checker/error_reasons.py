@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from enum import StrEnum
+from functools import lru_cache
 from typing import Any
 
 #: The field of a completion's value that holds the code of its `Reason`.
@@ -87,8 +88,11 @@ def reason_of(error: str | None, value: Mapping[str, Any] | None = None) -> Reas
     code = None if value is None else value.get(REASON)
     if isinstance(code, str) and code in _CODES:
         return _CODES[code]
-    if error is None:
-        return None
+    return None if error is None else _spelled(error)
+
+
+@lru_cache(maxsize=1024)  # a history repeats a few errors many times
+def _spelled(error: str) -> Reason:
     if error in SPELLINGS:
         return SPELLINGS[error]
     return next((reason for prefix, reason in PREFIXES.items() if error.startswith(prefix)), Reason.OTHER)

@@ -72,9 +72,12 @@ def wait_end(acquire: Operation) -> int:
     return OPEN if wait_ms == UNLIMITED else acquire.invoke.time + round(wait_ms * NANOSECONDS_PER_MS)
 
 
+_REFUSALS = {"ok": (), "fail": (Reason.HELD, Reason.TIMEOUT), "info": (Reason.GAVE_UP,)}
+
+
 def refused(acquire: Operation) -> bool:
     """Return whether the answer says that another client held the lock."""
-    return acquire.reason in ((Reason.HELD, Reason.TIMEOUT) if acquire.outcome == "fail" else (Reason.GAVE_UP,))
+    return acquire.reason in _REFUSALS[acquire.outcome]
 
 
 def is_shared(acquire: Operation) -> bool:

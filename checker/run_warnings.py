@@ -20,6 +20,8 @@ ALREADY_LEADS = "is already the leader"
 EXCEPTIONS_MAX = 5
 ERROR_LENGTH_MAX = 200
 
+_NOT_WAITED_FOR = (Reason.NO_ANSWER, Reason.ABANDONED)
+
 
 def skipped_faults(events: Iterable[Event]) -> list[tuple[str, str, str]]:
     """Return the id, the kind and the reason of each fault that was skipped."""
@@ -60,11 +62,11 @@ def hangs(operations: Iterable[Operation]) -> tuple[str, ...]:
 
 def is_hung(one: Operation) -> bool:
     """Return whether the call outlasted its limit and the testbed stopped waiting for it."""
+    if (reason := one.reason) not in _NOT_WAITED_FOR:
+        return False
     if wait_end(one) == OPEN:
         return False  # it had no limit; `available` judges whether it waited for a free lock
-    return one.reason is Reason.NO_ANSWER or (
-        one.reason is Reason.ABANDONED and one.last_time > wait_end(one) + HUNG_NS
-    )
+    return reason is Reason.NO_ANSWER or one.last_time > wait_end(one) + HUNG_NS
 
 
 def overload(timeline: Timeline) -> tuple[str, ...]:
@@ -81,13 +83,13 @@ def frequent_errors(unsuccessful: Iterable[Operation]) -> list[tuple[str, int]]:
     """Return a description and a count for each kind of error, the most frequent first."""
     examples: dict[str, str] = {}
     counts: Counter[str] = Counter()
-    for one in unsuccessful:
-        error = one.error or "no answer"
-        text = f"{one.f} {error}" if one.reason is Reason.RAISED else f"{one.f} ended with {error!r}"
+    alike = Counter((one.f, one.error or "no answer", one.reason) for one in unsuccessful)
+    for (f, error, reason), count in alike.items():
+        text = f"{f} {error}" if reason is Reason.RAISED else f"{f} ended with {error!r}"
         kind = message_kind(text)
         if kind not in examples:
             examples[kind] = textwrap.shorten(text, ERROR_LENGTH_MAX, placeholder=" ...")
-        counts[kind] += 1
+        counts[kind] += count
     return [(f"{examples[kind]} ({count:,} time{'s' * (count > 1)})", count) for kind, count in counts.most_common()]
 
 

@@ -34,12 +34,9 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
         if "abandon_ms" in one.value:
             continue
         began, end = one.invoke.time, one.completion.time
-        faulty_ns = calm.paused_ns(one)
-        if faulty_ns is None:
-            if (until := calm.until(one)) == began:
-                exempted[DISTURBED] += 1
-                continue
-            faulty_ns = end - until
+        if (faulty_ns := calm.disturbed_ns(one)) is None:
+            exempted[DISTURBED] += 1
+            continue
         stalled_ns = time.stalled_ns(one, began, end)
         overrun_ns = end - wait_end(one) - faulty_ns
         if overrun_ns - stalled_ns <= OVERRUN_NS < overrun_ns:

@@ -22,7 +22,7 @@ from typing import NamedTuple
 
 from checker.bounds import FREE_NS, ISOLATED_NS, LONG_NS, REFUSALS_MIN, RELEASED_NS, SETTLE_NS
 from checker.claims import reacquire_after_heal
-from checker.claims.possible_holds import Span, possible_spans
+from checker.claims.possible_holds import Span, by_period, possible_spans
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder, make_room
 from checker.faults.disturbed_time import DisturbedTime
@@ -66,10 +66,8 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, optio
         held = list(possible_spans(operations, exemptions, options.late_s_max))
         refusals = [one for one in calls if not _may_hold(one.by)]
         found = list(_free(refusals, held, _isolated(operations, ISOLATED_NS), permits, time))
-        for one in calls:
-            if _may_hold(one.by):
-                # This call may itself hold the lock, but that does not explain its own wait.
-                found += _free([one], [span for span in held if span.by is not one.by], (), permits, time)
+        if waits := [one for one in calls if _may_hold(one.by)]:
+            found += _waited_in_vain(waits, held, time)
         found = found or list(_repeated(refusals, held, _isolated(operations, 0), time))
         violations += len(found)
         for asked, free, last in found:
@@ -89,12 +87,14 @@ def _after_watching(attempt: AcquireAttempt) -> AcquireAttempt:
 
 
 def _unserved(one: Operation) -> bool:
-    return one.f == "acquire" and "abandon_ms" not in one.value and (refused(one) or _unanswered(one))
+    return one.f == "acquire" and (refused(one) or _unanswered(one)) and "abandon_ms" not in one.value
 
 
 def _waited(one: Operation) -> bool:
     """Return whether the operation is an acquire that succeeded after a long wait."""
-    return one.f == "acquire" and one.outcome == "ok" and _asked_until(one) - one.invoke.time > LONG_NS
+    if one.f != "acquire" or one.outcome != "ok" or one.last_time - one.invoke.time <= LONG_NS:
+        return False
+    return wait_end(one) - one.invoke.time > LONG_NS
 
 
 def _may_hold(one: Operation) -> bool:
@@ -178,6 +178,21 @@ def _free(
         if alone or time.running_ns(one, first, until) > (LONG_NS if one.outcome == "ok" else FREE_NS):
             reported.add(place)
             yield one, min(first, since), last
+
+
+def _waited_in_vain(
+    waits: Sequence[AcquireAttempt], held: Sequence[Span], time: DisturbedTime
+) -> Iterator[tuple[Operation, int, Operation | None]]:
+    """Apply `_free` to calls that may themselves hold the lock, which does not explain their own wait."""
+    index, permits = by_period(held), time.exemptions.promises.permits
+
+    def free(wait: AcquireAttempt, spans: Sequence[Span]) -> Iterator[tuple[Operation, int, Operation | None]]:
+        return _free([wait], [span for span in spans if span.by is not wait.by], (), permits, time)
+
+    for wait in waits:
+        # The holds during the call decide. Earlier ones are needed only to name the previous holder.
+        if any(free(wait, index.overlapping(wait.by.invoke.time, wait.by.last_time))):
+            yield from free(wait, held)
 
 
 def _gaps(held: Sequence[Span], permits: int) -> Iterator[tuple[int, int, Operation | None]]:

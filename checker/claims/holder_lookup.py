@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
+from functools import cached_property
+from operator import attrgetter
 
 from checker.history import Operation
 from checker.lock.grant_intervals import LeaseTerms, by_time, calls_by_grant, is_stray
-from checker.lock.token_order_exclusion import Hold
+from checker.lock.token_order_exclusion import Hold, Moment
+
+_END = attrgetter("end")
 
 
 class Holders:
@@ -20,14 +24,32 @@ class Holders:
         self._permits = permits
         self._operations = operations
         self._uses = calls_by_grant(operations)
-        self.holds = sorted(by_time(operations, terms), key=lambda hold: hold.shown)
-        self._shown = [hold.shown for hold in self.holds]
+        self._terms = terms
+        #: The acquires of `holds`, which take much longer to compute.
+        self.grants = sorted((one for one in operations if one.index in self._uses and one.settled is None), key=_END)
+
+    @cached_property
+    def holds(self) -> list[Hold]:
+        return sorted(by_time(self._operations, self._terms), key=lambda hold: hold.shown)
+
+    @cached_property
+    def _shown(self) -> list[Moment]:
+        return [hold.shown for hold in self.holds]
+
+    def hold(self, grant: Operation) -> Hold:
+        return self.holds[bisect_left(self.grants, grant.end, key=_END)]
+
+    def is_latest(self, grant: Operation, call: Operation) -> bool:
+        """Return whether no other grant was observed between this one and the start of `call`."""
+        return bisect_left(self.grants, call.index, key=_END) <= bisect_right(self.grants, grant.end, key=_END)
 
     def grant(self, hold: Hold) -> Operation:
         return self._operations[hold.grant]
 
     def uses(self, hold: Hold) -> Sequence[Operation]:
-        grant = self.grant(hold)
+        return self.calls(self.grant(hold))
+
+    def calls(self, grant: Operation) -> Sequence[Operation]:
         own = self._uses[grant.index]
         return [one for one in own if not is_stray(one, grant, own)]
 

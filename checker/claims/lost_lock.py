@@ -31,6 +31,8 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, terms
     violations = asked = denied = 0
     election = any(map(was_leading, history.operations))
     for operations in history.by_key.values():
+        if not election and not any(one.f in ("renew", LOST) for one in operations):
+            continue
         holders = Holders(operations, terms)
         final = not terms.endless and all(one.f != "renew" for one in operations)
         for hold in holders.holds:
@@ -66,7 +68,7 @@ def _overdue(grant: Operation, question: Operation, other: Operation, time: Dist
     """Return whether the leader could run for a whole lease between the grant `other` and its own `question`."""
     assert other.completion is not None
     until, exemptions = question.invoke.time, time.exemptions
-    faults = exemptions.impacts.affecting(grant)
+    faults = exemptions.impacts.affecting(grant, other.completion.time, until)
     since = max(
         [other.completion.time, *(one.end for one in faults if one.kind == "client-pause" and one.start < until)]
     )

@@ -22,7 +22,7 @@ from checker.faults.exemptions import CLOCK_ERROR, Exemptions, broken_assumption
 from checker.history import History, Operation
 from checker.lock import precedence
 from checker.lock.grant_intervals import PROOFS, LeaseTerms, calls_by_grant
-from checker.lock.overlaps import find_overlaps
+from checker.lock.overlaps import find_overlaps, granted_again
 from checker.lock.token_order_exclusion import NEVER, Hold, Moment, Overlap, Undecided
 from checker.operations import is_shared, thread_of
 from checker.timeline import NANOSECONDS, Timeline
@@ -60,7 +60,7 @@ def with_exemptions(
     if exemptions.terms == exemptions.strict:
         return result
     exempted: Counter[str] = Counter()
-    for operations in filter(exemptions.may_apply, history.by_key.values()):
+    for operations in filter(exemptions.may_apply, filter(granted_again, history.by_key.values())):
         found = overlaps(operations, exemptions.strict)
         for clash in () if isinstance(found, Undecided) else found:
             # The loss of the second grant explains the overlap only if that grant can have come first.

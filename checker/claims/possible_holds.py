@@ -17,13 +17,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from checker.bounds import GRACE_NS, SETTLE_NS
 from checker.error_reasons import Reason
 from checker.faults.exemptions import Exemptions, latest_expiry_ns
 from checker.faults.fault_scope import CLOCKS, FOREVER
+from checker.intervals import IntervalIndex
 from checker.lock.grant_intervals import calls_by_grant, is_stray
 from checker.operations import LOST, Operation, confirms_hold, refused, wait_end
 from checker.timeline import NANOSECONDS
@@ -36,6 +37,10 @@ class Span(NamedTuple):
     end: int
     by: Operation
     kept: bool = False
+
+
+def by_period(spans: Iterable[Span]) -> IntervalIndex[Span]:
+    return IntervalIndex(spans, lambda span: (span.start, span.end))
 
 
 def possible_spans(operations: Sequence[Operation], exemptions: Exemptions, late_s_max: float | None) -> Iterator[Span]:

@@ -12,7 +12,7 @@ are not judged. Requests of clients that are cut off or paused, or that disconne
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, islice, pairwise
 from typing import NamedTuple
@@ -70,14 +70,16 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, *, se
     asked = [one for one in asked if one.node not in time.exemptions.timeline.entries]
     findings: list[Finding] = []
     invoked = [one.invoke.time for one in asked]
+    answers = sorted(one.last_time for one in asked if _answered(one))
     judged_ns = judged = 0
     for span in _spans(history, time.exemptions.timeline):
         judged_ns += span.end_ns - span.start_ns
         judged += bisect_left(invoked, span.end_ns) - bisect_left(invoked, span.start_ns)
-        for start_ns, end_ns in _silences(asked, span):
+        for start_ns, end_ns in _silences(answers, span):
             if end_ns - start_ns <= seconds_max * NANOSECONDS:
                 continue
-            unanswered = [one for one in asked if _unanswered(one, start_ns, end_ns)]
+            begun = asked[bisect_left(invoked, start_ns) : bisect_right(invoked, end_ns)]
+            unanswered = [one for one in begun if _unanswered(one, start_ns, end_ns)]
             majority = span.connected({one.node for one in unanswered if one.node})
             own = [one for one in unanswered if one.node in majority]
             silent_ns = max(map(_ended_ns, own), default=start_ns) - start_ns
@@ -104,8 +106,8 @@ def _spans(history: History, timeline: Timeline) -> Iterator[_Span]:
         moments |= {events[at].time for at in (fault.start, fault.end) if at is not None}
     nodes = _nodes(history, timeline)
     for start_ns, until_ns in pairwise(sorted(moment for moment in moments if moment <= end_ns)):
-        middle_s = (start_ns + until_ns) / 2 / NANOSECONDS
-        active = [fault for fault in timeline.faults if fault.start_s <= middle_s <= (fault.end_s or middle_s)]
+        middle_ns = (start_ns + until_ns) // 2
+        active = timeline.during(middle_ns, middle_ns)
         span = None if any(map(timeline.other_services, active)) else _span(start_ns, until_ns, nodes, active)
         if span is not None and span.connected(span.alive):
             yield span
@@ -139,14 +141,10 @@ def _span(start_ns: int, end_ns: int, nodes: Sequence[str], active: Sequence[Fau
     return _Span(start_ns, end_ns, frozenset(nodes) - out, cut, len(nodes) // 2 + 1)
 
 
-def _silences(asked: Sequence[Operation], span: _Span) -> Iterator[tuple[int, int]]:
-    """Yield the (start, end) times in ns of each interval within `span` in which no client got an answer."""
-    answers = sorted(
-        one.completion.time
-        for one in asked
-        if one.completion is not None and _answered(one) and span.start_ns <= one.completion.time <= span.end_ns
-    )
-    yield from pairwise([span.start_ns, *answers, span.end_ns])
+def _silences(answers: Sequence[int], span: _Span) -> Iterator[tuple[int, int]]:
+    """Return the (start, end) times in ns of each interval within `span` in which no client got an answer."""
+    within = answers[bisect_left(answers, span.start_ns) : bisect_right(answers, span.end_ns)]
+    return pairwise([span.start_ns, *within, span.end_ns])
 
 
 def _answered(operation: Operation) -> bool:

@@ -16,17 +16,19 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from functools import cached_property
 from itertools import groupby
 
 from checker.bounds import FAILURES_MIN, FREE_NS, GRACE_NS, LONG_LEASE_NS, SETTLE_NS
 from checker.claims.holder_lookup import Holders
-from checker.claims.possible_holds import Span, possible_spans
+from checker.claims.possible_holds import Span, by_period, possible_spans
 from checker.error_reasons import EXPECTED, Reason
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import latest_expiry_ns
 from checker.faults.fault_scope import FOREVER, nanoseconds
 from checker.history import History, Operation
+from checker.intervals import IntervalIndex
 from checker.lock.grant_intervals import calls_by_grant, is_stray
 from checker.operations import refused, wait_end
 from checker.options import Options
@@ -64,7 +66,7 @@ def add(
     exempted = Counter(result.exempted)
     findings = []
     for name in keys:
-        if name not in reported:
+        if name not in reported and any(one.outcome != "ok" for one in history.by_key[name]):
             key = _Key(claim, history.by_key[name], narrator, time, options)
             found = [*key.failing(worked), *key.unrecovered(exempted), *key.hung()]
             findings += sorted(found, key=_violations_first)[:1]
@@ -106,8 +108,18 @@ class _Key:
         self._calm = time.faults
         self._scripted = options.plan is not None and options.plan.scripted
         self._bound_ns = nanoseconds(options.recovery_s_max)
-        self._spans = list(possible_spans(operations, time.exemptions, options.late_s_max))
-        self._acquires = [one for one in operations if one.f == "acquire" and _counts(one)]
+        self._late_s_max = options.late_s_max
+
+    @cached_property
+    def _spans(self) -> list[Span]:
+        return list(possible_spans(self._operations, self._exemptions, self._late_s_max))
+
+    @cached_property
+    def _known_holds(self) -> IntervalIndex[Span]:
+        return by_period(span for span in self._spans if span.by.outcome == "ok")
+
+    def _acquires(self, after: int = -1) -> list[Operation]:
+        return [one for one in self._operations if one.index > after and one.f == "acquire" and _counts(one)]
 
     def failing(self, worked: set[str]) -> Iterator[Finding]:
         """Yield findings for calls that kept failing without a fault, for each client and for all clients together.
@@ -115,14 +127,18 @@ class _Key:
         `worked` has the names of the operations that succeeded at least once. Releases are checked only if it includes
         "release".
         """
-        for calls in (self._acquires, self._releases() if "release" in worked else []):
+        unsuccessful = (one for one in self._operations if one.outcome != "ok")
+        unexplained = {one.index for one in unsuccessful if not self._calm.during(one) and _failed(one)}
+        if len(unexplained) < FAILURES_MIN:
+            return
+        for calls in (self._acquires(), self._releases() if "release" in worked else []):
             for series in (calls, *self._by_client(calls)):
                 streak: list[Operation] = []
                 for one in series:
                     if not _failed(one):
                         yield from self._streak(streak, ended=True)
                         streak = []
-                    elif not self._calm.during(one):
+                    elif one.index in unexplained:
                         streak.append(one)
                 yield from self._streak(streak, ended=False)
 
@@ -150,8 +166,7 @@ class _Key:
                 quiet.append([])
             quiet[-1].append(one)
         for part in map(self._without_restarts, quiet):
-            known = [span for span in self._spans if span.by.outcome == "ok" and span.end >= part[0].invoke.time]
-            certain = [one for one in part if one.f == "release" or self._blocker(known, one) is None]
+            certain = [one for one in part if one.f == "release" or self._blocker(one) is None]
             if len(certain) < FAILURES_MIN or len(self._by_client(certain)) == len(certain):
                 continue
             first, last = part[0], certain[-1]
@@ -188,7 +203,7 @@ class _Key:
         Cases in which another client may rightly still hold the key are counted in `exempted` instead.
         """
         final = self._exemptions.timeline.final
-        for calls in self._by_client([one for one in self._acquires if final is not None and one.index > final]):
+        for calls in self._by_client([] if final is None else self._acquires(after=final)):
             granted = max((one.index for one in calls if one.outcome == "ok"), default=-1)
             attempts = [one for one in calls if one.index > granted]
             if not attempts:
@@ -251,8 +266,8 @@ class _Key:
     def hung(self) -> Iterator[Finding]:
         """Yield a finding for each call that hung while no fault was active and no other client held the key."""
         for call in filter(is_hung, self._operations):
-            spans = [span for span in self._spans if span.start <= call.last_time and not is_hung(span.by)]
-            holder = self._last_holder(spans) if call.f == "acquire" else None
+            holds = self._holds_of_others.overlapping(call.invoke.time, call.last_time)
+            holder = self._last_holder(holds) if call.f == "acquire" else None
             healed = [one.delivered + SETTLE_NS for one in self._calm.during(call)]
             since = max(wait_end(call), 0 if holder is None else holder.end, *healed)
             if self._time.running_ns(call, since, call.last_time) >= FREE_NS:
@@ -263,13 +278,18 @@ class _Key:
                 )
                 yield self._finding(Verdict.UNKNOWN, "hung", headline, [(call, "never returned")])
 
+    @cached_property
+    def _holds_of_others(self) -> IntervalIndex[Span]:
+        """Return the holds that can explain a hung call. Another hung call does not."""
+        return by_period(span for span in self._spans if not is_hung(span.by))
+
     def _last_holder(self, spans: Sequence[Span]) -> Span | None:
         """Return the grant that must end before another client can acquire; None if a permit is still free."""
         permits = self._exemptions.promises.permits
         return sorted(spans, key=lambda span: span.end)[-permits] if len(spans) >= permits else None
 
-    def _blocker(self, spans: Sequence[Span], call: Operation) -> Span | None:
-        return self._last_holder([one for one in spans if one.start <= call.last_time and one.end >= call.invoke.time])
+    def _blocker(self, call: Operation) -> Span | None:
+        return self._last_holder(self._known_holds.overlapping(call.invoke.time, call.last_time))
 
     def _by_client(self, calls: Sequence[Operation]) -> list[list[Operation]]:
         found: dict[int, list[Operation]] = {}

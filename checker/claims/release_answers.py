@@ -42,8 +42,9 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, te
     violations = judged = disturbed = 0
     for operations in history.by_key.values():
         holders = Holders(operations, terms, permits=permits)
-        for hold in holders.holds:
-            grant, answer = holders.grant(hold), _first_answer(holders.uses(hold))
+        for grant in holders.grants:
+            calls = holders.calls(grant)
+            answer = _first_answer(calls)
             if answer is None or answer.completion is None:
                 continue
             if session and answer.f == "release" and answer.outcome == "ok":
@@ -52,10 +53,12 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, te
             if _disturbed(grant, answer, exemptions):
                 disturbed += 1
                 continue
-            if any(_may_have_worked(one, answer) for one in holders.uses(hold)):
+            if any(_may_have_worked(one, answer) for one in calls):
                 continue
             judged += 1
-            found = _wrong_answer(hold, answer, holders, terms, narrator)
+            if answer.f == "release" and answer.outcome == "ok" and holders.is_latest(grant, answer):
+                continue  # only a later grant can contradict it
+            found = _wrong_answer(holders.hold(grant), answer, holders, terms, narrator)
             violations += found is not None
             if found is not None and make_room(findings, grant.key):
                 headline, roles = found

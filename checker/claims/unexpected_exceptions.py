@@ -26,17 +26,19 @@ import textwrap
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import cached_property
 
 from checker import run_warnings
 from checker.bounds import DETECTION_NS, EARLY_NS, SETTLE_NS, SHORT_PAUSE_NS
 from checker.claims.holder_lookup import Holders
-from checker.claims.possible_holds import Span, possible_spans
+from checker.claims.possible_holds import Span, by_period, possible_spans
 from checker.error_reasons import DECLARES_NONE, EXPECTED, RAISED, Reason
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import STARVATION, Exemptions, doubted
 from checker.faults.fault_scope import DELAYING_FAULTS, FOREVER, nanoseconds
 from checker.history import History, Operation
+from checker.intervals import IntervalIndex
 from checker.lock.grant_intervals import calls_by_grant, is_handed_over
 from checker.lock.token_order_exclusion import NEVER
 from checker.operations import LOST, thread_of
@@ -72,28 +74,24 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
     judged = violations = 0
     works = any(one.f == "acquire" and one.outcome == "ok" for calls in history.by_key.values() for one in calls)
     for operations in history.by_key.values():
-        ended = [one for one in operations if one.completion is not None and one.reason not in _NOT_MADE]
-        proper = (
-            dict(_proper_calls(operations, exemptions)) if any(one.reason is Reason.RAISED for one in ended) else {}
-        )
-        spans = possible_spans(operations, exemptions, None) if any(map(_may_be_refusal, ended)) else ()
-        holds = [span for span in spans if span.by.outcome == "ok"]
-        for call in ended:
-            assert call.completion is not None
+        key = _Key(operations, exemptions)
+        for call in operations:
+            if call.completion is None or (reason := call.reason) in _NOT_MADE:
+                continue
             healthy = not trouble.explains(call)
-            if call.reason is not Reason.RAISED:
+            if reason is not Reason.RAISED:
                 judged += healthy
             elif call.outcome == "fail" or (call.completion.value or {}).get(EXPECTED) is True:
                 exempted[DECLARED] += 1
-            elif not healthy or call.index not in proper:
+            elif not healthy or call.index not in key.proper:
                 exempted[MISUSE if healthy else AFTER_FAULT] += 1
-            elif _may_be_refusal(call) and _contended(call, holds):
+            elif _may_be_refusal(call) and key.holds.overlapping(call.invoke.time, call.last_time):
                 exempted[UNDECLARED_REFUSAL] += 1
             else:
                 finding = _finding(call, narrator, delayed=trouble.first <= call.completion.time)
                 if not works:
                     finding = replace(finding, verdict=Verdict.UNKNOWN)
-                elif time.stalled_ns(call, proper[call.index] - SETTLE_NS, call.completion.time) >= DETECTION_NS:
+                elif time.stalled_ns(call, key.proper[call.index] - SETTLE_NS, call.completion.time) >= DETECTION_NS:
                     finding = doubted(finding, STARVATION)
                 judged += 1
                 violations += finding.verdict is Verdict.INVALID
@@ -106,6 +104,23 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
 
 #: Calls that the library never saw, or was not allowed to finish.
 _NOT_MADE = (Reason.STAGED, Reason.NOT_CONNECTED, Reason.ABANDONED)
+
+
+class _Key:
+    """What is needed to judge an exception on one key. Most keys have none that no fault explains."""
+
+    def __init__(self, operations: Sequence[Operation], exemptions: Exemptions) -> None:
+        self._operations = operations
+        self._exemptions = exemptions
+
+    @cached_property
+    def proper(self) -> dict[int, int]:
+        return dict(_proper_calls(self._operations, self._exemptions))
+
+    @cached_property
+    def holds(self) -> IntervalIndex[Span]:
+        spans = possible_spans(self._operations, self._exemptions, None)
+        return by_period(span for span in spans if span.by.outcome == "ok")
 
 
 class _Trouble:
@@ -137,7 +152,10 @@ class _Trouble:
                 delay_ns = FOREVER if impact.closes else impact.lag if impact.lag < FOREVER else impact.end - since
             faults.append((start, delay_ns, impact and impact.clients))
         self.first = min((start for start, *_ in faults), default=FOREVER)
-        timeouts = (one for one in history.operations if one.last_time >= self.first and _timed_out(one))
+        general = (start for start, delay, clients in faults if delay >= _SHORT_DELAY_NS and not clients)
+        self._anything = min(general, default=FOREVER)
+        earlier = (one for one in history.operations if self.first <= one.last_time < self._anything)
+        timeouts = filter(_timed_out, earlier)
         faults += ((one.last_time, FOREVER, frozenset({self._client(one)})) for one in timeouts)
         self._ordinary = min((start for start, delay, _ in faults if delay >= _TIMEOUT_NS_MIN), default=FOREVER)
         #: The same for programming errors, by client; under None for all.
@@ -148,6 +166,8 @@ class _Trouble:
 
     def explains(self, call: Operation) -> bool:
         """Return whether an earlier fault can explain that the call raised, or could have if it did not."""
+        if call.last_time >= self._anything:
+            return True
         if not _is_programming_error(call):
             return call.last_time >= self._ordinary
         return any(call.last_time >= self._programming.get(one, FOREVER) for one in (None, self._client(call)))
@@ -166,10 +186,6 @@ def _is_programming_error(call: Operation) -> bool:
 def _may_be_refusal(call: Operation) -> bool:
     value = call.completion.value if call.completion is not None else None
     return call.f == "acquire" and (value or {}).get(DECLARES_NONE) is True and not _is_programming_error(call)
-
-
-def _contended(acquire: Operation, holds: Sequence[Span]) -> bool:
-    return any(one.start <= acquire.last_time and acquire.invoke.time <= one.end for one in holds)
 
 
 def warnings(result: ClaimResult | None) -> Iterator[str]:

@@ -22,19 +22,18 @@ class FaultWindows:
         self._impacts = impacts
         self._ignored = ignored
 
-    def paused_ns(self, operation: Operation) -> int | None:
-        """Return how long (ns) the client was paused during the call.
+    def disturbed_ns(self, operation: Operation) -> int | None:
+        """Return how much (ns) of the call's duration faults explain; None if they affected it from its start.
 
-        Return None if that exceeds `SHORT_PAUSE_NS`, or if another kind of fault overlapped the call.
+        Client pauses of up to `SHORT_PAUSE_NS` explain their own length, and anything else the rest of the call.
         """
-        felt = self.during(operation)
-        paused = sum(one.end - one.start for one in felt)
-        return paused if paused <= SHORT_PAUSE_NS and all(one.kind == "client-pause" for one in felt) else None
-
-    def until(self, operation: Operation) -> int:
-        """Return the time (ns) at which a fault first affected the call, or the end of the call if none did."""
-        first = min((one.start for one in self.during(operation)), default=operation.last_time)
-        return max(operation.invoke.time, first)
+        if not (felt := self.during(operation)):
+            return 0
+        if {one.kind for one in felt} == {"client-pause"}:
+            paused = sum(one.end - one.start for one in felt)
+            if paused <= SHORT_PAUSE_NS:
+                return paused
+        return operation.last_time - felt[0].start if felt[0].start > operation.invoke.time else None
 
     def since(self, operation: Operation) -> int | None:
         """Return the time (ns) after which no fault affected the call.

@@ -104,6 +104,7 @@ def calls_by_grant(
     A call identifies its grant by handle or token. A call with neither uses the most recent grant that its process
     still holds or, if there is none, the last one that it held.
     """
+    operations = [one for one in operations if one.f != "acquire" or one.outcome == "ok"]
     named: dict[tuple[str, Any], list[Operation]] = {}
     found: dict[int, list[Operation]] = {}
     for one in operations:

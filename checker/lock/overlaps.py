@@ -22,6 +22,8 @@ def find_overlaps(
     Set `ordered` if the lock promises increasing tokens. With `prefilter`, the graph is built only if the faster sweep
     finds an overlap; the result is the same.
     """
+    if not granted_again(operations):
+        return []
     holds, by_tokens = _holds(operations, terms, ordered)
     if prefilter or len(holds) > GRAPH_GRANTS_MAX:
         swept = _sweep(holds, by_tokens)
@@ -37,6 +39,12 @@ def find_overlaps(
     # Where both find an overlap, the sweep also knows how long the first holder had to wait.
     firsts, seconds = {clash.first for clash in swept}, {clash.second for clash in swept}
     return swept + [clash for clash in definite if clash.first not in firsts and clash.second not in seconds]
+
+
+def granted_again(operations: Sequence[Operation]) -> bool:
+    """Return whether a key's calls may show more than one grant. If not, nothing can overlap."""
+    grants = [one for one in operations if one.f == "acquire" and one.outcome == "ok"]
+    return len(grants) > 1 or len({one.token for one in operations if one.outcome == "ok"}) > 1
 
 
 def succession(operations: Sequence[Operation], terms: LeaseTerms, *, ordered: bool = True) -> precedence.Succession:
