@@ -47,7 +47,7 @@ def unsupported(*, hosts: bool = False) -> str | None:
     """Return why FUSE mounts are unavailable, with a remedy, or None if they work. With `hosts`, mounts inside
     namespaced hosts are sufficient."""
     if not os.access("/dev/fuse", os.R_OK | os.W_OK):
-        return "/dev/fuse can't be opened: run modprobe fuse, and give this user access to it"
+        return "/dev/fuse can't be opened: sudo modprobe fuse; sudo chmod a+rw /dev/fuse"
     rights = _privileges()
     if rights["CapEff"] & SYS_ADMIN:
         return None
@@ -67,7 +67,8 @@ def unsupported_for_volumes() -> str | None:
     with contextlib.suppress(OSError):
         if "user_allow_other" in map(str.strip, FUSE_CONFIGURATION.read_text(errors="replace").splitlines()):
             return None
-    return f"containers may not use this user's FUSE mounts: add the line user_allow_other to {FUSE_CONFIGURATION}"
+    remedy = f"echo user_allow_other | sudo tee -a {FUSE_CONFIGURATION}"
+    return f"containers may not use this user's FUSE mounts: {remedy}"
 
 
 def _privileges() -> dict[str, int]:

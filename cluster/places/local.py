@@ -39,7 +39,7 @@ from cluster.places.fuse_mount import Mount
 from cluster.places.link_interface import LinkDelegation, Links
 from cluster.places.networks.base import Network
 from cluster.places.networks.proxied import ProxiedNetwork
-from cluster.places.networks.selection import PROXIES, choose
+from cluster.places.networks.selection import choose
 from cluster.places.processes import data_folder, faketime, vdso_clock
 from cluster.places.processes.control_files import ControlFiles
 from cluster.places.processes.node_log import NodeLog
@@ -153,11 +153,8 @@ class LocalPlace(LinkDelegation):
         ports = other_ports(self.system)
         choice = choose(self._wanted)
         logger.info("network: %s", choice.describe())
-        if choice.name == PROXIES and len(self.nodes) > 1 and getattr(self.system, "tells_addresses", False):
-            raise PlaceError(
-                f"nodes of {self.system.name} need addresses of their own, but this machine uses {choice.describe()};"
-                " use `place: docker`"
-            )
+        if problem := choice.refusal(self.system, len(self.nodes)):
+            raise PlaceError(problem)
         self._network = network = choice.make(ports, self._equipment, self._outside)
         homes = {node: self._folder / "nodes" / node for node in self.nodes}
         for home in homes.values():

@@ -5,7 +5,6 @@ py-rattler runs in a child process. It starts threads, and a process with thread
 
 from __future__ import annotations
 
-import importlib.util
 import json
 import os
 import platform
@@ -17,7 +16,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cluster.errors import PlaceError
-from cluster.optional_dependencies import install_command
 from cluster.systems.base import python_here
 
 #: The URL or path of a mirror.
@@ -43,13 +41,6 @@ class Environment(NamedTuple):
         return f"{self.prefix}/bin/{name}" if (self.folder / "bin" / name).exists() else None
 
 
-def unavailable() -> str | None:
-    """Return advice on how to enable installation from conda-forge, or None if it is already possible."""
-    if importlib.util.find_spec("rattler") is not None:
-        return None
-    return f"installing from conda-forge needs py-rattler: {install_command('py-rattler')}"
-
-
 def install(specs: Sequence[str], say: Callable[[str], object], *, container: bool = False) -> Environment:
     """Return the cached environment for these match specs, such as `etcd=3.4`, installing it first if necessary.
     Raises PlaceError."""
@@ -60,8 +51,6 @@ def install(specs: Sequence[str], say: Callable[[str], object], *, container: bo
     prefix = CONTAINER_PREFIX if container else str(folder)
     try:
         if not (folder / DONE).exists():
-            if (advice := unavailable()) is not None:
-                raise PlaceError(advice)
             with locked(folder):
                 if not (folder / DONE).exists():
                     say(f"installing {', '.join(specs)} from conda-forge into {folder}")

@@ -44,6 +44,7 @@ class Etcd(Server):
     program = "etcd"
     packages = ("etcd-server",)
     conda_packages: Sequence[str] = ("etcd",)
+    default_version: str | None = "3.4"
     usual_port = 2379
     schemes = ("http", "https")
     hello = b"GET /version HTTP/1.0\r\n\r\n"

@@ -55,6 +55,7 @@ class PostgreSQL(Server):
     program = "postgres"
     packages: Sequence[str] = ("postgresql",)
     conda_packages = ("postgresql",)
+    default_version: str | None = "18"
     usual_port = 5432
     schemes = ("postgresql", "postgresql")
     tls_start = "never"
@@ -115,6 +116,7 @@ class PgBouncer(PostgreSQL):
     """PostgreSQL behind pgbouncer: n1 is the database, and clients connect to n2, which pools by transaction."""
 
     name = "postgresql-pgbouncer"
+    default_version = None  # the download would lack pgbouncer
     node_counts = NodeCounts(2, 2, 2)
     packages = ("postgresql", "pgbouncer")
     helpers = ("pgbouncer",)

@@ -31,6 +31,7 @@ class Redis(Server):
     program = "redis-server"
     packages: Sequence[str] = ("redis-server",)
     conda_packages: Sequence[str] = ("redis-server",)
+    default_version: str | None = "8.8"
     usual_port = 6379
     schemes = ("redis", "rediss")
     hello = b"PING\r\n"

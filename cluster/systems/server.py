@@ -141,17 +141,18 @@ class Server:
 
     def missing(self) -> str | None:
         """Return what the user must install before a local node can run, or None."""
-        if (self.wanted and not self.provided) or not (absent := self._absent()):
+        if self.version_to_provide() is not None or not self._absent():
             return None
-        if self.version_to_provide() is not None:
-            advice = conda.unavailable()
-            return advice and f"{self.name} needs {' and '.join(absent)} on PATH; {advice}"
+        return self.installation_advice()
+
+    def installation_advice(self) -> str:
+        """Return which programs are absent, and how the user can install them."""
         remedies = ["put it on PATH"]
         if self.packages and shutil.which("apt-get"):
             remedies = [f"apt-get install {' '.join(self.packages)}"]
-        if self.conda_packages and not self.provided:
+        if self.conda_packages and not self.provided and self.default_version is None:
             remedies.append("set `version: {server: NUMBER}` to install it from conda-forge")
-        return f"{self.name} needs {' and '.join(absent)}: {', or '.join(remedies)}"
+        return f"{self.name} needs {' and '.join(self._absent())}: {', or '.join(remedies)}"
 
     def _absent(self) -> list[str]:
         helpers = [name for name in self.helpers if program_here(self.helper(name)) is None]

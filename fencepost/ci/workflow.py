@@ -6,7 +6,6 @@ import contextlib
 import json
 import math
 import os
-import re
 import shlex
 import sys
 from collections.abc import Iterator, Sequence
@@ -20,8 +19,6 @@ import yaml
 from cluster import systems
 from cluster.code_identity import git, repository_of, source_files
 from cluster.places.base import DISK_FAULTS
-from cluster.systems import version_selection
-from cluster.systems.server import Server
 from fencepost import command_hints, option_defaults
 from fencepost.ci import gitlab_pipeline, install_source, own_adapters
 from fencepost.exits import UserError
@@ -100,14 +97,10 @@ def _files(provider: str, folder: Path) -> tuple[dict[Path, bytes], list[str]]:
         files[SUITE] = yaml.safe_dump(listed, sort_keys=False, allow_unicode=True).encode()
     if provider == "gitlab" and any(scenario.place == "docker" for scenario in scenarios):
         notes.append("the job starts containers: give it a runner with a local Docker engine and Compose")
-    needed = {extra for scenario in scenarios for extra in _extras(scenario)}
-    extras = f"[{','.join(sorted(needed))}]" if needed else ""
     if (source := install_source.url()) is None:
         name, content = install_source.wheel()
         files[SUITE.parent / name] = content
-        source = f"./{SUITE.parent / name}{extras}"
-    elif extras:
-        source = f"fencepost{extras} @ {source}"
+        source = f"./{SUITE.parent / name}"
     builds, unbuilt = _builds(scenarios)
     if unbuilt:
         notes.append(f"the job cannot build {', '.join(unbuilt)}: add a step, or `build` to the Compose file")
@@ -165,15 +158,6 @@ def _scenario_files(folder: Path) -> Iterator[Path]:
                     yield file
 
 
-def _extras(scenario: Scenario) -> Iterator[str]:
-    """Yield the extras of Fencepost that a scenario needs on a machine that has only the job's Debian packages."""
-    system = systems.create(scenario.system)
-    if scenario.place in ("local", "docker") and scenario.deployment is None and isinstance(system, Server):
-        wanted = scenario.server_version or (None if system.packages else system.default_version)
-        if system.conda_packages and re.fullmatch(version_selection.NUMBER, wanted or ""):
-            yield "conda"
-
-
 def _render(provider: str, scenarios: Sequence[Scenario], source: str, stage: str, builds: Sequence[str]) -> str:
     packages, pythons = {"iproute2", "nftables"}, set()
     for scenario in scenarios:
@@ -196,6 +180,7 @@ def _render(provider: str, scenarios: Sequence[Scenario], source: str, stage: st
     return environment.get_template(f"{provider}.yml.txt").render(
         python=f"{sys.version_info.major}.{sys.version_info.minor}",
         packages=shlex.join(sorted(packages)),
+        shares_disks="fuse3" in packages and any(scenario.place == "docker" for scenario in scenarios),
         pythons=shlex.join(sorted(pythons)),
         source=shlex.quote(source),
         builds=[json.dumps(command) for command in builds],

@@ -31,13 +31,13 @@ from cluster.places import fuse_mount
 from cluster.places.agents.packet_filter import Blocked, Iptables, Nft, Step
 from cluster.places.docker import engine as docker_engine
 from cluster.places.docker import image_build
+from cluster.places.docker.compose import node_disks
 from cluster.places.docker.compose import project as compose_project
 from cluster.places.networks import privileges
+from cluster.places.networks.selection import PROXIES, Choice
 from cluster.places.processes import faketime, vdso_clock
 from cluster.places.ssh import preflight
 from cluster.places.ssh.host_config import Host
-from cluster.systems import conda
-from cluster.systems.base import packages
 from cluster.systems.server import Server, missing
 from fencepost import scenario as scenarios
 from fencepost.maintenance import machine_capabilities
@@ -159,9 +159,13 @@ def _why_cannot_run(path: Path, checks: Sequence[Check]) -> str | None:
     except ScenarioError as problem:
         return str(problem)
     lacking = machine_capabilities.failed_requirements(scenario, [check.name for check in checks if not check.ok])
-    reasons = [f"{check.name}: {check.says}" for check in checks if check.name in lacking]
-    server = missing(systems.create(scenario.system, None, scenario.server_version))
-    return "; ".join([*reasons, *([] if server is None else [server])]) or None
+    reasons: list[str | None] = [f"{check.name}: {check.says}" for check in checks if check.name in lacking]
+    if scenario.place == "local":
+        system = systems.create(scenario.system, None, scenario.server_version)
+        reasons.append(missing(system))
+        if privileges.unsupported():
+            reasons.append(Choice(PROXIES).refusal(system, scenario.nodes))
+    return "; ".join(filter(None, reasons)) or None
 
 
 # ---- the checks
@@ -217,7 +221,9 @@ def _mmdebstrap() -> Check:
 def _root() -> Check:
     root = os.geteuid() == 0
     detail = "root" if root else f"user {os.geteuid()}"
-    return Check("root", root, detail, "needed for clock and disk faults on third-party servers", "use sudo")
+    return Check(
+        "root", root, detail, "no fault needs it, but only root's faulty disks see sync(2) and syncfs(2)", "use sudo"
+    )
 
 
 def _namespaces() -> Check:
@@ -232,7 +238,7 @@ def _nft() -> Check:
     check = _in_namespace(
         [*Nft().install(), *Nft().replace(Blocked(frozenset({"192.0.2.1"}), frozenset({"2001:db8::1"})), 1.0)]
     )
-    use, remedy = "needed for partitions outside Docker", "apt-get install nftables; Linux 5.16 or newer"
+    use, remedy = "needed for namespaces", "apt-get install nftables; Linux 5.16 or newer"
     return Check("nft", check is None, check or "supports rules with timeouts and payload matching", use, remedy)
 
 
@@ -243,7 +249,7 @@ def _iptables() -> Check:
         "iptables",
         problem is None,
         problem or "supports u32 matching",
-        "needed for partitions if nft is unusable",
+        "needed for partitions in Docker if the kernel lacks nftables",
         "apt-get install iptables",
     )
 
@@ -259,7 +265,9 @@ def _memory() -> Check:
     """Check that a child process's memory is writable, which vDSO clock faults require."""
     use, remedy = "needed to skew a running process's clock", "run as root, or sysctl kernel.yama.ptrace_scope=0"
     if not vdso_clock.supported():
-        return Check("proc mem", False, f"vDSO patching does not support {platform.machine()}", use, "use x86-64")
+        return Check(
+            "proc mem", False, f"vDSO patching does not support {platform.machine()}", use, "use x86-64 or arm64"
+        )
     if problem := vdso_clock.refusal():
         return Check("proc mem", False, problem, use, remedy)
     return Check("proc mem", True, "a child process's memory is writable", use)
@@ -289,6 +297,14 @@ def _fuse() -> Check:
     return Check("fuse", True, "data directories can be mounted", use)
 
 
+def _volumes() -> Check:
+    use = "needed for disk faults in a Compose project or an image"
+    if problem := node_disks.machine_problem():
+        detail, _, remedy = problem.partition("\n")[0].partition(": ")
+        return Check("volumes", False, detail, use, remedy or "see the check of docker")
+    return Check("volumes", True, "containers can use the faulty disk", use)
+
+
 def _paramiko() -> Check:
     use = "needed for --place ssh"
     try:
@@ -298,16 +314,20 @@ def _paramiko() -> Check:
 
 
 def _servers() -> Check:
-    """Check that the servers for client libraries are installed."""
-    use = "needed to run these servers outside Docker"
-    shipped = {name: systems.create(name) for name in systems.names()}
-    lacking = {name: packages(system) for name, system in shipped.items() if missing(system) is not None}
-    here = ", ".join(name for name, system in shipped.items() if isinstance(system, Server) and name not in lacking)
-    if not lacking:
-        return Check("servers", True, here, use)
-    debian = " ".join(dict.fromkeys(package for needed in lacking.values() for package in needed))
-    remedy = "; ".join(filter(None, [debian and f"apt-get install {debian}", conda.unavailable()]))
-    return Check("servers", False, f"{here or 'none'}; missing: {', '.join(lacking)}", use, remedy)
+    """Check that each shipped server is installed, or is one that a run downloads."""
+    states: dict[str, list[str]] = {"missing": [], "installed": [], "downloaded on first use": []}
+    needed: list[str] = []
+    for name in systems.names():
+        if not isinstance(system := systems.create(name), Server):
+            continue
+        if system.missing() is not None:
+            states["missing"].append(name)
+            needed += system.packages
+        else:
+            states["downloaded on first use" if system.version_to_provide() else "installed"].append(name)
+    says = "; ".join(f"{state}: {', '.join(names)}" for state, names in states.items() if names)
+    remedy = f"apt-get install {' '.join(dict.fromkeys(needed))}"
+    return Check("servers", not states["missing"], says, "needed to run the missing ones outside Docker", remedy)
 
 
 def _hosts(hosts: Sequence[Host], accept_new: bool) -> list[Check]:
@@ -330,7 +350,7 @@ def _hosts(hosts: Sequence[Host], accept_new: bool) -> list[Check]:
 
 CHECKS: Sequence[Callable[[], Check]] = (
     _python, _files, _docker, _image, _mmdebstrap, _root, _namespaces, _nft, _iptables, _netem, _memory, _faketime,
-    _fuse, _paramiko, _servers,
+    _fuse, _volumes, _paramiko, _servers,
 )  # fmt: skip
 
 
@@ -379,6 +399,7 @@ def _in_namespace(steps: Sequence[Step]) -> str | None:
             [*enter, "sh", "-c", "\n".join(lines)],
             capture_output=True,
             text=True,
+            env={**os.environ, "PATH": privileges.tool_path()},
             timeout=TRIAL_BUDGET_S,
             check=False,
         )

@@ -50,10 +50,10 @@ def unsupported_faults(failed: Collection[str]) -> dict[str, dict[str, str]]:
             for label, options in _VARIANTS.get(kind, {kind: {}}).items():
                 need = needs(kind, options)
                 lacking = _lacks(place, need, failed)
-                if need is not None and need not in able:
-                    found[place][label] = "unsupported at this place"
-                elif lacking:
+                if lacking:
                     found[place][label] = ", ".join(lacking)
+                elif need is not None and need not in able:
+                    found[place][label] = "unsupported at this place"
         found[place] = dict(sorted(found[place].items()))
     return found
 

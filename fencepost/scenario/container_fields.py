@@ -328,9 +328,11 @@ def with_previous(scenario: Scenario, image: str | None) -> Scenario:
 
 
 def prepare(scenario: Scenario, say: Callable[[str], object]) -> None:
-    """Build or pull the images of the scenario's deployment, if it has one. Raises PlaceError."""
+    """Provide the scenario's servers: the images of its deployment, or a local program. Raises PlaceError."""
     if scenario.deployment is not None:
         places.prepare(scenario.place, say, system=systems.create(scenario.system), deployment=for_scenario(scenario))
+    elif scenario.place == "local":
+        places.prepare(scenario.place, say, system=systems.create(scenario.system, None, scenario.server_version))
 
 
 def problems(scenario: Scenario, system: object) -> Iterator[tuple[str, str, str]]:

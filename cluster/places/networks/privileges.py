@@ -62,7 +62,7 @@ def unsupported() -> str | None:
             [*enter, "--mount", "--pid", "--fork", "--kill-child", "sh", "-c", _TRIAL],
             capture_output=True,
             text=True,
-            env={**os.environ, "PATH": _path()},
+            env={**os.environ, "PATH": tool_path()},
             timeout=TRIAL_BUDGET_S,
             check=False,
         )
@@ -76,7 +76,7 @@ def unsupported() -> str | None:
     return _explained(complaint)
 
 
-def _path() -> str:
+def tool_path() -> str:
     """Return PATH with the sbin directories, which ordinary users often lack."""
     return os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/sbin", "/sbin"])
 
@@ -99,4 +99,4 @@ def _explained(complaint: str) -> str:
 def take() -> None:
     """Gain the privileges by entering a user namespace. The process must be single-threaded. Raises OSError."""
     namespace_syscalls.unshare_user_namespace()
-    os.environ["PATH"] = _path()
+    os.environ["PATH"] = tool_path()

@@ -11,7 +11,7 @@ from cluster.places.networks import privileges
 from cluster.places.networks.base import Network
 from cluster.places.networks.namespaced import HostNetwork
 from cluster.places.networks.proxied import ProxiedNetwork
-from cluster.systems.base import Address
+from cluster.systems.base import Address, System
 
 NAMESPACES, PROXIES = "namespaces", "proxies"
 NAMES = (NAMESPACES, PROXIES)
@@ -28,6 +28,15 @@ class Choice(NamedTuple):
             return f"{self.name}: each node has an address of its own, and links are cut in the kernel"
         return f"{self.name}: links are cut by proxies between ports of this machine" + (
             "" if self.why is None else f", because namespaces are unavailable: {self.why}"
+        )
+
+    def refusal(self, system: System, nodes: int) -> str | None:
+        """Return why that many nodes of the system cannot run on this network; None if they can."""
+        if self.name == NAMESPACES or nodes == 1 or not getattr(system, "tells_addresses", False):
+            return None
+        return (
+            f"nodes of {system.name} need addresses of their own, but this machine uses {self.describe()};"
+            " use `place: docker`"
         )
 
     def make(self, ports: Sequence[str], equipment: Collection[Capability], outside: Collection[Address]) -> Network:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from cluster import places, systems
-from cluster.errors import PlaceError
+from cluster.errors import DeploymentError, PlaceError
 from cluster.places.local import LocalPlace
 from cluster.readiness import await_ready
 from cluster.systems import conda, version_selection
@@ -54,17 +54,14 @@ def take(version):
     return system, said
 
 
-def test_a_version_is_installed_once_with_progress_and_then_works_offline(channel, monkeypatch):
+def test_a_version_is_installed_once_with_progress_and_then_works_offline(channel):
     system, said = take("98.1")
     assert system.version() == "Redis server v=98.1.0"
     assert said[0].startswith("installing redis-server=98.1 from conda-forge into ")
     assert said[1].startswith("1 package")
     (channel / "repodata.json").unlink()
-    monkeypatch.setattr(conda, "unavailable", lambda: "py-rattler is missing")
     system, said = take("98.1")
     assert (system.version(), said, missing(system)) == ("Redis server v=98.1.0", [], None)
-    with pytest.raises(PlaceError, match="py-rattler is missing"):
-        take("98.10")
 
 
 @pytest.mark.usefixtures("channel")
@@ -79,12 +76,25 @@ def test_a_matrix_varies_the_server_version(tmp_path):
     assert [entry.load().server_version for entry in suite_file.load(suite).entries] == ["7.2", "8.10"]
 
 
-def test_the_advice_names_apt_only_where_it_exists(tmp_path, monkeypatch):
+@pytest.fixture
+def without_redis(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path))
-    advice = (
-        "redis needs redis-server: put it on PATH, or set `version: {server: NUMBER}` to install it from conda-forge"
-    )
-    assert missing(systems.create("redis")) == advice
+    monkeypatch.setattr("cluster.systems.redis.Redis.default_version", "98.1")
+
+
+@pytest.mark.usefixtures("channel", "without_redis")
+def test_a_missing_server_is_downloaded():
+    assert missing(systems.create("redis")) is None
+    system, said = take(None)
+    assert system.version() == "Redis server v=98.1.0"
+    assert "redis-server=98.1" in said[0]
+
+
+@pytest.mark.usefixtures("without_redis")
+def test_offline_the_advice_comes_first_and_names_apt_only_where_it_exists(channel):
+    (channel / "repodata.json").unlink()
+    with pytest.raises(DeploymentError, match=r"^redis needs redis-server: put it on PATH\n"):
+        take(None)
 
 
 async def serves(place):

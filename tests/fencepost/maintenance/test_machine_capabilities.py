@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import subprocess
 from pathlib import Path
 
 import pytest
 
 from cluster import places
+from cluster.places import fuse_mount
+from cluster.places.networks import privileges
 from cluster.places.processes import vdso_clock
 from fencepost.maintenance import doctor, machine_capabilities
 from fencepost.maintenance.doctor import Check
 from fencepost.maintenance.machine_capabilities import failed_requirements, unsupported_faults, unusable_places
 from fencepost.scenario import load
+from tests.needed import needs
 
 SCENARIOS = Path(__file__).parents[3] / "workloads" / "scenarios"
 
@@ -49,6 +53,23 @@ def test_a_place_or_a_host_that_was_asked_for_decides_the_exit_code() -> None:
     assert not report(fine, Check("host", False, "h2 can't be reached", "")).able(None)
 
 
+@needs(privileges.unsupported())
+def test_nft_is_found_where_runs_find_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", "/usr/bin:/bin")
+    assert doctor._nft().ok
+
+
+def test_a_docker_user_is_told_how_to_share_the_faulty_disk(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    (tmp_path / "fuse.conf").write_text("#user_allow_other\n")
+    monkeypatch.setattr(fuse_mount, "FUSE_CONFIGURATION", tmp_path / "fuse.conf")
+    monkeypatch.setattr(fuse_mount, "unsupported", lambda: None)
+    monkeypatch.setattr("os.geteuid", lambda: 1000)
+    check = doctor._volumes()
+    assert not check.ok
+    subprocess.run(check.remedy.replace("sudo ", ""), shell=True, check=True)
+    assert fuse_mount.unsupported_for_volumes() is None
+
+
 def test_every_name_is_that_of_a_check() -> None:
     named = {name for names in machine_capabilities.NEEDED_BY_PLACE.values() for name in names}
     named |= {name for names in machine_capabilities.NEEDED_BY_CAPABILITY.values() for name in names}
@@ -64,7 +85,7 @@ def test_a_scenario_cannot_run_where_a_fault_of_it_cannot(missing: str, can: boo
     path = tmp_path / "wall.yaml"
     path.write_text(text)
     if not vdso_clock.supported():
-        pytest.skip("clocks are turned on x86-64 only")
+        pytest.skip("clocks are turned on x86-64 and arm64 only")
     why = doctor._why_cannot_run(
         path, [Check(name, False, "it is away", "", "get it") for name in (missing, "libfaketime")]
     )

@@ -1,7 +1,6 @@
 """The workflows that `fencepost new ci` writes."""
 
 import os
-import shlex
 import shutil
 import ssl
 import subprocess
@@ -144,21 +143,14 @@ def test_the_shell_steps_run_in_a_fresh_container(tmp_path, provider, user):
         container.remove(force=True)
 
 
-@pytest.mark.parametrize(
-    ("fields", "extras"),
-    [
-        ("library: redis-py", ""),
-        ("library: valkey", "[conda]"),
-        ('library: redis-py\nversion: {server: "8.8"}', "[conda]"),
-        ("library: redis-py\nnemesis: [{fault: disk-full, target: n1, at: 1s, for: 1s}]", ""),
-    ],
-)
-def test_the_job_installs_the_extras_that_its_scenarios_need(tmp_path, fields, extras):
+@pytest.mark.parametrize("provider", WORKFLOWS)
+@pytest.mark.parametrize("place", ["local", "docker"])
+def test_a_job_with_containers_lets_them_use_the_faulty_disk(tmp_path, provider, place):
     workload = "{kind: mutex, clients: 2, keys: 1, rate: 20/s, lease: 2s, hold: 50ms}"
-    (tmp_path / "s.yaml").write_text(f"{fields}\ntime_limit: 5s\nworkload: {workload}\n")
-    workflow.write("github", tmp_path)
-    (_, install, _), _ = job(tmp_path, "github")
-    assert shlex.split(install)[-1].endswith(f".whl{extras}")
+    (tmp_path / "s.yaml").write_text(f"library: redis-py\nplace: {place}\ntime_limit: 5s\nworkload: {workload}\n")
+    workflow.write(provider, tmp_path)
+    steps, _ = job(tmp_path, provider)
+    assert any("user_allow_other" in step for step in steps) == (place == "docker")
 
 
 @pytest.mark.parametrize(

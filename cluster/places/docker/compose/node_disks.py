@@ -35,7 +35,19 @@ from cluster.places.processes.control_files import DISK_NAME, ControlFiles
 #: The prefix of the volumes that get their names here.
 _ADDED = "fencepost-disk-"
 _OF_CONTAINERS = engine.NODE_LABEL, engine.ROLE_LABEL
+_OWN_ENGINE = "use the engine in Fencepost's container (`fencepost docs install`)"
 _NAME_DATA = "name its data directory, as in `compose: {file: FILE, data: /var/lib/service}`"
+
+
+def machine_problem() -> str | None:
+    """Return why no project can get faulty disks on this machine, with a remedy; None if they can."""
+    if problem := fuse_mount.unsupported_for_volumes():
+        return problem
+    try:
+        with contextlib.closing(engine.connect()) as client, engine.explained("Docker could not be queried"):
+            return _engine_problem(client)
+    except PlaceError as failure:
+        return str(failure)
 
 
 def unsupported(deployment: Deployment, system: str) -> str | None:
@@ -43,7 +55,7 @@ def unsupported(deployment: Deployment, system: str) -> str | None:
 
     An image that has not been built or pulled yet counts as one without volumes.
     """
-    if problem := fuse_mount.unsupported_for_volumes():
+    if problem := machine_problem():
         return problem
     try:
         with contextlib.closing(engine.connect()) as client, engine.explained("Docker could not be queried"):
@@ -158,10 +170,12 @@ def _engine_problem(client: docker.DockerClient) -> str | None:
     """Return why the engine cannot see the mounts of this process; None if it can."""
     info = client.info()
     if info.get("Name") != socket.gethostname() or "Docker Desktop" in info.get("OperatingSystem", ""):
-        return f"the Docker engine runs on another machine ({info.get('Name')}), which cannot see a FUSE mount here"
+        return (
+            f"the Docker engine runs on another machine ({info.get('Name')}) and cannot see mounts here: {_OWN_ENGINE}"
+        )
     options = [option.partition(",")[0].removeprefix("name=") for option in info.get("SecurityOptions") or ()]
     confined = next((name for name in ("rootless", "userns", "selinux") if name in options), None)
-    return confined and f"FUSE volumes are not supported on a Docker engine with the option {confined}"
+    return confined and f"FUSE volumes are not supported on a Docker engine with the option {confined}: {_OWN_ENGINE}"
 
 
 def choose(

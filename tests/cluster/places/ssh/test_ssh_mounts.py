@@ -59,7 +59,7 @@ async def test_a_host_that_can_mount_nothing_says_what_would_help(lab: Lab, tmp_
     place.equip({Capability.BREAK_DISKS})
     try:
         with pytest.raises(
-            PlaceError, match=r"the agent could not start on .*: /dev/fuse can't be opened: run modprobe fuse"
+            PlaceError, match=r"the agent could not start on .*: /dev/fuse can't be opened: sudo modprobe fuse"
         ):
             await place.start()
     finally:
