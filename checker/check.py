@@ -15,6 +15,7 @@ from checker.claims.catalog import BY_TOKENS, CATALOG, EXCLUSION, of_family
 from checker.claims.claim import GRAPH_OPERATIONS_MAX as GRAPH_OPERATIONS_MAX
 from checker.claims.claim import Case, Family
 from checker.explain.finding_messages import FindingBuilder
+from checker.faults import unseen_syncs
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import STATE_LOSSES, Exemptions, declaration
 from checker.history import Event, History, Operation, paused_collector, read
@@ -88,6 +89,7 @@ def check(
         if settles(options) and "linearizable" in results:
             judged = results["linearizable"]
             results["linearizable"] = replace(judged, numbers={**judged.numbers, **settled.numbers()})
+        results = unseen_syncs.marked(results, timeline)
         warnings = (*history.warnings, *_exempted_overlaps(results, promises))
         warnings += (*unexpected_exceptions.warnings(results.get(unexpected_exceptions.CLAIM)),)
         if node_exits.CLAIM in wanted:

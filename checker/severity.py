@@ -6,6 +6,7 @@ from collections.abc import Iterable
 
 from checker.claims.catalog import CATALOG, rank
 from checker.claims.claim import Family, Severity
+from checker.faults import unseen_syncs
 from checker.verdict import Finding, Results, Verdict
 
 
@@ -41,6 +42,8 @@ def headline(violated: Iterable[str | Finding], *, cases: int | None = None, und
     unsafe = [one for one in problems if is_safety(_claim(one))]
     if unsafe:
         parts = [f"unsafe: {harm_of(unsafe[0])}"]
+        if isinstance(unsafe[0], Finding):
+            parts[0] = unseen_syncs.with_caveat(parts[0], unsafe[0])
         if len(unsafe) > 1:
             parts.append(_count(len(unsafe) - 1, "more safety violation"))
     else:

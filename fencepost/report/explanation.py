@@ -14,6 +14,7 @@ from typing import Any
 from checker import severity
 from checker.claims import catalog
 from checker.explain import renewals
+from checker.faults import unseen_syncs
 from checker.history import Event
 from checker.operations import OPEN
 from checker.options import Options
@@ -273,7 +274,9 @@ def _explain_calls(
     drawn = diagram(replace(finding, data={**data, "renewals": list(scene.renewed)}), view, wire) if wire else None
     return Explanation(
         claim,
-        headline(claim, finding, view.timeline, None if both is None else both[1] - both[0]),
+        unseen_syncs.with_caveat(
+            headline(claim, finding, view.timeline, None if both is None else both[1] - both[0]), finding
+        ),
         tuple(step for step, _ in steps),
         tuple(rows),
         max(0, start - margin),

@@ -13,6 +13,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from checker.faults import unseen_syncs
 from cluster.concurrency import all_of
 from cluster.faulty.power import Keeps, Loss, Trap
 from cluster.places.base import MountedDisk, Place, ProcessState, SupportsPowerCuts
@@ -104,7 +105,7 @@ class PowerCuts(ProcessFaults):
         await require_data_on_disks(self._place, fault.targets)
         evidence = [f"{node} lost power{when}, {_with(self._disks[node].lost)}" for node in fault.targets]
         if "syncfs" in fault.detail and any(any(self._disks[node].lost) for node in fault.targets):
-            evidence.append("sync(2) and syncfs(2) were not seen: that needs root, a loop device and Linux 6.18")
+            evidence.append(unseen_syncs.EVIDENCE)
         return "; ".join(evidence)
 
     async def _heal_node(self, node: str) -> None:
