@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-from importlib import metadata
 from typing import Annotated, Any
 
 import typer
 from typer.core import TyperGroup
 
+from cluster import own_version
+
 
 def _print_version(context: typer.Context, value: bool) -> None:
     if value:
-        try:
-            version = metadata.version("fencepost")
-        except metadata.PackageNotFoundError:
-            version = "unknown"
-        print(context.command.name, version)
+        print(context.command.name, own_version.version())
         raise typer.Exit
 
 

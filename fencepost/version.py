@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from importlib import metadata
 
+from cluster import own_version
+
 
 def own() -> str:
-    return installed("fencepost") or "unknown"
+    return own_version.version()
 
 
 def installed(library: str) -> str | None:

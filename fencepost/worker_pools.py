@@ -6,7 +6,7 @@
 
 Submitted functions must be importable by the workers, and pure, because work that is lost with its worker is repeated.
 Dask repeats it automatically; a broken local pool (`LOST`) must be opened again. Either way each future has one result.
-`open` checks that the workers have the same version of Fencepost.
+`open` checks that the workers have the same build of Fencepost.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ import time
 from collections.abc import Callable
 from concurrent.futures import BrokenExecutor, CancelledError, Executor, Future, ProcessPoolExecutor
 from dataclasses import dataclass
-from importlib import metadata
 from multiprocessing import active_children, get_context
 from typing import Any, Protocol
 
 from checker.parallel import end_with_parent
+from cluster import own_version
 from cluster.optional_dependencies import install_command
 
 #: Raised by a future whose worker or pool was lost. The work can be submitted to a new pool.
@@ -130,8 +130,7 @@ class Dask:
             ) from None
         try:
             client.wait_for_workers(1, timeout=CONNECT_S)
-            # Use a standard function, because the worker may not have Fencepost.
-            self._compare(client.run(metadata.version, "fencepost", on_error="return"))
+            self._compare(client.run(own_version.version, on_error="return"))
         except TimeoutError:
             client.close()
             raise EngineError(
@@ -144,10 +143,10 @@ class Dask:
 
     @staticmethod
     def _compare(versions: dict[str, str | BaseException]) -> None:
-        here = metadata.version("fencepost")
+        here = own_version.version()
         for worker, version in sorted(versions.items()):
             if isinstance(version, BaseException):
-                raise EngineError(f"the Dask worker {worker} has no fencepost; install version {here} there")
+                raise EngineError(f"the Dask worker {worker} has no fencepost, or an older one; install {here} there")
             if version != here:
                 raise EngineError(f"the Dask worker {worker} has fencepost {version}; this machine has {here}")
 

@@ -14,7 +14,7 @@ import zipfile
 from importlib import metadata
 from pathlib import Path
 
-_PACKAGES = ("checker", "cluster", "fencepost", "nemesis", "workloads")
+from cluster.own_version import PACKAGES
 
 
 def url() -> str | None:
@@ -33,7 +33,7 @@ def wheel() -> tuple[str, bytes]:
     stem = f"fencepost-{installed.version}"
     members = {
         os.path.relpath(Path(parent, name), root): Path(parent, name).read_bytes()
-        for package in _PACKAGES
+        for package in PACKAGES
         for parent, _, names in os.walk(root / package, followlinks=True)
         for name in names
         if not name.endswith((".pyc", ".so"))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import signal
 import sysconfig
 import time
@@ -92,9 +93,20 @@ def test_a_worker_without_fencepost_is_named(scheduler: str, tmp_path: Path) -> 
             (packages / path.name).symlink_to(path)
     with (
         worker(scheduler, tmp_path / "worker", packages),
-        pytest.raises(
-            worker_pools.EngineError, match=r"the Dask worker tcp://127\.0\.0\.1:\d+ has no fencepost; install"
-        ),
+        pytest.raises(worker_pools.EngineError, match=r"the Dask worker tcp://127\.0\.0\.1:\d+ has no fencepost"),
+    ):
+        worker_pools.named(scheduler).open()
+
+
+@pytest.mark.slow
+def test_a_worker_with_other_code_of_the_same_release_is_refused(scheduler: str, tmp_path: Path) -> None:
+    packages = tmp_path / "packages"
+    shutil.copytree(FOLDER.parents[1] / "cluster", packages / "cluster")
+    for path in Path(sysconfig.get_path("purelib")).iterdir():
+        (packages / path.name).symlink_to(path)
+    with (
+        worker(scheduler, tmp_path / "worker", packages),
+        pytest.raises(worker_pools.EngineError, match="this machine has"),
     ):
         worker_pools.named(scheduler).open()
 
