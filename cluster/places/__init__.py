@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import os
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from types import MappingProxyType
 from typing import Protocol, runtime_checkable
 
+from cluster import linux_only
 from cluster.container_spec import REMOVE_MEMBER, TRANSFER, Deployment
 from cluster.errors import PlaceError
 from cluster.places.base import Capability, Place, PlaceFactory
@@ -196,8 +196,8 @@ def prepare(
     """Prepare the place, and `system` if given. The first call may take minutes. Raises UnknownNameError,
     PlaceError."""
     factory = load(name)
-    if not hasattr(os, "fork") and not isinstance(factory, Simulation):
-        raise PlaceError(f"the place {name} needs Linux (on Windows, use WSL); --place sim runs anywhere")
+    if not isinstance(factory, Simulation) and (problem := linux_only.refusal(f"the place {name}")):
+        raise PlaceError(problem)
     if isinstance(factory, OnHosts):
         factory.prepare_hosts(hosts, say, accept_new=accept_new_host_keys)
     if deployment is None and isinstance(factory, Preparable):

@@ -9,6 +9,7 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
+from cluster import linux_only
 from cluster.errors import PlaceError
 
 with contextlib.suppress(ImportError):  # POSIX only; checks and simulations do not use it
@@ -31,8 +32,8 @@ def key(*inputs: object) -> str:
 @contextlib.contextmanager
 def locked(entry: Path) -> Iterator[None]:
     """Hold an exclusive lock on a cache entry within the block. The kernel releases it if its holder dies."""
-    if not hasattr(os, "fork"):
-        raise PlaceError("testing a library or a server needs Linux (on Windows, use WSL)")
+    if problem := linux_only.refusal("testing a library or a server"):
+        raise PlaceError(problem)
     entry.parent.mkdir(parents=True, exist_ok=True)
     with entry.with_suffix(".lock").open("w", encoding="utf-8") as file:
         fcntl.flock(file, fcntl.LOCK_EX)

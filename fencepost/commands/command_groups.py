@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import importlib
-import os
 from typing import Any
 
 import typer
 from typer.core import TyperCommand, TyperGroup
 
+from cluster import linux_only
 from cluster.cli_common import RootGroup
 from fencepost import option_defaults
 from fencepost.exits import UserError
@@ -98,8 +98,8 @@ class LazyGroup(RootGroup):
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         if (name := args[0]) in MODULES:
-            if name in NEED_PROCESSES and not hasattr(os, "fork"):
-                raise UserError(f"`{name}` needs Linux (on Windows, use WSL)")
+            if name in NEED_PROCESSES and (problem := linux_only.refusal(f"`{name}`")):
+                raise UserError(problem)
             command = load(name)
             if isinstance(command, TyperCommand):
                 options = _options(command)

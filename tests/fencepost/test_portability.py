@@ -3,12 +3,15 @@
 import os
 import subprocess
 import sys
+from types import SimpleNamespace
 
 import pytest
 
+from cluster import linux_only
 from cluster.libraries.fork_launcher import ForkedProcess, Launcher
 from cluster.places.networks.async_process import HostProcess
 from tests.fencepost.started import ROOT
+from tests.fencepost.typed import fencepost
 
 CALM = """
 place: sim
@@ -18,12 +21,14 @@ time_limit: 2s
 workload: {kind: mutex, clients: 3, keys: 1, rate: 30/s, lease: 1s, hold: 50ms..200ms}
 """
 NOT_POSIX = """
-import asyncio, multiprocessing.resource_tracker, os, signal, subprocess, sys, psutil
+import asyncio, multiprocessing.resource_tracker, os, signal, subprocess, sys, sysconfig, psutil
+sysconfig.get_config_vars()
 sys.modules.update(dict.fromkeys(["fcntl", "resource", "termios", "pwd", "grp"]))
 for module, names in ((os, "O_CLOEXEC fork geteuid pwrite"), (signal, "SIGHUP SIGURG SIGSTOP SIGKILL pthread_kill")):
     for name in names.split():
         delattr(module, name)
 from fencepost.cli import main
+sys.platform = "other"
 main()
 """
 
@@ -56,6 +61,18 @@ def test_simulating_checking_and_explaining_need_no_posix(python):
 def test_commands_that_need_linux_say_so_in_one_line(python, words):
     (line,) = python(254, "-c", NOT_POSIX, *words).splitlines()
     assert "needs Linux" in line
+
+
+@pytest.mark.parametrize(
+    "command", ["test redis-py", "run demo", "run test.yaml", "suite test.yaml"]
+)
+def test_a_mac_is_pointed_to_the_container(command, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "test.yaml").write_text("{library: redis-py, test: {}}")
+    monkeypatch.setattr(linux_only, "sys", SimpleNamespace(platform="darwin"))
+    done = fencepost(*command.split())
+    assert done.returncode in (254, 255)
+    assert linux_only.ADVICE in " ".join((done.stdout + done.stderr).split())
 
 
 async def test_a_process_is_awaited_on_a_python_without_pidfd_open(monkeypatch):
