@@ -137,7 +137,10 @@ class Server:
         """Return the server version to find or install before local nodes can start, or None if nothing is needed."""
         if self.provided:
             return None
-        return self.wanted or (self.default_version if self.default_version and self._absent() else None)
+        # A subclass with a program of its own inherits a default version whose package lacks that program.
+        owner = next(one for one in type(self).__mro__ if "default_version" in vars(one))
+        downloads = self.default_version and self.program == getattr(owner, "program", self.program)
+        return self.wanted or (self.default_version if downloads and self._absent() else None)
 
     def missing(self) -> str | None:
         """Return what the user must install before a local node can run, or None."""
