@@ -1,7 +1,7 @@
 """Describes a Python adapter by parsing its file.
 
 The file cannot be imported here, because its dependencies are installed in the library's environment. Its attributes
-must therefore be literals: in the class or a base class in the same file, or at module level for a function.
+must therefore be literals: in the class or a base class in its project, or at module level for a function.
 """
 
 from __future__ import annotations
@@ -14,6 +14,8 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
+from cluster.libraries import class_lineage
+from cluster.libraries.class_lineage import Class, Lineage, Module
 from cluster.libraries.program_adapter import Program
 from cluster.libraries.runtime.call_dispatch import METHODS
 from cluster.pip_requirements import INSTALLED, normalized_name, project, with_absolute_path
@@ -48,7 +50,7 @@ class Adapter:
 
     `name` is the scenario's name for the adapter, and `root` the directory that holds its module. `can` lists the calls
     that it supports. `makes_locks` means that the adapter is a function without a `wait_s` parameter, so its acquires
-    cannot time out. `may_have_more` means that its class inherits from one in another file, so `can` may be incomplete.
+    cannot time out. `may_have_more` means that its class has a base that could not be read, so `can` may be incomplete.
     """
 
     name: str
@@ -102,9 +104,8 @@ def find(name: str, folders: Sequence[Path]) -> Adapter:
         raise UnknownNameError(f"{name!r} is not a valid adapter name; expected module:Class or a shipped adapter")
     relative = Path(*module.split("."))
     for folder in folders:
-        for file in (folder / relative.with_suffix(".py"), folder / relative / "__init__.py"):
-            if file.is_file():
-                return _read(name, file, folder, module, class_name)
+        if (file := class_lineage.module_file(folder, module)) is not None:
+            return _read(name, file, folder, module, class_name)
     looked = ", ".join(dict.fromkeys(str(folder) for folder in folders))
     raise NoSuchAdapterError(f"there is no {relative}.py in {looked}")
 
@@ -134,32 +135,26 @@ def shipped(folder: Path) -> list[str]:
     return sorted(file.stem.replace("_", "-") for file in folder.glob("*.py") if not file.stem.startswith("_"))
 
 
-@lru_cache(maxsize=32)
-def _parse(source: bytes, name: str) -> ast.Module:
-    """Parse an adapter's source. Cached, because `fencepost test` looks its adapter up several times for each case."""
-    return ast.parse(source, name)
-
-
 def _read(name: str, file: Path, root: Path, module: str, class_name: str) -> Adapter:
-    try:
-        tree = _parse(file.read_bytes(), str(file))
-    except (OSError, SyntaxError, ValueError) as problem:
-        raise UnknownNameError(f"{file} can't be read as Python: {problem}") from problem
-    return _described(tree, name, file.absolute(), root.resolve(), module, class_name)
+    source = class_lineage.read(file)
+    is_function = any(node.name == class_name for node in _functions(source.tree.body))
+    lineage = None if is_function else _class(class_name, source, root)
+    return _described(source, lineage, name, root.resolve(), module, class_name)
 
 
 @lru_cache(maxsize=32)
-def _described(tree: ast.Module, name: str, file: Path, root: Path, module: str, class_name: str) -> Adapter:
-    constants = dict(_assigned(tree.body))
+def _described(source: Module, lineage: Lineage | None, name: str, root: Path, module: str, class_name: str) -> Adapter:
+    file, tree = source
     functions = [node for node in _functions(tree.body) if node.name == class_name]
     makes_locks = any([one.arg for one in node.args.args[3:4]] != ["wait_s"] for node in functions)
-    if functions:
-        form, can, bodies, whole = "context", frozenset(NEEDED_CALLS), [tree.body], True
+    if lineage is None:
+        form, can, bodies, whole = "context", frozenset(NEEDED_CALLS), [(tree.body, source)], True
     else:
-        lineage = _class(class_name, tree, file)
-        class_name, bodies = lineage[0].name, [node.body for node in reversed(lineage)]
+        class_name = lineage.classes[0].node.name
+        bodies = [(node.body, home) for node, home in reversed(lineage.classes)]
         form, can, whole = _form(lineage) or "calls", _calls(lineage).union(NEEDED_CALLS), _whole(lineage)
-        functions = [node for body in bodies for node in _functions(body) if node.name in METHODS]
+        methods = {node.name: node for body, _ in bodies for node in _functions(body)}
+        functions = [node for node in methods.values() if node.name in METHODS]
     if form == "election":
         can |= {"held"}
     if form == "context" and "lock_shared" in can:
@@ -167,13 +162,14 @@ def _described(tree: ast.Module, name: str, file: Path, root: Path, module: str,
     asynchronous = any(isinstance(node, ast.AsyncFunctionDef) for node in functions)
     yields = any(isinstance(part, ast.Yield) for node in functions for part in ast.walk(node))
     said: dict[str, Any] = {}
-    for body in bodies:
+    for body, home in bodies:
+        constants = dict(_assigned(home.tree.body))
         for attribute, value in _assigned(body):
             what = f"{attribute} of {class_name} in {file}"
-            if attribute in (*_ATTRIBUTES, "compose"):
+            if attribute in (*_ATTRIBUTES, "compose") and home == source:
                 said[attribute] = _literal(value, constants, what)
-            elif attribute in CLUSTER_FIELDS:
-                with contextlib.suppress(UnknownNameError):  # the adapter may have its own use for the name
+            elif attribute in (*_ATTRIBUTES, *CLUSTER_FIELDS):
+                with contextlib.suppress(UnknownNameError):  # the class may have its own use for the name
                     said[attribute] = _literal(value, constants, what)
     unpromised = _choices(said, "unpromised", (*OPTIONAL_CLAIMS, CLOCKS), file)
     return Adapter(
@@ -197,45 +193,55 @@ def _described(tree: ast.Module, name: str, file: Path, root: Path, module: str,
     )
 
 
-def _class(name: str, tree: ast.Module, file: Path) -> Sequence[ast.ClassDef]:
-    """Return the named class, or the first adapter class, followed by its bases. Raises UnknownNameError."""
-    classes = {node.name: node for node in tree.body if isinstance(node, ast.ClassDef)}
+def _class(name: str, source: Module, root: Path) -> Lineage:
+    """Return the lineage of the named class, or of the first adapter class. Raises UnknownNameError."""
+    classes = source.classes
     if name and name not in classes:
-        raise UnknownNameError(f"{file} has no class {name}; its classes are {', '.join(classes) or 'none'}")
-    lineages = [list(_lineage(classes[one], classes)) for one in ([name] if name else classes)]
-    lineage = next((one for one in lineages if name or _form(one) == "calls"), None)
-    lineage = lineage or next(filter(_form, lineages), None)
-    if lineage is None:
-        raise UnknownNameError(f"{file} has no adapter class: one needs `acquire` and `release`, `lock`, or `campaign`")
+        raise UnknownNameError(f"{source.file} has no class {name}; its classes are {', '.join(classes) or 'none'}")
+    lineage = class_lineage.of(classes[name] if name else _first_adapter(source, root), root)
     if _whole(lineage) and _form(lineage) is None:  # otherwise the driver checks the inherited methods
         missing = [call for call in NEEDED_CALLS if call not in _calls(lineage)]
-        raise UnknownNameError(f"{lineage[0].name} in {file} has no {' and no '.join(missing)}")
+        raise UnknownNameError(f"{name} in {source.file} has no {' and no '.join(missing)}")
     return lineage
 
 
-def _whole(lineage: Sequence[ast.ClassDef]) -> bool:
-    names = {node.name for node in lineage}
-    return all(isinstance(base, ast.Name) and base.id in names for node in lineage for base in node.bases)
+def _first_adapter(source: Module, root: Path) -> Class:
+    """Return the class that is most clearly an adapter. Raises UnknownNameError."""
+    # Methods in the file itself come first: another class may extend the lock under test, which has `acquire` too.
+    for imports_from in (None, root):
+        lineages = [class_lineage.of(candidate, imports_from) for candidate in source.classes.values()]
+        if fitting := [lineage for lineage in lineages if _form(lineage)]:
+            return min(fitting, key=lambda lineage: _form(lineage) != "calls").classes[0]
+    problem = f"{source.file} has no adapter class: one needs `acquire` and `release`, `lock`, or `campaign`"
+    for lineage in (lineage for lineage in lineages if lineage.unread):
+        name = lineage.classes[0].node.name
+        bases = ", ".join(lineage.unread)
+        problem += (
+            f". If {name} inherits them from {bases}, which could not be read, add `:{name}` to the adapter's name"
+        )
+    raise UnknownNameError(problem)
 
 
-def _calls(lineage: Sequence[ast.ClassDef]) -> frozenset[str]:
-    return frozenset(one.name for node in lineage for one in _functions(node.body))
+def _whole(lineage: Lineage) -> bool:
+    """Return whether the `def` statements that were read are all the calls that the class has."""
+    assigned = {name for node, _ in lineage.classes for name, value in _assigned(node.body) if _may_be_method(value)}
+    return not lineage.unread and assigned.isdisjoint(METHODS)
+
+
+def _may_be_method(value: ast.expr) -> bool:
+    return isinstance(value, ast.Name | ast.Attribute | ast.Lambda)
+
+
+def _calls(lineage: Lineage) -> frozenset[str]:
+    return frozenset(function.name for node, _ in lineage.classes for function in _functions(node.body))
 
 
 def _functions(body: Sequence[ast.stmt]) -> list[ast.FunctionDef | ast.AsyncFunctionDef]:
     return [node for node in body if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
 
 
-def _form(lineage: Sequence[ast.ClassDef]) -> str | None:
+def _form(lineage: Lineage) -> str | None:
     return next((form for form, methods in _FORMS.items() if _calls(lineage).issuperset(methods)), None)
-
-
-def _lineage(node: ast.ClassDef, classes: Mapping[str, ast.ClassDef]) -> Iterator[ast.ClassDef]:
-    """Yield the class and its bases in the same file, nearest first."""
-    yield node
-    for base in node.bases:
-        if isinstance(base, ast.Name) and base.id in classes and classes[base.id] is not node:
-            yield from _lineage(classes[base.id], classes)
 
 
 def _assigned(body: Sequence[ast.stmt]) -> Iterator[tuple[str, ast.expr]]:

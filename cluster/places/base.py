@@ -293,6 +293,12 @@ class SupportsLeaderProbe(Protocol):
 
 
 @runtime_checkable
+class SupportsSetupJobs(Protocol):
+    async def await_jobs(self, budget_s: float) -> list[str]:
+        """Wait for the one-shot jobs, and return those that still run. Raises PlaceError if one has failed."""
+
+
+@runtime_checkable
 class SupportsReplicaProbe(Protocol):
     def replica_probe(self) -> Callable[[str, float], Awaitable[ReplicaState]] | None:
         """Return the user's `replica` probe, if any. It takes a node and a timeout, and raises NodeUnreachable."""

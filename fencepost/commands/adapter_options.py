@@ -6,10 +6,11 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from cluster.libraries.adapter_metadata import NoSuchAdapterError
 from cluster.registry import UnknownNameError
 from fencepost.exits import UserError
 from fencepost.runs import runner
-from fencepost.scenario import Scenario, adapters, shipped
+from fencepost.scenario import Scenario, adapters, program_adapter_file, shipped
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 
@@ -31,12 +32,23 @@ def adapter_scenario(adapter: str, spec: LockTestSpec, system: str | None, compo
 
 def scenario_or_adapter(path: Path, compose: Sequence[Path] | None) -> Scenario:
     """Load a scenario, or return one without faults for the adapter of that name. Raises UserError, ScenarioError."""
-    try:
-        is_adapter = shipped.resolve(path) == path and adapters.find(str(path), None) is not None
-    except UnknownNameError:
-        is_adapter = path.suffix == ".py"  # whose mistake is reported below
-    if is_adapter:
+    if _names_adapter(path):
         return replace(adapter_scenario(str(path), LockTestSpec(), None, compose), name=path.name, test=None)
     if compose:
         raise UserError(f"--compose needs an adapter, but {path} is none; a scenario has the field `compose`")
     return runner.load(path)
+
+
+def _names_adapter(path: Path) -> bool:
+    """Return whether an argument is meant as an adapter, even one with a mistake, which must then be reported."""
+    if shipped.resolve(path) != path:
+        return False
+    if path.suffix.lower() in program_adapter_file.SUFFIXES:
+        return program_adapter_file.is_adapter(path) or program_adapter_file.is_adapter(adapters.SHIPPED / path)
+    try:
+        adapters.find(str(path), None)
+    except NoSuchAdapterError:
+        return path.suffix == ".py" or (":" in path.name and not path.exists())
+    except UnknownNameError:
+        return path.suffix == ".py" or not path.is_file()
+    return True

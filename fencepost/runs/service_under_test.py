@@ -20,6 +20,7 @@ from cluster.places.base import (
     SupportsDiscovery,
     SupportsLeaderProbe,
     SupportsPowerCuts,
+    SupportsSetupJobs,
 )
 from cluster.places.proxies.client_proxies import ClientProxies
 from cluster.places.simulation_options import SupportsSimulationOptions
@@ -107,6 +108,11 @@ class Service:
             problems = [f"the cluster did not become ready: {ready.describe()}", *self.contract.breaches()]
             slow = ready.seconds >= ready_budget_s(self._scenario)
             raise PhaseError("; ".join(problems) + (await self._remedy(ready.missing) if slow else ""))
+        if self.owns_nodes and isinstance(self.place, SupportsSetupJobs):
+            for job in await self.place.await_jobs(ready_budget_s(self._scenario) - ready.seconds):
+                remedy = "raise `ready_timeout`, or give it `restart: unless-stopped` if it never ends"
+                self.notices.append(f"the clients started before the job {job} had ended: {remedy}")
+                logger.warning("%s", self.notices[-1])
         if isinstance(self.place, SupportsPowerCuts):
             await all_of(disk.begin_run() for disk in self.place.disks().values())
         if self.owns_nodes and isinstance(self.place, SupportsEntries) and (entries := await self.place.entries()):

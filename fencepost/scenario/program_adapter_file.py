@@ -55,6 +55,15 @@ def find(name: str, folders: Sequence[Path]) -> Adapter:
         raise
 
 
+def is_adapter(file: Path) -> bool:
+    """Return whether a YAML file has a field that only an adapter has."""
+    try:
+        root = open_yaml(file, "an adapter")
+    except ScenarioError:
+        return False
+    return any(map(root.has_field, ("command", "wrap", "variants", "server"))) and not _is_scenario(file)
+
+
 def _is_scenario(file: Path) -> bool:
     try:
         root = open_yaml(file, "an adapter")

@@ -81,6 +81,7 @@ FIELDS = (
     "image",
     "compose",
     "leader",
+    "replica",
     "auth",
     "tls",
     "ready_timeout",

@@ -43,6 +43,10 @@ def find(path: Path) -> Path:
         raise UserError(f"{path}: there is no such file; for the shipped scenario, use its name: {path.stem}")
     if found.exists() or not _may_be_name(path):
         return found
+    if (adapter := Path(f"{path.name.partition(':')[0]}.py")).is_file():
+        raise UserError(
+            f"{path}: expected a scenario; if {adapter} is an adapter, use `fencepost try`, `test` or `fuzz`"
+        )
     close = difflib.get_close_matches(path.name, _named(*FOLDERS), n=1)
     hint = f"; did you mean {close[0]}?" if close else ""
     raise UserError(f"{path}: neither a file nor a shipped scenario (`fencepost scenarios` lists them){hint}")

@@ -26,6 +26,12 @@ front: {image: all, command: haproxy}
 db1: {image: all}
 db2: {image: all}
 """
+KEEPERS = """
+house-1: {image: house}
+house-2: {image: house}
+house-keeper-1: {build: {context: .}}
+house-keeper-2: {build: {context: .}}
+"""
 SENTINELS = """
 a-watch: {image: redis, command: redis-server /s.conf --sentinel}
 master: {image: redis}
@@ -51,6 +57,11 @@ def resolved(text):
         ("postgresql", PATRONI, "nodes pg1 pg2, coordination etcd1 etcd2 etcd3, balancer haproxy"),
         ("postgresql", ONE_IMAGE, "nodes db1 db2, coordination dcs1 dcs2, balancer front"),
         ("etcd", PATRONI, "nodes etcd1 etcd2 etcd3, balancer haproxy, other service pg1 pg2"),
+        ("zookeeper", KEEPERS, "nodes house-keeper-1 house-keeper-2, other service house-1 house-2"),
+        ("mysql", KEEPERS, "nodes house-1 house-2, coordination house-keeper-1 house-keeper-2"),
+        ("zookeeper", "{a1: {image: x}, a2: {image: x}, zk: {image: y}}", "nodes zk, other service a1 a2"),
+        ("redis", "{a1: {image: x}, a2: {image: x}, kv: {image: valkey}}", "nodes kv, other service a1 a2"),
+        ("redis", "{a1: {image: x}, a2: {image: x}, m: {image: valkey-exporter}}", "nodes a1 a2, other service m"),
         ("redis", SENTINELS, "nodes master replica, coordination a-watch"),
         ("redis-sentinel", SENTINELS, "nodes master replica a-watch"),
         (

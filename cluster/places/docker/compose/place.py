@@ -13,7 +13,7 @@ from docker.models.containers import Container
 
 from cluster.code_identity import Subject
 from cluster.concurrency import all_of
-from cluster.container_spec import Deployment, Probe
+from cluster.container_spec import Deployment, Probe, Role
 from cluster.errors import PlaceError
 from cluster.faulty.control import DiskMode
 from cluster.places import fuse_mount, node_names, ownership_markers
@@ -29,6 +29,7 @@ from cluster.places.docker.compose import (
     ports,
     project,
     replica_probe,
+    setup_jobs,
     sockets,
     start_order,
     tiers,
@@ -94,6 +95,8 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         self._services = {node: entry.partition(":")[0] for node, entry in zip(nodes, entries, strict=True)}
         self._node_services = tuple(self._services.values())
         found = tiers.of(self._project["services"], self._node_services, system.name)
+        jobs = (name for tier in found if tier.role is Role.JOB for name in tier.services)
+        self._jobs = {name for name in jobs if setup_jobs.ends(self._project["services"][name])}
         #: The tiers whose services have an agent as the nodes do, so that faults can name them.
         self.tiers = tuple(tier for tier in found if tier.takes_faults)
         self._services |= {name: name for tier in self.tiers for name in tier.services}
@@ -359,6 +362,9 @@ class ComposePlace(ContainerPlace[ContainerNode]):
             return await self._node(node).execute(command)
         except PlaceError as problem:  # it is paused or dead
             raise NodeUnreachable(str(problem)) from problem
+
+    async def await_jobs(self, budget_s: float) -> list[str]:
+        return await setup_jobs.wait({name: job for name, _, job in self._others if name in self._jobs}, budget_s)
 
     async def unhealthy(self, node: str) -> str | None:
         # At the first start only: a check's interval, 30 s by default, must not count as recovery time.

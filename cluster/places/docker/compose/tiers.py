@@ -32,6 +32,11 @@ _BALANCERS = frozenset(
     _words("balancer caddy envoy haproxy lb loadbalancer maxscale nginx pgbouncer pgcat pgpool proxysql traefik")
 )
 _COORDINATORS = frozenset(_words("consul etcd keeper zk zoo zookeeper"))
+#: The names of servers that speak one protocol.
+_COMPATIBLE = tuple(
+    frozenset(_words(names))
+    for names in ("zookeeper keeper zk zoo", "redis valkey keydb dragonfly", "mysql mariadb galera percona")
+)
 #: Words in the name or the program of a job, including the usual command-line clients.
 _JOB_WORDS = frozenset(
     _words("bootstrap create createbuckets creator init initialize initializer initiate job migrate migration")
@@ -81,6 +86,7 @@ def choose_nodes(services: Services, system: str) -> list[str]:
             _described(services, group) if group[1:] else _words(_image_name(services[group[0]]))[-1:]
         )
     ]
+    named = named or [group for group in found if _is_compatible(services, group, family)]
     if not named and system != "tcp":  # the system says that the lock is not in there
         found = [group for group in found if role(services, group) is not Role.COORDINATION] or found
     fitting = named or [group for group in found if group[1:]] or found
@@ -94,6 +100,13 @@ def choose_nodes(services: Services, system: str) -> list[str]:
     if any(_image(services[group[0]]) == _image(services[chosen[0]]) for group in unexplained):
         return []
     return [*(name for name in chosen if name not in sentinels), *sentinels] if system == _WITH_SENTINELS else chosen
+
+
+def _is_compatible(services: Services, group: Sequence[str], family: set[str]) -> bool:
+    """Return whether the group's names or images end in that of a server with the system's protocol."""
+    servers = {name for names in _COMPATIBLE if names & family for name in names}
+    endings = ({*_stem(name)[-1:], *_stem(_image_name(services[name]))[-1:]} for name in group)
+    return all(ending & servers for ending in endings)
 
 
 def groups(services: Services, system: str) -> list[list[str]]:
