@@ -1,0 +1,1 @@
+"""Published bugs of released servers, and how soon Fencepost finds them."""
