@@ -114,6 +114,17 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
     return without_expectations(drawn, seed)
 
 
+def shortened(drawn: Scenario, limit_ns: int) -> Scenario:
+    """Return a variant without the faults that take it past `limit_ns`. It keeps one, and outlasts its lease."""
+    while drawn.time_limit_ns > limit_ns and len(drawn.nemesis) > 1:
+        faults = drawn.nemesis[:-1]
+        end_ns = (faults[-1].at_ns or 0) + faults[-1].for_ns + CALM_MS * NS_PER_MS
+        if end_ns <= drawn.workload.lease_ms * NS_PER_MS:
+            break
+        drawn = replace(drawn, nemesis=faults, time_limit_ns=end_ns)
+    return drawn
+
+
 def without_expectations(scenario: Scenario, seed: int) -> Scenario:
     """Return the scenario with this seed, its library's usual checks, and nothing that was meant for its own faults."""
     usual = scenario.checks if scenario.path is None else adapters.defaults(scenario.library, scenario.path).checks

@@ -70,6 +70,24 @@ def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatc
     assert searched(keep_going=True, for_s=0) == []
 
 
+@pytest.mark.parametrize("for_s", [45, 110, 600])
+def test_a_search_uses_its_time_and_starts_no_run_that_would_outlast_it(for_s: int) -> None:
+    search = library_fuzz.Search([load(FIELD / "redis-acquire-retry.yaml")], range(999), keep_going=True, for_s=for_s)
+    ends_s = []
+    for spent_s in range(0, for_s, 5):
+        if (job := search.next(spent_s)) is not None:
+            plan = job.entry.load()
+            assert plan.test or (plan.nemesis and not list(rule_violations(plan)))
+            ends_s.append(spent_s + (plan.test.budget_ns if plan.test else plan.time_limit_ns) / 1e9)
+    assert for_s - 20 < max(ends_s) < for_s
+
+
+def test_a_search_with_too_little_time_makes_one_short_run() -> None:
+    search = library_fuzz.Search([load(FIELD / "redis-acquire-retry.yaml")], range(9), keep_going=True, for_s=5)
+    assert 30 < search.next(0).entry.load().time_limit_ns / 1e9 < 45
+    assert search.next(0) is None
+
+
 def test_every_adapter_can_be_searched_and_readers_come_where_it_has_some(tmp_path: Path) -> None:
     drawn = {name: library_fuzz.variant(bench.entry(name, tmp_path).load(), 1) for name in bench.names()}
     assert not [complaint for one in drawn.values() for complaint in rule_violations(one)]
