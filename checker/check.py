@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -14,10 +15,12 @@ from checker.claims import coverage, coverage_floor, fencing, node_exits, replic
 from checker.claims.catalog import BY_TOKENS, CATALOG, EXCLUSION, of_family
 from checker.claims.claim import GRAPH_OPERATIONS_MAX as GRAPH_OPERATIONS_MAX
 from checker.claims.claim import Case, Family
-from checker.explain.finding_messages import FindingBuilder
+from checker.excuses import Excuses
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder, shortened
 from checker.faults import unseen_syncs
 from checker.faults.disturbed_time import DisturbedTime
-from checker.faults.exemptions import STATE_LOSSES, Exemptions, declaration
+from checker.faults.exemptions import Exemptions
+from checker.faults.known_limits import STATE_LOSSES, declaration
 from checker.history import Event, History, Operation, paused_collector, read
 from checker.lock import overlaps, precedence
 from checker.operations import LOST
@@ -72,10 +75,11 @@ def check(
         if coverage_floor.applies(options):
             found |= coverage_floor.measure(history.by_key.values(), history.events, timeline, options)
         settled = _settled(history, options)
-        narrator, disturbed = (
-            FindingBuilder(timeline),
-            DisturbedTime(exemptions, history.operations, options.round_trips),
-        )
+        excuses = Excuses(history, exemptions, options)
+        # A scripted test case may waive findings of its own, and then needs the last one too.
+        lists_all = excuses.possible or bool(options.promises and options.plan and options.plan.scripted)
+        narrator = FindingBuilder(timeline, sys.maxsize if lists_all else FINDINGS_MAX)
+        disturbed = DisturbedTime(exemptions, history.operations, options.round_trips)
         case = Case(history, settled, timeline, narrator, options, promises, found, exemptions, disturbed, wanted)
         bare = [] if promises.tokens == "none" else [one for one in granted(history) if one.token is None]
         results = {}
@@ -84,6 +88,9 @@ def check(
                 results[claim] = _not_promised(claim, reason)
             elif bare and claim in BY_TOKENS:
                 results[claim] = _token_missing(claim, bare, case.narrator, promised=options.promises is not None)
+            elif lists_all and claim != COVERAGE:
+                whole = excuses.apply(_CHECKS[claim](case))
+                results[claim] = replace(whole, findings=shortened(whole.findings))
             else:
                 results[claim] = _CHECKS[claim](case)
         if settles(options) and "linearizable" in results:
@@ -255,6 +262,8 @@ def columns_suit(promises: Promises) -> bool:
         and promises.tokens != "none"
         and promises.lease == "ends"
         and set(promises.survives) == set(EVERYTHING)
+        and promises.fsync != "deferred"
+        and promises.clock != "wall"
     )
 
 

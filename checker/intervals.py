@@ -25,16 +25,17 @@ class IntervalIndex(Generic[T]):
 
     def overlapping(self, start: float, end: float) -> list[T]:
         """Return the items that begin by `end` and last until `start` or later."""
-        found = []
+        return list(self.latest_first(start, end))[::-1]
+
+    def latest_first(self, start: float, end: float) -> Iterator[T]:
+        """Yield the same items in reverse, for a caller that needs only the last few."""
         place = bisect_right(self._starts, end) - 1
         while place >= 0:
             if self._ends[place] >= start:
-                found.append(self._items[place])
+                yield self._items[place]
                 place -= 1
             else:
                 place = self._outlasted_by[place]  # those in between ended even sooner
-        found.reverse()
-        return found
 
     def since(self, time: float) -> Iterator[T]:
         """Yield the items that last until `time` or later, for a caller that needs only the first few."""

@@ -168,11 +168,33 @@ class Finding:
 
 
 @dataclass(frozen=True, slots=True)
+class Excused:
+    """What would be a violation, but for the `limit`, a row of `checker.faults.known_limits`.
+
+    `events` are the history positions of its calls, or of a node's exit, which last from `first_s` to `last_s`. They
+    overlap the time in which the limit's fault could do harm, from `start_s` to `end_s` (None: it never ended).
+    """
+
+    limit: str
+    message: str
+    key: str | None
+    events: tuple[int, ...]
+    first_s: float
+    last_s: float
+    start_s: float
+    end_s: float | None
+
+    def to_dict(self) -> dict[str, Any]:
+        return {name: getattr(self, name) for name in self.__slots__} | {"events": list(self.events)}
+
+
+@dataclass(frozen=True, slots=True)
 class ClaimResult:
     """The verdict on one claim, with its evidence.
 
     `findings` holds the first few; `numbers` counts them all. `judged` is the number of cases that the claim decided
-    (None in results that did not count them). `exempted` counts the cases that it left out, by reason.
+    (None in results that did not count them). `exempted` counts the cases that it left out, by reason. `excused`
+    lists every one of those that would otherwise be a violation.
     """
 
     verdict: Verdict
@@ -180,6 +202,7 @@ class ClaimResult:
     numbers: Mapping[str, int | float] = field(default_factory=dict)
     judged: int | None = None
     exempted: Mapping[str, int] = field(default_factory=dict)
+    excused: tuple[Excused, ...] = ()
 
     def to_dict(self) -> dict[str, Any]:
         return {
@@ -188,6 +211,7 @@ class ClaimResult:
             "numbers": dict(self.numbers),
             "judged": self.judged,
             "exempted": dict(self.exempted),
+            **({"excused": [one.to_dict() for one in self.excused]} if self.excused else {}),
         }
 
 

@@ -52,7 +52,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
         longest_ns = max(longest_ns, overrun_ns - stalled_ns)
         if untimely:
             violations += 1
-            if make_room(findings, one.key):
+            if make_room(findings, one.key, narrator.findings_max):
                 findings.append(_finding(one, narrator))
     numbers = {"acquires": judged, "violations": violations, "latest_s": round(longest_ns / NANOSECONDS, 3)}
     verdict = Verdict.INVALID if violations else Verdict.VALID

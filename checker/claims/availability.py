@@ -71,7 +71,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, optio
         found = found or list(_repeated(refusals, held, _isolated(operations, 0), time))
         violations += len(found)
         for asked, free, last in found:
-            if make_room(findings, operations[0].key):
+            if make_room(findings, operations[0].key, narrator.findings_max):
                 findings.append(_finding(asked, free, last, narrator, permits))
     numbers = {"in_vain": unserved, "violations": violations}
     verdict = Verdict.INVALID if violations else Verdict.VALID

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from checker.error_reasons import Reason
-from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.explain.finding_messages import FindingBuilder
 from checker.history import History, Operation
 from checker.operations import OPEN, wait_end
 from checker.timeline import NANOSECONDS, Timeline
@@ -40,7 +40,7 @@ def check(history: History, narrator: FindingBuilder, timeline: Timeline, *, mar
     numbers = {"waiters": waiters, "overtaken": overtaken, "margin_s": margin_s}
     verdict = Verdict.INVALID if findings else Verdict.VALID
     exempted = {"overtaken during a fault or leader change": len(exempt)} if exempt else {}
-    return ClaimResult(verdict, tuple(findings[:FINDINGS_MAX]), numbers, waiters - len(exempt), exempted)
+    return ClaimResult(verdict, tuple(findings[: narrator.findings_max]), numbers, waiters - len(exempt), exempted)
 
 
 def _waited(operation: Operation) -> bool:

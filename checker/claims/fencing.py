@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from itertools import accumulate
 
 from checker.explain import two_op_cycles
-from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder, completed_s, invoked_s
+from checker.explain.finding_messages import FindingBuilder, completed_s, invoked_s
 from checker.history import History, Operation
 from checker.lock import precedence
 from checker.lock.grant_intervals import reentries
@@ -28,7 +28,7 @@ def check(
     groups = token_groups(history, tokens_span_keys=tokens_span_keys)
     examined = filter(None, map(_suspects, groups) if prefilter else groups)
     violations = [pair for grants in examined for pair in precedence.token_violations(grants)]
-    findings = [finding(first, second, narrator) for first, second in violations[:FINDINGS_MAX]]
+    findings = [finding(first, second, narrator) for first, second in violations[: narrator.findings_max]]
     return result(findings, len(violations), sum(map(len, groups)))
 
 

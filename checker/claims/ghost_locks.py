@@ -22,7 +22,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from checker.error_reasons import Reason
-from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.explain.finding_messages import FindingBuilder
 from checker.faults.traits import traits
 from checker.history import NEMESIS, History, Operation
 from checker.timeline import Timeline
@@ -81,7 +81,7 @@ def check(history: History, narrator: FindingBuilder, timeline: Timeline) -> Cla
     verdict = Verdict.worst([Verdict.VALID, *(finding.verdict for finding in findings)])
     exempted = {"key still held at the end": leased} if leased else {}
     numbers = {"keys": keys, "not_had": not_had}
-    return ClaimResult(verdict, tuple(findings[:FINDINGS_MAX]), numbers, keys - leased, exempted)
+    return ClaimResult(verdict, tuple(findings[: narrator.findings_max]), numbers, keys - leased, exempted)
 
 
 def _unknown(message: str, kind: str) -> ClaimResult:

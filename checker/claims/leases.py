@@ -25,7 +25,7 @@ from typing import Any
 from checker.claims import linearizable
 from checker.claims.mutual_exclusion import CLOCK_ERROR, PROOFS, broken_assumption
 from checker.explain import linearizability_cycles, two_op_cycles
-from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.explain.finding_messages import FindingBuilder
 from checker.history import History, Operation
 from checker.lock.cross_grant_constraints import Undecided, Violation, decide_timed
 from checker.lock.lease_constraints import TimedOperations
@@ -84,7 +84,7 @@ def check(
                 findings.append(_together(history, reason, timed, narrator, exempt=exempt))
     verdict = Verdict.worst([Verdict.VALID, *(finding.verdict for finding in findings)])
     numbers = {"early": early, "latest_s": round(latest_s, 3)}
-    return ClaimResult(verdict, tuple(findings[:FINDINGS_MAX]), numbers, judged)
+    return ClaimResult(verdict, tuple(findings[: narrator.findings_max]), numbers, judged)
 
 
 def _trusted(grant: Operation, end: int, timeline: Timeline) -> bool:

@@ -20,7 +20,7 @@ from typing import Any
 import msgspec
 
 from checker.explain import cross_key_cycles
-from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder, completed_s, invoked_s
+from checker.explain.finding_messages import FindingBuilder, completed_s, invoked_s
 from checker.explain.linearizability_cycles import Edge, cycle_of
 from checker.history import OPEN, History, Operation
 from checker.lock import cross_grant_constraints as together
@@ -61,12 +61,12 @@ def _decide_keys(keys: Keys, narrator: FindingBuilder, tokens_span_keys: bool, t
             reason = dense_tokens.decide(operations)
             if reason is not None:
                 refused += 1
-                findings += [_counted(key, reason, narrator)][: FINDINGS_MAX - len(findings)]
+                findings += [_counted(key, reason, narrator)][: narrator.findings_max - len(findings)]
             continue
         if reason is None:
             continue
         refused += 1
-        if len(findings) < FINDINGS_MAX:
+        if len(findings) < narrator.findings_max:
             findings.append(finding(key, reason, narrator))
     verdict = Verdict.INVALID if refused else Verdict.VALID
     if not refused and joint is not None:

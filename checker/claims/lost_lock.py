@@ -50,7 +50,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, terms
                     continue
                 asked += 1
                 violations += other is not None
-                if other is not None and make_room(findings, question.key):
+                if other is not None and make_room(findings, question.key, narrator.findings_max):
                     findings.append(_finding(question, holders.grant(hold), other, narrator))
     numbers = {"answers": asked, "violations": violations}
     return ClaimResult(

@@ -55,11 +55,11 @@ def with_exemptions(
     decide: Callable[[LeaseTerms], ClaimResult],
     overlaps: Callable[[Sequence[Operation], LeaseTerms], list[Overlap] | Undecided],
 ) -> ClaimResult:
-    """Return the result of `decide`, plus a count, by reason, of the `overlaps` that are exempt because of a fault."""
+    """Return the result of `decide`, with the `overlaps` that a known limit excuses."""
     result = exemptions.judge(decide)
     if exemptions.terms == exemptions.strict:
         return result
-    exempted: Counter[str] = Counter()
+    excused = []
     for operations in filter(exemptions.may_apply, filter(granted_again, history.by_key.values())):
         found = overlaps(operations, exemptions.strict)
         for clash in () if isinstance(found, Undecided) else found:
@@ -67,10 +67,11 @@ def with_exemptions(
             either = (clash.second,) if clash.second.asked < clash.first.shown else ()
             holds = (clash.first, *clash.beside, *clash.waited_for, *either)
             grants = [operations[one.grant] for one in holds if one.grant >= 0]
-            reasons = (exemptions.reason(grant, clash.second.shown[0]) for grant in grants)
-            if reason := next(filter(None, reasons), None):
-                exempted[reason] += 1
-    return replace(result, judged=(result.judged or 0) - exempted.total(), exempted=dict(exempted))
+            threats = (exemptions.ended_by(grant, clash.second.shown[0]) for grant in grants)
+            if threat := next(filter(None, threats), None):
+                excused.append(threat.excuse("two clients held the lock", [*grants, operations[clash.second.proof]]))
+    exempted = dict(Counter(one.limit for one in excused))
+    return replace(result, judged=(result.judged or 0) - len(excused), exempted=exempted, excused=tuple(excused))
 
 
 def grant_counts(history: History, terms: LeaseTerms) -> tuple[int, int]:
@@ -117,7 +118,7 @@ class Tally:
             broken = broken_assumption(self._timeline, min(hold.asked[1] for hold in holds), clash.second.shown[1])
             self._exempt += broken is not None
             self._violations += broken is None
-            if make_room(self._findings, key):
+            if make_room(self._findings, key, self._narrator.findings_max):
                 found_by = _Cited(operations, whole or operations.__getitem__)
                 self._findings.append(finding(found_by, clash, broken, self._narrator, self._terms, self._claim))
 

@@ -1,7 +1,7 @@
 """The claim `crashes`: no node exits by itself, and every node starts again after a fault.
 
 The runner writes the event "exit" when it finds a node dead that no fault holds down. The claim is checked whenever a
-history has such an event. These exits are only noted:
+history has such an event. These exits are known limits, unless the node died of a memory or arithmetic error:
 
 - a clean exit after a fault, if the service's restart policy starts the node again;
 - an exit after the node's files were damaged or it was removed from the cluster, since it should then refuse to serve;
@@ -10,18 +10,21 @@ history has such an event. These exits are only noted:
 
 from __future__ import annotations
 
+import re
+from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from checker.events import NEMESIS, Event
+from checker.faults.known_limits import FAILED_DISK, GIVING_UP_S, RESTART_POLICY, UNFIT_NODE
 from checker.faults.traits import traits
 from checker.timeline import NANOSECONDS, Timeline
-from checker.verdict import ClaimResult, Fault, Finding, Verdict
+from checker.verdict import ClaimResult, Excused, Fault, Finding, Verdict
 
 CLAIM = "crashes"
 EXIT = "exit"
 
-#: A node may take this long to give up after a write has failed.
-GIVING_UP_S = 10.0
+#: No program gives up by these signals. A shell or a container reports one as the exit code 128 + its number.
+_CRASH = re.compile(r"\bSIG(SEGV|ILL|FPE)\b|\bexited with code (139|132|136)\b")
 #: How much of the log a headline quotes.
 LAST_LINES, LINE_CHARACTERS = 3, 160
 
@@ -34,14 +37,16 @@ def check(events: Iterable[Event], timeline: Timeline) -> ClaimResult:
     found = exits(events)
     findings = tuple(_finding(one, timeline) for one in found if _exemption(one, timeline) is None)
     numbers = {"exits": len(found), "expected": len(found) - len(findings)}
-    return ClaimResult(Verdict.INVALID if findings else Verdict.VALID, findings, numbers, len(found))
+    excused = tuple(filter(None, (_exemption(one, timeline) for one in found)))
+    exempted = dict(Counter(one.limit for one in excused))
+    return ClaimResult(Verdict.INVALID if findings else Verdict.VALID, findings, numbers, len(found), exempted, excused)
 
 
 def notes(events: Iterable[Event], timeline: Timeline) -> Iterator[str]:
     """Yield a sentence for each exit that is no violation."""
     for one in exits(events):
-        if (reason := _exemption(one, timeline)) is not None:
-            yield f"{_account(one)[0]} at {one.time / NANOSECONDS:.1f} s, {reason}"
+        if (excused := _exemption(one, timeline)) is not None:
+            yield excused.message
 
 
 def _account(event: Event) -> tuple[str, str]:
@@ -59,14 +64,26 @@ def _is_recent(fault: Fault, event: Event) -> bool:
     return fault.end_s is None or event.time / NANOSECONDS - fault.end_s <= GIVING_UP_S
 
 
-def _exemption(event: Event, timeline: Timeline) -> str | None:
-    value, faults = event.value or {}, _earlier(event, timeline)
+def _exemption(event: Event, timeline: Timeline) -> Excused | None:
+    value = event.value or {}
+    if _CRASH.search(str(value.get("says"))):
+        return None
+    faults = _earlier(event, timeline)
+    at_s = event.time / NANOSECONDS
+
+    def excused(limit: str, why: str, start_s: float, end_s: float | None = None) -> Excused:
+        message = f"{_account(event)[0]} at {at_s:.1f} s, {why}"
+        return Excused(limit, message, None, (event.index,), at_s, at_s, start_s, end_s)
+
     for fault in (fault for fault in faults if value["node"] in fault.targets):
-        failed_writes = fault.kind in ("disk-full", "disk-error", "disk-stall") and _is_recent(fault, event)
-        if failed_writes or traits(fault.kind).group in ("files", "members"):
-            return f"which it may after {fault.kind}"
+        why = f"which it may after {fault.kind}"
+        if fault.kind in ("disk-full", "disk-error", "disk-stall") and _is_recent(fault, event):
+            return excused(FAILED_DISK, why, fault.start_s, None if fault.end_s is None else fault.end_s + GIVING_UP_S)
+        if traits(fault.kind).group in ("files", "members"):
+            return excused(UNFIT_NODE, why, fault.start_s)
     if value.get("clean") and value.get("restarted") and (faults or value.get("earlier_faults")):
-        return "after a fault, and was restarted as its restart policy demands"
+        why = "after a fault, and was restarted as its restart policy demands"
+        return excused(RESTART_POLICY, why, faults[-1].start_s if faults else 0)
     return None
 
 

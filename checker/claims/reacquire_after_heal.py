@@ -23,7 +23,7 @@ from checker.bounds import FAILURES_MIN, FREE_NS, GRACE_NS, LONG_LEASE_NS, SETTL
 from checker.claims.holder_lookup import Holders
 from checker.claims.possible_holds import Span, by_period, possible_spans
 from checker.error_reasons import EXPECTED, Reason
-from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.explain.finding_messages import FindingBuilder
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import latest_expiry_ns
 from checker.faults.fault_scope import FOREVER, nanoseconds
@@ -62,7 +62,9 @@ def add(
     worked = {one.f for one in history.operations if one.outcome == "ok"}
     if "acquire" not in worked:
         return result
-    reported = {finding.key for finding in result.findings}
+    # A known limit may yet excuse a key's earlier finding, which must then not have hidden a later one.
+    excusable = bool(result.findings) and any(time.exemptions.to_all_state())
+    reported = set() if excusable else {finding.key for finding in result.findings}
     exempted = Counter(result.exempted)
     findings = []
     for name in keys:
@@ -74,7 +76,7 @@ def add(
     if "release" not in worked and any(one.reason is Reason.RAISED for one in plain):
         findings = [replace(one, verdict=Verdict.UNKNOWN) for one in findings]
     verdict = Verdict.worst([result.verdict, *(one.verdict for one in findings)]) if findings else result.verdict
-    findings = sorted([*result.findings, *findings], key=_violations_first)[:FINDINGS_MAX]
+    findings = sorted([*result.findings, *findings], key=_violations_first)[: narrator.findings_max]
     return replace(result, verdict=verdict, findings=tuple(findings), exempted=dict(exempted))
 
 

@@ -60,7 +60,7 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, te
                 continue  # only a later grant can contradict it
             found = _wrong_answer(holders.hold(grant), answer, holders, terms, narrator)
             violations += found is not None
-            if found is not None and make_room(findings, grant.key):
+            if found is not None and make_room(findings, grant.key, narrator.findings_max):
                 headline, roles = found
                 data = {"kind": "untrue-answer"}
                 findings.append(narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=grant.key, data=data))

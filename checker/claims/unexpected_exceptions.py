@@ -203,7 +203,7 @@ def _proper_calls(operations: Sequence[Operation], exemptions: Exemptions) -> It
         for call in holders.uses(hold):
             own = is_handed_over(call) or (call.process == grant.process and thread_of(call) == thread_of(grant))
             # A delay that merely could have ended the grant does not turn a programming error into a report of that.
-            intact = exemptions.reason(grant, call.last_time) is None or _is_programming_error(call)
+            intact = exemptions.ended_by(grant, call.last_time) is None or _is_programming_error(call)
             alive = call.last_time + EARLY_NS < lease_end and intact
             if own and call.completion is not None and alive:
                 yield call.index, grant.invoke.time if exemptions.strict.endless else call.invoke.time

@@ -18,9 +18,9 @@ FINDINGS_MAX = 10
 CIRCUMSTANCES_MAX = 5
 
 
-def make_room(findings: list[Finding], key: str | None) -> bool:
+def make_room(findings: list[Finding], key: str | None, findings_max: int = FINDINGS_MAX) -> bool:
     """Return whether a finding on `key` may be appended. A key's first one displaces the last of the key with most."""
-    if len(findings) < FINDINGS_MAX:
+    if len(findings) < findings_max:
         return True
     counts = Counter(one.key for one in findings)
     ((crowded, count),) = counts.most_common(1)
@@ -30,10 +30,29 @@ def make_room(findings: list[Finding], key: str | None) -> bool:
     return True
 
 
+def shortened(findings: Sequence[Finding]) -> tuple[Finding, ...]:
+    """Return the first few findings of each verdict, and the one that began last. That shows how long they went on."""
+    kept: dict[Verdict, list[Finding]] = {}
+    last: dict[Verdict, Finding] = {}
+    for finding in findings:
+        alike = kept.setdefault(finding.verdict, [])
+        if make_room(alike, finding.key):
+            alike.append(finding)
+        last[finding.verdict] = max(last.get(finding.verdict, finding), finding, key=_began)
+    chosen = {id(finding) for alike in (*kept.values(), last.values()) for finding in alike}
+    return tuple(finding for finding in findings if id(finding) in chosen)
+
+
+def _began(finding: Finding) -> int:
+    return min((call.index for call in finding.operations), default=0)
+
+
 class FindingBuilder:
     """Builds the findings of one history, including their human-readable messages."""
 
-    def __init__(self, timeline: Timeline) -> None:
+    def __init__(self, timeline: Timeline, findings_max: int = FINDINGS_MAX) -> None:
+        #: How many findings a claim lists, if a known limit can excuse them.
+        self.findings_max = findings_max
         self._timeline = timeline
 
     def who(self, operation: Operation) -> str:

@@ -23,16 +23,26 @@ from functools import cached_property
 from typing import NamedTuple
 
 from checker.bounds import DETECTION_NS, GRACE_NS, SETTLE_NS
-from checker.faults.client_contact import CUT_OFF, NO_QUORUM, Contact, Interruption, silences
+from checker.faults.client_contact import NO_QUORUM, Contact, Interruption, silences
 from checker.faults.fault_scope import CLOCKS, FOREVER, Impact, Impacts, nanoseconds
 from checker.faults.grant_evidence import KeyEvidence, completed
+from checker.faults.known_limits import (
+    CLIENT_CLOCK,
+    CLOSED,
+    FAILOVER,
+    POWER_LOSS,
+    RESTART,
+    SERVER_CLOCK,
+    SERVER_LOSS,
+    STATE_LOSSES,
+)
 from checker.intervals import IntervalIndex, Postponements, between
 from checker.lock.grant_intervals import LeaseTerms
 from checker.lock.token_order_exclusion import NEVER, Moment
 from checker.operations import OPEN, Operation
 from checker.promises import EVERYTHING, Promises
 from checker.timeline import NANOSECONDS, Timeline
-from checker.verdict import ClaimResult, Fault, Finding, Verdict
+from checker.verdict import ClaimResult, Excused, Fault, Finding, Verdict
 
 #: The assumption about lease clocks, as faults name it.
 CLOCK_ERROR = "clock_error"
@@ -40,22 +50,6 @@ CLOCK_ERROR = "clock_error"
 RENEWED_WITH_LEFT = 0.25
 #: How long a session may outlive its client unless the lock declares `session_timeout_s`.
 SESSION_NS = 30 * NANOSECONDS
-
-#: The exemptions that the promise `survives` removes.
-RESTART, FAILOVER, SERVER_LOSS = "server restart", "failover", "loss of a server"
-STATE_LOSSES = frozenset({RESTART, FAILOVER, SERVER_LOSS})
-#: The exemption that the promise `fsync: deferred` adds.
-POWER_LOSS = "power failure"
-#: The exemptions of a lock that depends on a live client, besides those of `checker.faults.client_contact`.
-CLOSED, CLIENT_CLOCK, SERVER_CLOCK = "closed connection", "clock fault", "server clock jump"
-#: By exemption: the promise that removes it.
-WITHDRAWN_BY = {
-    RESTART: "survives: [restart]",
-    FAILOVER: "survives: [failover, minority]",
-    SERVER_LOSS: "survives: [failover, minority]",
-    POWER_LOSS: "fsync: always",
-    SERVER_CLOCK: "clock: monotonic",
-}
 
 #: The kinds of doubt, as `data["kind"]` of a finding.
 STARVATION, LATE_LOSS, SHORT_SESSION, OTHER_SERVER = "cpu-starvation", "late-loss", "session-timeout", "other-server"
@@ -81,7 +75,8 @@ class Threat(NamedTuple):
     """A fault or other event that may end a grant at some time from `start` to `end` (ns).
 
     If `sure` is set, it certainly ends the grants that it affects. `doubt`, if set, says why it is unproven as a cause.
-    `resumed` is when the service was next seen to work, if a restart may have outlasted `end`.
+    `resumed` is when the service was next seen to work, if a restart may have outlasted `end`. For a clock
+    that was set back, it is when it had caught up.
     """
 
     start: int
@@ -90,6 +85,19 @@ class Threat(NamedTuple):
     sure: bool = False
     doubt: str | None = None
     resumed: int = 0
+
+    def excuse(self, message: str, calls: Sequence[Operation]) -> Excused:
+        """Return the record that this explains a violation by these calls."""
+        return Excused(
+            limit=self.reason,
+            message=message,
+            key=calls[-1].key,
+            events=tuple(sorted({call.index for call in calls})),
+            first_s=min(call.invoke.time for call in calls) / NANOSECONDS,
+            last_s=max(call.last_time for call in calls) / NANOSECONDS,
+            start_s=self.start / NANOSECONDS,
+            end_s=None if self.end >= FOREVER else max(self.start, self.end) / NANOSECONDS,
+        )
 
 
 def lifetime_ns(promises: Promises, lease_ns: int | None) -> int:
@@ -106,23 +114,6 @@ def latest_expiry_ns(promises: Promises, lease_ns: int | None) -> int:
     """Return `lifetime_ns`, extended for a server that ends leases late."""
     life = lifetime_ns(promises, lease_ns)
     return life if promises.expiry_factor is None else min(FOREVER, round(life * promises.expiry_factor))
-
-
-def is_usual(reason: str) -> bool:
-    """Return whether every lock that depends on a live client has overlaps for this reason, whatever its servers do."""
-    return reason in (CUT_OFF, CLOSED, CLIENT_CLOCK)
-
-
-def declaration(reason: str, promises: Promises, wall_clock_by: str | None = None) -> str:
-    """Return the declaration that exempts an overlap for `reason`: "the system redis declares survives: []"."""
-    if reason in STATE_LOSSES:
-        return f"{promises.declared_by or 'the lock'} declares survives: [{', '.join(promises.survives)}]"
-    if reason == SERVER_CLOCK:
-        declared = f"{wall_clock_by or 'the lock'} declares clock: wall"
-        return declared if promises.clock else "the lock does not declare clock: monotonic"
-    if reason == POWER_LOSS:
-        return "the lock declares fsync: deferred"
-    return f"the lock declares lease: {promises.lease}"
 
 
 def broken_assumption(timeline: Timeline, start: int, end: int) -> Fault | None:
@@ -165,7 +156,7 @@ class Exemptions:
         self._by_grant: dict[int, list[Threat]] = {}
         nests_until = 0 if abandons else OPEN if timeline.final is None else timeline.final
         self.terms = self.strict = LeaseTerms(clock_error, promises.lease != "ends", nests_until=nests_until)
-        if self._connected or set(promises.survives) != set(EVERYTHING):
+        if self._connected or set(promises.survives) != set(EVERYTHING) or promises.fsync == "deferred":
             self.terms = self._terms(UNCERTAIN_CAUSES)
 
     @cached_property
@@ -197,9 +188,38 @@ class Exemptions:
         """Return whether anything can have ended a grant of these operations."""
         return any(self._of(one) for one in operations if one.f == "acquire" and one.outcome == "ok")
 
-    def reason(self, grant: Operation, by: int) -> str | None:
-        """Return why a fault may have ended the grant by the time `by` (ns); None if none can have."""
-        return next((one.reason for one in self._of(grant) if one.doubt is None and one.start <= by), None)
+    def ended_by(self, grant: Operation, by: int) -> Threat | None:
+        """Return the fault that may have ended the grant by the time `by` (ns); None if none can have."""
+        return next((one for one in self._of(grant) if one.doubt is None and one.start <= by), None)
+
+    def may_have_ended(self, threat: Threat, calls: Iterable[Operation]) -> bool:
+        """Return whether the threat came in time for a grant among the calls, which was not seen to outlive it."""
+        earlier = (call for call in calls if call.invoke.time <= threat.end)
+        jump = threat._replace(resumed=0)  # a clock that is behind ends no grant
+        return any(call.f != "acquire" or call.outcome != "ok" or self._bounded(jump, call) for call in earlier)
+
+    def to_all_state(self) -> Iterator[Threat]:
+        """Yield the unpromised events that put more than grants at risk: also tokens, releases and queues."""
+        for one in self.impacts.all:
+            # If all servers restart, none is left to take over, so that is no failover.
+            loss = self._power_loss if one.restarts and self._hits_all(one) else self._server_loss
+            if threat := loss(one):
+                yield threat
+        yield from self._failovers()
+        yield from self._clock_jumps()
+
+    def _clock_jumps(self) -> Iterator[Threat]:
+        for fault in self.timeline.faults:
+            detail = self.timeline.details.get(fault.id, {})
+            # The nemesis also knows the default for a lock that declares no clock.
+            follows = self.promises.clock == "wall" or (self.promises.clock is None and "declared_by" in detail)
+            if not (follows and fault.kind == "clock" and fault.took_effect and detail.get("clock") == "wall"):
+                continue
+            step = detail.get("jump", detail.get("strobe"))
+            step_ns = abs(step) if isinstance(step, int) else 0
+            if CLOCK_ERROR in fault.breaks or step_ns > SETTLE_NS:
+                end = FOREVER if fault.end_s is None else nanoseconds(fault.end_s) + SETTLE_NS
+                yield Threat(nanoseconds(fault.start_s), end, SERVER_CLOCK, sure=True, resumed=end + step_ns)
 
     def expires_by(self, last: Operation, since: int, life_ns: int) -> int:
         """Return the time (ns) by which a lease of `life_ns` that began at `since` has certainly expired.
@@ -280,23 +300,42 @@ class Exemptions:
 
     def _state_losses(self) -> Iterator[Threat]:
         """Yield the events that the lock does not promise to survive."""
-        survives, cluster = self.promises.survives, self.impacts.servers > 1
         for one in self.impacts.all:
-            if not one.outage or not (one.closes or min(one.lag, one.end - one.start) >= DETECTION_NS):
-                continue
-            follower = bool(self.timeline.leaders) and not one.quorum
-            if one.restarts and "restart" not in survives and not follower:
-                yield Threat(one.start, one.end, RESTART, sure=True)
-            elif one.kind == "power-cut" and self.promises.fsync == "deferred" and self._hits_all(one):
-                yield Threat(one.start, one.end + SETTLE_NS * cluster, POWER_LOSS, sure=True)
-            elif cluster and "failover" not in survives and not follower and self._may_fail_over(one):
-                yield Threat(one.start, one.end + SETTLE_NS, self._loss_between(one.start, one.end + SETTLE_NS))
-            elif cluster and "minority" not in survives:
-                # Without a known leader, a failover that the history does not show may end after the fault.
-                yield Threat(one.start, one.end + (0 if self.timeline.leaders else SETTLE_NS), SERVER_LOSS)
-            elif cluster and "failover" not in survives and not self.timeline.leaders and self._fails_over is None:
-                yield Threat(one.start, one.end + SETTLE_NS, FAILOVER, doubt=UNSEEN_FAILOVER)
-        if "failover" not in survives:
+            if threat := self._restart(one) or self._power_loss(one) or self._server_loss(one):
+                yield threat
+        yield from self._failovers()
+
+    def _only_followers(self, one: Impact) -> bool:
+        return bool(self.timeline.leaders) and not one.quorum
+
+    def _restart(self, one: Impact) -> Threat | None:
+        if one.restarts and "restart" not in self.promises.survives and not self._only_followers(one):
+            return Threat(one.start, one.end, RESTART, sure=True)
+        return None
+
+    def _power_loss(self, one: Impact) -> Threat | None:
+        if one.kind == "power-cut" and self.promises.fsync == "deferred" and self._hits_all(one):
+            election_ns = SETTLE_NS if self.impacts.servers > 1 else 0
+            return Threat(one.start, one.end + election_ns, POWER_LOSS, sure=True)
+        return None
+
+    def _server_loss(self, one: Impact) -> Threat | None:
+        noticed = one.closes or min(one.lag, one.end - one.start) >= DETECTION_NS
+        if not (one.outage and noticed and self.impacts.servers > 1):
+            return None
+        survives = self.promises.survives
+        settled = one.end + SETTLE_NS
+        if "failover" not in survives and not self._only_followers(one) and self._may_fail_over(one):
+            return Threat(one.start, settled, self._loss_between(one.start, settled))
+        if "minority" not in survives:
+            # Without a known leader, a failover that the history does not show may end after the fault.
+            return Threat(one.start, one.end if self.timeline.leaders else settled, SERVER_LOSS)
+        if "failover" not in survives and not self.timeline.leaders and self._fails_over is None:
+            return Threat(one.start, settled, FAILOVER, doubt=UNSEEN_FAILOVER)
+        return None
+
+    def _failovers(self) -> Iterator[Threat]:
+        if "failover" not in self.promises.survives:
             yield from (Threat(start, end, self._loss_between(start, end), sure=True) for start, end in self.elections)
 
     def _loss_between(self, start: int, end: int) -> str:

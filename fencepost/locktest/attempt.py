@@ -1,7 +1,8 @@
 """What one run of a case shows: violations, doubts and a gap. None of the three hides another.
 
 A *violation* is a finding that the history proves, and a *doubt* one that it cannot decide. A *gap* is why the run does
-not show its case. The case's waiver turns the findings that it covers into known limits.
+not show its case. The checker has set aside what its known limits excuse. A case's waiver adds those that follow
+from what the case makes a client do.
 """
 
 from __future__ import annotations
@@ -15,10 +16,10 @@ from functools import cached_property
 from checker import COVERAGE, Finding, History, Promises, Results, Verdict
 from checker.claims import node_exits
 from checker.claims.catalog import EXCLUSION
-from checker.faults.exemptions import SERVER_CLOCK
+from checker.faults.known_limits import LIMITS
 from checker.severity import is_safety, worst_first
 from checker.timeline import NANOSECONDS
-from checker.verdict import ASSUMPTION_BROKEN
+from checker.verdict import Excused
 from cluster import systems
 from fencepost.locktest.cases.case_scenario import KEY, Case
 from fencepost.locktest.cases.requirements import Evidence
@@ -55,12 +56,22 @@ class Attempt:
 
     @cached_property
     def waived(self) -> list[Finding]:
-        """The findings that the waiver covers, or the lock's own terms: it never expires, or relies on a clock."""
-        terms, waiver = ("held-forever", ASSUMPTION_BROKEN), self.case.waiver
+        """The findings that the case's waiver covers."""
         steps = self.case.scenario.workload.steps or ()
-        return [
-            one for one in self._findings if one.data.get("kind") in terms or waiver.covers(one, self.evidence, steps)
-        ]
+        return [one for one in self._findings if self.case.waiver.covers(one, self.evidence, steps)]
+
+    @cached_property
+    def excused(self) -> list[tuple[str, Excused]]:
+        """What the checker's known limits excuse, each with its claim, the worst first."""
+        claims = self.evidence.results.claims
+        return [(name, one) for name in sorted(claims, key=worst_first) for one in claims[name].excused]
+
+    @cached_property
+    def limits(self) -> list[tuple[str, str]]:
+        """The claim and the reason of each violation that is waived or excused."""
+        waived = (one for one in self.waived if one.claim in (*self.violated, *EXCLUSION))
+        own = [(one.claim, self.case.waiver.reason) for one in waived]
+        return [*own, *((claim, one.limit) for claim, one in self.excused)]
 
     @cached_property
     def violations(self) -> list[Finding]:
@@ -86,6 +97,7 @@ class Attempt:
     def unmet(self) -> str | None:
         """Like `missed`, without the unexpected answers of a lock on which a violation was found."""
         failed = frozenset(one.key for one in self._findings if one.verdict is Verdict.INVALID)
+        failed |= {one.key for _, one in self.excused if one.key is not None and LIMITS[one.limit].promise}
         return self.case.unmet(replace(self.evidence, failed=failed)) if failed and self.missed else self.missed
 
     @cached_property
@@ -119,20 +131,14 @@ class Attempt:
     @cached_property
     def overlaps(self) -> dict[str, int]:
         """How often the run had too many holders as a known limit, by reason."""
-        claims = self.evidence.results.claims
-        reasons = Counter(self.excuse(one) for one in self.waived if one.claim in EXCLUSION)
-        return dict(sum((Counter(claims[name].exempted) for name in EXCLUSION if name in claims), reasons))
-
-    def excuse(self, waived: Finding) -> str:
-        return SERVER_CLOCK if waived.data.get("kind") == ASSUMPTION_BROKEN else self.case.waiver.reason
+        return dict(Counter(reason for claim, reason in self.limits if claim in EXCLUSION))
 
     @cached_property
     def guarantees(self) -> dict[str, State]:
         steps, states = self.case.scenario.workload.steps or (), {}
         asked = any(step.key == KEY for step in steps if step.do in ("lost", "renew"))  # not only in the warm-up
         for name, claim in self.evidence.results.claims.items():
-            # An exclusion claim's exemptions are real overlaps. Those of others count calls that a fault disturbed.
-            if claim.verdict is Verdict.NOT_PROMISED or (name in EXCLUSION and any(claim.exempted.values())):
+            if claim.verdict is Verdict.NOT_PROMISED or claim.excused:
                 states[name] = State.NOT_PROMISED
             elif name != COVERAGE:
                 shown = claim.verdict is Verdict.VALID and self.gap is None and (asked or name != "told")
@@ -142,7 +148,9 @@ class Attempt:
 
     @property
     def state(self) -> State:
-        worst = State.worst([*self.guarantees.values(), *[State.ERROR] * bool(self.error)])
+        worst = State.worst(self.guarantees.values())
+        if self.error:
+            return State.worst([worst, State.ERROR])
         return State.NOT_EXERCISED if worst is State.NOT_PROMISED and self.gap and not self.waived else worst
 
     @property
@@ -150,8 +158,12 @@ class Attempt:
         """The reason for `state`; empty if the case passed."""
         if self.state is not State.ERROR and (findings := self.violations or self.doubts or self.waived):
             return headline(findings[0])
-        exempt = self.overlaps and not self.gap
-        return f"two clients held the lock; known limit: {', '.join(self.overlaps)}" if exempt else self.gap or ""
+        if self.gap or not self.excused:
+            return self.gap or ""
+        if self.overlaps:
+            return f"two clients held the lock; known limit: {', '.join(self.overlaps)}"
+        _, worst = self.excused[0]
+        return f"{worst.message.removeprefix(f'key {worst.key!r}: ')}; known limit: {worst.limit}"
 
 
 def headline(finding: Finding) -> str:

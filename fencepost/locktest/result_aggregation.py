@@ -9,7 +9,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from checker.claims.catalog import EXCLUSION
-from checker.faults.exemptions import WITHDRAWN_BY, declaration, is_usual
+from checker.faults.known_limits import LIMITS, declaration
 from checker.severity import is_safety, worst_first
 from cluster.libraries.adapter_metadata import CLOCKS, SECOND_RELEASE
 from cluster.plurals import counted
@@ -100,7 +100,7 @@ def _case(run: Run, subject: LockUnderTest, findings: Findings, folder: Path, *,
         optional=case.optional,
         unconfirmed=tuple(dict.fromkeys(doubted)),
         exempted=attempt.overlaps,
-        waived=tuple(dict.fromkeys(one.claim for one in attempt.waived if is_safety(one.claim))),
+        waived=tuple(dict.fromkeys(claim for claim, _ in attempt.limits if is_safety(claim))),
         disturbed=disturbed,
         doubts={one.claim: headline(one) for one in reversed(findings.doubts(run))},
         error=findings.error(run),
@@ -109,30 +109,28 @@ def _case(run: Run, subject: LockUnderTest, findings: Findings, folder: Path, *,
 
 
 def _limit(reason: str, case: Case, subject: LockUnderTest) -> KnownLimit:
-    own = reason == case.waiver.reason
-    promise, usual = (case.waiver.promise, case.waiver.usual) if own else (WITHDRAWN_BY.get(reason), is_usual(reason))
+    if reason != case.waiver.reason:
+        limit = LIMITS[reason]
+        declared = declaration(reason, subject.promises, wall_clock_limit(subject.base))
+        remedy = f"declare {limit.promise} in `promises` to make this a failure" if limit.promise else ""
+        return KnownLimit(reason, declared, remedy, limit.usual)
+    promise = case.waiver.promise
+    usual = case.waiver.usual
     if promise in subject.adapter.unpromised and (promise != CLOCKS or subject.networked):  # one machine has one clock
-        declared, remedy = f"the adapter lists {promise} as unpromised", "remove it"
-    elif own and promise in ("", CLOCKS):
+        declared = f"the adapter lists {promise} as unpromised"
+        return KnownLimit(reason, declared, "remove it to make this a failure", usual)
+    if promise in ("", CLOCKS):
         return KnownLimit(reason, "Fencepost requires no more in this case", "", usual)
-    elif own and reason not in WITHDRAWN_BY:
-        declared, remedy = f"the lock does not declare {promise}", "declare it"
-    else:
-        declared, remedy = (
-            declaration(reason, subject.promises, wall_clock_limit(subject.base)),
-            f"declare {promise} in `promises`",
-        )
-    return KnownLimit(reason, declared, f"{remedy} to make this a failure" if promise else "", usual)
+    return KnownLimit(reason, f"the lock does not declare {promise}", "declare it to make this a failure", usual)
 
 
 def _known_limits(subject: LockUnderTest, findings: Findings) -> list[KnownLimit]:
     limits: dict[str, KnownLimit] = {}
     for attempt in (run.attempt for run in findings.runs):
-        seen = [(reason, claim) for reason in attempt.overlaps for claim in EXCLUSION if claim in attempt.guarantees]
-        seen += [(attempt.excuse(one), one.claim) for one in attempt.waived if one.claim in attempt.violated]
-        for reason, claim in seen:
+        for claim, reason in dict.fromkeys(attempt.limits):
             one = limits.get(reason) or _limit(reason, attempt.case, subject)
-            if (lease := findings.observed.get("lease")) and reason not in (*WITHDRAWN_BY, attempt.case.waiver.reason):
+            of_lease = claim in EXCLUSION and reason in LIMITS and not LIMITS[reason].promise
+            if of_lease and (lease := findings.observed.get("lease")):
                 one = replace(one, declared=f"the lock behaves like one with lease: {lease}")
             claims, cases = sorted({*one.claims, claim}, key=worst_first), sorted({*one.cases, attempt.case.name})
             limits[reason] = replace(one, claims=tuple(claims), cases=tuple(cases))
@@ -178,7 +176,9 @@ def _unexercised_rows(findings: Findings) -> Iterator[tuple[str, str]]:
         rows.setdefault(run.attempt.case.row, []).append(run.attempt)
     for row, attempts in rows.items():
         missed = [one for one in attempts if one.gap and not one.error]
-        for one in (one for one in missed if one.case.waiver.claims.isdisjoint(EXCLUSION)):
+        for one in missed:
+            if one.case.unpromised or not one.case.waiver.claims.isdisjoint(EXCLUSION):
+                continue
             needed = not one.case.optional and (one.case.essential or len(missed) == len(attempts))
             if needed or one.misfired:
                 yield row, f"'{row}' was not tested: when {one.case.title}, {one.gap}"

@@ -11,6 +11,7 @@ from checker import Finding
 from checker.bounds import CALL_S, SETTLE_NS, STUCK_S
 from checker.claims import node_exits
 from checker.claims.catalog import CATALOG, EXCLUSION
+from checker.faults.known_limits import LEFTOVER
 from checker.operations import UNLIMITED
 from checker.severity import is_safety
 from cluster.libraries.runtime.election import WAIT_S_MIN
@@ -89,7 +90,9 @@ class Symptom(NamedTuple):
 
 
 class Waiver(NamedTuple):
-    """The claims that a lock need not keep after one event of a case, and why. Most locks need a `usual` waiver.
+    """The claims that a lock need not keep after what a case does to a client. Most locks need a `usual` waiver.
+
+    The limits of servers are not waivers, but rows of `checker.faults.known_limits`.
 
     `promise` is the declaration that withdraws it. `after` names the event: kinds of fault, or a step's grant or call.
     Without it, any fault is one. A waiver that is not `proven` may not apply, which leaves the test incomplete.
@@ -108,13 +111,13 @@ class Waiver(NamedTuple):
     def covers(self, finding: Finding, evidence: Evidence, steps: Sequence[Step]) -> bool:
         """Return whether a finding came after the event, and can follow from it.
 
-        No fault explains an overlap of grants that were made after its end. A step may leave its own client confused
-        for good, but not the others.
+        No fault explains unsafe calls that all began after its end. A step may leave its own client confused for good,
+        but not the others. A finding that cites no call is about the servers.
         """
-        if finding.claim not in self.claims:
+        if finding.claim not in self.claims or not finding.operations:
             return False
         calls, timeline = finding.operations, evidence.timeline
-        first_s = min((one.invoked_s for one in calls if finding.claim in EXCLUSION), default=0) - SETTLE_NS / 1e9
+        first_s = min((one.invoked_s for one in calls if is_safety(finding.claim)), default=0) - SETTLE_NS / 1e9
         faults = (one for one in timeline.faults if one.kind in self.after or not self.after)
         starts = [one.start for one in faults if one.took_effect and first_s <= (one.end_s or math.inf)]
         users = {one.id: one.client for one in steps if one.grant in self.after or one.do in self.after}
@@ -128,7 +131,7 @@ NO_WAIVER = Waiver()
 #: The claims about what clients see. No waiver covers a node's exit.
 OF_CLIENTS = frozenset(CATALOG) - {node_exits.CLAIM}
 #: For a grant that nothing ends. That never excuses a second holder.
-STUCK = Waiver(frozenset(claim for claim in OF_CLIENTS if not is_safety(claim)), "a leftover grant", "lease: ends")
+STUCK = Waiver(frozenset(claim for claim in OF_CLIENTS if not is_safety(claim)), LEFTOVER, "lease: ends")
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,6 +161,8 @@ class Case:
     #: Whether the tested client may be a fork of the same process as the others.
     forks: bool = True
     essential: bool = False
+    #: Whether the lock does not promise to survive its fault, so that the test is complete without that fault.
+    unpromised: bool = False
     #: Whether no other case may use its server meanwhile.
     alone: bool = False
     #: For a rerun, how long the first run took to show its violation.

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from checker.faults.exemptions import SERVER_CLOCK
 from cluster import systems
 from cluster.places.base import Capability
 from cluster.systems.base import node_counts
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.baseline_cases import OWN, holding
-from fencepost.locktest.cases.case_scenario import OF_CLIENTS, OTHER_KEY, RIVAL, VICTIM, Case, Script, Waiver
+from fencepost.locktest.cases.case_scenario import OTHER_KEY, RIVAL, VICTIM, Case, Script
 from fencepost.locktest.cases.client_fault_cases import JUMP_NS
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
 from fencepost.scenario import Scenario, fault_plan
@@ -22,7 +21,6 @@ ROWS = RESTART, FAILOVER, CLOCK_JUMP = "server restart", "failover", "server clo
 LEASE_S = 12.0
 RECONNECT_S = 20.0
 CLUSTER_NODES = 3
-WALL_CLOCK = Waiver(OF_CLIENTS, SERVER_CLOCK, "clock: monotonic", (CLOCK,), usual=True)
 
 
 def cases(subject: LockUnderTest) -> Iterator[Case]:
@@ -62,7 +60,7 @@ def _all_servers(subject: LockUnderTest) -> Iterator[Case]:
         title = "the server's clock jumps forward by an hour"
         # A single server may measure a fixed lease on its wall clock, but must say so if that ends a live holder's.
         promised = subject.promises.clock == "monotonic" or (subject.promises.clock is None and subject.kept_alive)
-        yield script.case("server-clock", CLOCK_JUMP, title, nodes=base.nodes, waiver=WALL_CLOCK.unless(promised))
+        yield script.case("server-clock", CLOCK_JUMP, title, nodes=base.nodes, unpromised=not promised)
 
 
 def _server_down(subject: LockUnderTest) -> Case:

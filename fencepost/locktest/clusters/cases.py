@@ -16,9 +16,9 @@ from cluster.places.base import Capability
 from cluster.places.networks import privileges
 from cluster.systems.base import client_nodes
 from fencepost.locktest.cases import requirements
-from fencepost.locktest.cases.case_scenario import OF_CLIENTS, Case, Cause, Waiver
+from fencepost.locktest.cases.case_scenario import Case, Cause
 from fencepost.locktest.cases.requirements import Evidence, Requirement
-from fencepost.locktest.cases.server_cases import CLUSTER_NODES, WALL_CLOCK, is_clustered
+from fencepost.locktest.cases.server_cases import CLUSTER_NODES, is_clustered
 from fencepost.locktest.clusters import (
     deposed_leaders,
     disk_faults,
@@ -44,10 +44,6 @@ from nemesis.spec import CLIENTS_WITH_LINKS
 #: The first part of every cluster case's name.
 PREFIX = "cluster"
 LEADER, FOLLOWER, PRIMARY, REPLICA = "leader", "follower", "primary", "replica"
-
-#: A lock that may be lost with a node may also lose a release, a token or what a holder is told. Whether that loss
-#: explains a second holder is for the checker to say.
-STATE_LOSS = Waiver(OF_CLIENTS - set(EXCLUSION), "the loss of a node", "survives: [failover, minority]")
 
 #: The role of each node that reports one.
 Roles = Mapping[str, str]
@@ -248,21 +244,25 @@ class Plan:
         return ClusterCase(replace(case, requires=tuple(requires), essential=essential), script, roles)
 
     def must_fail_over(self, fault: ClusterFault) -> bool:
-        return fault.fails_over and not fault.optional and not self._waiver(fault).claims
+        replicated = not {"failover", "minority"}.isdisjoint(self.subject.promises.survives)
+        return fault.fails_over and replicated and not fault.optional and not self._is_unpromised(fault)
 
-    def _waiver(self, fault: ClusterFault) -> Waiver:
+    def _is_unpromised(self, fault: ClusterFault) -> bool:
         promises = self.subject.promises
-        if fault.shifts_clock and promises.clock == "wall":
-            return WALL_CLOCK
-        if fault.row == disk_faults.POWER_FAILURE and promises.fsync == "deferred":
-            return disk_faults.DEFERRED
-        moves_leader = fault.deposes or fault.upgrades or fault.name == kinds.TRANSFER
-        loss = STATE_LOSS._replace(after=tuple(one.fault for one in fault.specs(self.aim(None, {}))))
-        return loss.unless(not moves_leader or not {"failover", "minority"}.isdisjoint(promises.survives))
+        if fault.shifts_clock:
+            return promises.clock == "wall"
+        return fault.row == disk_faults.POWER_FAILURE and promises.fsync == "deferred"
 
     def _case(self, fault: ClusterFault, title: str, script: ClusterScript, scenario: Scenario) -> Case:
         cause_of = partial(_cause, fault, script)
-        return Case(fault.row, title, scenario, waiver=self._waiver(fault), cause_of=cause_of, optional=fault.optional)
+        return Case(
+            fault.row,
+            title,
+            scenario,
+            unpromised=self._is_unpromised(fault),
+            cause_of=cause_of,
+            optional=fault.optional,
+        )
 
     def alone(
         self,

@@ -14,6 +14,8 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
 from checker.claims import acquire_timeouts
+from checker.claims.catalog import EXCLUSION
+from checker.faults.known_limits import POWER_LOSS
 from cluster.errors import PlaceError
 from cluster.places.base import SHAPING
 from cluster.plurals import counted
@@ -224,6 +226,7 @@ def _may_have_damaged(fault: ClusterFault, attempt: Attempt, failover: Failover 
     # A lock that is kept alive rightly ends in most faults. Nodes give up on one another only in a long one.
     long = failover is not None and failover.lasted_s > faults.LONG_S / 2
     excused = state is State.NOT_PROMISED and (fault.shifts_clock or long)
+    excused |= any(claim not in EXCLUSION or one.limit == POWER_LOSS for claim, one in attempt.excused)
     stuck = state is State.NOT_EXERCISED and not (fault.optional and failover and math.isfinite(failover.seconds))
     unclear = any(one.claim != acquire_timeouts.CLAIM for one in attempt.doubts)  # a late answer damages nothing
     return fault.upgrades or excused or stuck or unclear or bool(attempt.violated or attempt.error)

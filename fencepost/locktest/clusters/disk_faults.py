@@ -15,13 +15,12 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
-from checker.faults.exemptions import POWER_LOSS, RENEWED_WITH_LEFT
+from checker.faults.exemptions import RENEWED_WITH_LEFT
 from checker.promises import EVERYTHING, Promises
 from checker.timeline import NANOSECONDS, Timeline
 from cluster.faulty.power import CREATE, RENAME, SYNC, UNLINK, WRITE
 from cluster.places import fuse_mount
 from cluster.places.base import Capability
-from fencepost.locktest.cases.case_scenario import OF_CLIENTS, Waiver
 from fencepost.locktest.clusters.faults import Aim, ClusterFault, Outage
 from fencepost.locktest.clusters.power_rounds import PowerRound, power_spec
 from fencepost.locktest.lock_under_test import LockUnderTest
@@ -31,7 +30,6 @@ from nemesis.spec import FaultSpec
 
 #: The rows that these faults add to the table of guarantees.
 POWER_FAILURE, STALLED = "power failure", "disk stalled"
-DEFERRED = Waiver(OF_CLIENTS, POWER_LOSS, "fsync: always", (POWER_CUT,))
 ADVICE = (
     "a lock that survives a restart must survive a power failure too. If the service is meant to confirm writes before"
     " it syncs them, declare the promise `fsync: deferred`"

@@ -79,7 +79,7 @@ class DiskFollowUps:
         self.work |= fault.on_disk
         if fault.row != disk_faults.POWER_FAILURE or (fault.outage is not None and fault.outage.call is not None):
             return
-        if any(cause.safety for cause in run.causes) and not attempt.case.waiver.claims:
+        if any(cause.safety for cause in run.causes) and not attempt.case.unpromised:
             self._note(disk_faults.ADVICE)
         # A run that missed its situation is repeated, or leaves a gap.
         if fault not in self._plan.recording or (attempt.gap and not run.causes):

@@ -171,7 +171,7 @@ LIVENESS = {
     "dead holder, no expiry": (
         {"lease": "never"},
         acquire(1, 1) + release(2, 1, "info killed") + final(3) + attempts((4, 9), "fail held"),
-        "held-forever",
+        "a leftover grant",
     ),
     "a release raises without a fault, no expiry": (
         {"lease": "never"},

@@ -10,7 +10,7 @@ import pytest
 import checker
 from checker import Options, Promises
 from checker.faults.client_contact import CUT_OFF, NO_QUORUM, SERVER_OUT
-from checker.faults.exemptions import CLOSED, FAILOVER, POWER_LOSS, SERVER_CLOCK, SERVER_LOSS, is_usual
+from checker.faults.known_limits import CLOSED, FAILOVER, LIMITS, POWER_LOSS, SERVER_CLOCK, SERVER_LOSS
 from cluster.wire import log
 from fencepost.console.verdicts import summary_line
 from fencepost.run_folder import RunFolder
@@ -221,7 +221,7 @@ def test_etcd_3_4_revokes_renewed_leases_after_its_leader_stalls(name, violated,
         violated,
         {SERVER_OUT: 1},
     )
-    assert not is_usual(SERVER_OUT)
+    assert not LIMITS[SERVER_OUT].usual
 
 
 @pytest.mark.parametrize("dropped", [None, "busy"])
@@ -236,4 +236,4 @@ def test_zookeeper_may_end_a_session_after_all_its_servers_were_down_for_longer(
 def test_the_summary_counts_every_exempted_overlap():
     lines = acquire(2, 1) + fault("client-pause", "client-1", 3, 13) + acquire(12, 2)
     summary = summary_line(check("mutual-exclusion", lines, **RENEWED))
-    assert ("1 time" in summary, CUT_OFF in summary, is_usual(CUT_OFF)) == (True, True, True)
+    assert ("1 time" in summary, CUT_OFF in summary, LIMITS[CUT_OFF].usual) == (True, True, True)

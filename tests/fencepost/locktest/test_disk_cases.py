@@ -117,7 +117,8 @@ async def test_a_failure_names_the_call_and_the_file(run):
 
 
 async def test_single_calls_are_tried_even_where_a_plain_power_cut_fails(run):
-    happened, _ = await run(("power-catch-up",), {"*": power_cut(TWO_HOLDERS)})
+    happened, findings = await run(("power-catch-up",), {"*": power_cut(TWO_HOLDERS)})
+    assert disk_faults.ADVICE in findings.notes
     assert "power-catch-up.before-sync-wal.follower" in happened
 
 
