@@ -123,6 +123,8 @@ COMMAND = "command"
 UPGRADE = "upgrade"
 STARVE = "starve"
 RANDOM = "random"
+#: The `pace` of a random fault that `nemesis.walk` runs.
+CLUSTER_PACE = "cluster"
 
 DROPS = (DROP_REQUEST, DROP_REPLY)
 HOLDS = (HOLD_REQUEST, HOLD_REPLY)
@@ -472,7 +474,13 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                     about="any but `command` and `upgrade`. Drawn only if named here: `clock`, `disk-restore`, "
                     "`disk-wipe`, `lose-reply`, client faults other than `client-pause`, and disk faults of "
                     "your own containers",
-                )
+                ),
+                "pace": Parameter(
+                    Form.CHOICE,
+                    choices=("timer", CLUSTER_PACE),
+                    about="with `cluster`, faults of the named `kinds` follow one another for the time `for`, each as "
+                    "soon as the nodes serve again. This is how `fuzz` searches a cluster, and allows `command`",
+                ),
             },
             about="The seed selects about half of the kinds that the place supports, and their severity. Link faults "
             "are drawn only between nodes. For a library on several nodes, every second fault kills, pauses or "

@@ -142,15 +142,30 @@ class Nemesis:
         timed = sorted((done for id, done in self._done.items() if id not in kept), key=lambda done: done.start_ns)
         return (*map(self._resolve, timed), *kept.values())
 
-    async def run(self) -> None:
-        """Run the whole plan, until the last fault is healed. Raises PlaceError if a fault cannot be healed."""
+    async def run(self, driver: Callable[[], Coroutine[Any, Any, None]] | None = None) -> None:
+        """Run the whole plan, until the last fault is healed. Raises PlaceError if a fault cannot be healed.
+
+        A `driver` runs beside the plan, and makes its own faults with `inject` and `heal`.
+        """
         self._started_ns = self._clock()
         try:
             async with asyncio.TaskGroup() as group:
                 for planned in self._plan:
                     group.create_task(self._perform(planned))
+                if driver is not None:
+                    group.create_task(driver())
         finally:
             await self.heal_all()
+
+    async def inject(self, planned: PlannedFault) -> Fault | None:
+        """Inject a fault now, whatever its times. Return None if it was skipped."""
+        async with self._turn(self._injectors[planned.spec.fault]):
+            return await self._inject(planned)
+
+    async def heal(self, fault: Fault) -> None:
+        """Heal a fault. If that fails until the time limit, it stays active for `heal_all` to retry and report."""
+        while not await self._heal_one(fault) and self._left_ns() > HEAL_RETRY_S * 1e9:
+            await asyncio.sleep(HEAL_RETRY_S)
 
     async def heal_all(self) -> None:
         """Undo all active faults, finishing within the timeouts even if cancelled. If a fault cannot be undone, raise
@@ -230,9 +245,7 @@ class Nemesis:
             fault = self._active[planned.id].fault  # skipped, and not undone
         else:
             return
-        # A fault that cannot be healed stays active. `heal_all` retries it at the end of the run and reports it.
-        while not await self._heal_one(fault) and self._left_ns() > HEAL_RETRY_S * 1e9:
-            await asyncio.sleep(HEAL_RETRY_S)
+        await self.heal(fault)
 
     def _turn(self, injector: FaultInjector) -> contextlib.AbstractAsyncContextManager[object]:
         """Return the lock that serialises injections and healings; a no-op if the injector needs no serialisation."""

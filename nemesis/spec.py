@@ -146,6 +146,11 @@ class FaultSpec:
         named = dict(self.options).get("kinds")
         return tuple(map(str, named)) if isinstance(named, tuple) else ()
 
+    @property
+    def is_walk(self) -> bool:
+        """Whether it is a random fault that follows the cluster, and so has no schedule."""
+        return self.fault == RANDOM and dict(self.options).get("pace") == kinds.CLUSTER_PACE
+
     def given(self) -> dict[str, Value]:
         """Return the options with defaults filled in."""
         known = kinds.parameters(self.fault)
@@ -418,7 +423,7 @@ def _option_problems(
     if spec.fault == POWER_CUT and "before" not in given:
         needless = (name for name in ("nth", "within", "error") if name in given)
         yield from (Problem(name, f"{name} without before", "`before` as well") for name in needless)
-    if spec.fault == RANDOM:
+    if spec.fault == RANDOM and not spec.is_walk:
         for name in spec.named_kinds:
             wanted = needed_by(name, capabilities) if name in KINDS else None
             drawn = [other for other in KINDS if other not in (RANDOM, kinds.COMMAND, kinds.UPGRADE)]

@@ -8,6 +8,7 @@ from functools import partial
 from types import MappingProxyType
 
 from workloads import script_thread_mapping
+from workloads.behaviours import steady
 from workloads.behaviours.abandoned_locks import AbandonsLocks
 from workloads.behaviours.disconnecting_clients import Ghost
 from workloads.behaviours.final_generator import recovery
@@ -50,7 +51,8 @@ class _Kind:
     `leases` is the longest lease that can be outstanding when its clients stop, as a multiple of the configured lease.
     """
 
-    behaviour: Callable[[WorkloadSpec, int], Behaviour]
+    #: None if one generator drives all its clients.
+    behaviour: Callable[[WorkloadSpec, int], Behaviour] | None
     uses_resource: bool = False
     abandons: bool = False
     hedges: bool = False
@@ -71,6 +73,7 @@ _KINDS: Mapping[str, _Kind] = MappingProxyType(
         "several-locks": _Kind(lambda spec, _: Worker(spec, several=True)),
         "read-write": _Kind(lambda spec, _: Worker(spec, shares=True), shares=True),
         "mixed-leases": _Kind(lambda spec, _: MixedLeases(spec), leases=LONG_LEASES),
+        steady.KIND: _Kind(None),
     }
 )
 
@@ -123,8 +126,12 @@ def build(
     kind = _KINDS[spec.kind]
     root = Seed(seed).split("workload")
     threads = range(spec.clients)
+    final = partial(recovery, spec, longest_ms=longest_lease_ms(spec))
+    if kind.behaviour is None and spec.steps is None:
+        return Workload(steady.Steady(spec, seed, time_limit_ns), final)
 
     def one(thread: int) -> Generator:
+        assert kind.behaviour is not None
         own = root.split("client").split(thread)
         behaviour = kind.behaviour(spec, thread)
         paced = client(AbandonsLocks(spec, behaviour) if spec.left else behaviour, own.split("turns"))
@@ -142,7 +149,6 @@ def build(
     if kind.uses_resource:
         resource = Resource(root.split("resource"), spec.write_delay_ms)
         calls = {"write": resource.write, "read": resource.read}
-    final = partial(recovery, spec, longest_ms=longest_lease_ms(spec))
     grace_ns = GRACE_NS if gives_back and spec.steps is None else 0
     return Workload(time_limit(time_limit_ns, main, grace_ns), final, calls)
 

@@ -67,10 +67,13 @@ class Executor:
         #: What the cases are judged by.
         self.promises = subject.promises
 
-    async def run(self, case: Case, record: Record | None = None) -> Attempt:
-        """Run a case and judge it. `record` runs it elsewhere than in this process."""
+    async def run(self, case: Case, record: Record | None = None, *, own_keys: bool = True) -> Attempt:
+        """Run a case and judge it. `record` runs it elsewhere than in this process.
+
+        With `own_keys`, the names of its locks get a prefix that no other case has.
+        """
         folder = self._new_folder(case.name)
-        scenario = case.prefixed(f"c{next(self._numbers)}-").scenario
+        scenario = case.prefixed(f"c{next(self._numbers)}-").scenario if own_keys else case.scenario
         if not scenario.workload.wire:  # otherwise its own requests show which servers were used
             scenario = replace(scenario, connects_to=self._servers_used.shown)
         rules = judging.rules_of(scenario, self._server.system.tokens_span_keys, self.promises)

@@ -31,6 +31,8 @@ CASES_PER_CORE, UNFORKED_CASES_PER_CORE, CASES_MAX = 32, 8, 96
 CLUSTERS_PER_CORE, CLUSTERS_MAX = 3, 12
 #: What must be spare for another cluster.
 CLUSTER_CORES, CLUSTER_BYTES = 0.5, 2 << 30
+#: A search adds a cluster once half of the machine has been idle for this long.
+IDLE_S = 20
 #: The files with a control group's memory limit and its use, in version 2 and version 1.
 _CGROUP_MEMORY = (("memory.max", "memory.current"), ("memory/memory.limit_in_bytes", "memory/memory.usage_in_bytes"))
 
@@ -49,6 +51,8 @@ class Load:
         self._minimum = self._share
         self._calm, self._starved_s = True, -math.inf
         self._rested = True
+        self._jobs = jobs
+        self._busy_s = math.inf
         self._idle_cores, self._sample = 0.0, (-math.inf, 0.0)
         #: The names of the cases whose clients have not started yet.
         self.starting: set[str] = set()
@@ -92,6 +96,22 @@ class Load:
                 return False
             self._idle_cores = 0  # one measurement admits one case
         return not booting or _free_bytes() >= booting * CLUSTER_BYTES
+
+    def has_room_for_search(self, running: int, booting: int) -> bool:
+        """Return whether another cluster may join those of a search. `booting` includes it.
+
+        A busy cluster takes a core. It is idle in each election, so only a long idle time shows that there is room.
+        """
+        if self.dask is not None or not running:
+            return self.has_room_for_cluster(running, booting)
+        if running >= self._clusters_max or _free_bytes() < booting * CLUSTER_BYTES:
+            return False
+        if running < (self._jobs or self._cores):
+            return True
+        time_s = asyncio.get_running_loop().time()
+        if booting > 1 or self._idle_cores < self._cores / 2:
+            self._busy_s = time_s
+        return time_s - self._busy_s > IDLE_S
 
     @contextlib.contextmanager
     def watching(self, name: str) -> Iterator[Callable[[Event], None]]:

@@ -30,6 +30,7 @@ from cluster.quantities import NS_PER_MS
 from fencepost.scenario import Scenario, adapters
 from nemesis.faults.clients import client_name
 from workloads import kinds, script_thread_mapping
+from workloads.behaviours import steady
 from workloads.behaviours.final_generator import PATIENCE_MS, per_thread_steps
 from workloads.generators.client_state_machine import Step, names
 from workloads.generators.generator import Generator
@@ -145,6 +146,8 @@ class FinalPhase:
         keys = sorted(self._last_acquire.keys() - abandoned)
         # No fault is aimed at the key with which a client only opened its connection.
         keys = [key for key in keys if not str(self._last_acquire[key].value.get("step")).startswith(WARM_UP)] or keys
+        if self._spec.kind == steady.KIND:  # it has used thousands of keys, and abandoned those with a lost grant
+            keys = list(self._spec.key_names()[: self._spec.keys])
         if self._processes is None:
             await clients.run(first)
             keys = [key for key in keys if self._last_acquire[key].outcome == "ok"]

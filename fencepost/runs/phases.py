@@ -19,7 +19,7 @@ Rules:
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from contextlib import closing, nullcontext
 from typing import Any
 
@@ -67,6 +67,8 @@ class Run:
         self.resolved: tuple[FaultSpec, ...] = scenario.nemesis
         #: The start of the history on the event loop's clock.
         self.origin_ns = 0
+        #: Completed calls of an earlier run on the same nodes. The history starts with them, so they bind this run.
+        self.earlier: Sequence[Event] = ()
 
     async def run(self) -> None:
         """Run all phases. Raises PhaseError.
@@ -103,6 +105,8 @@ class Run:
             closing(HistoryWriter(self._folder.history, clock) if self._keeps else Recorder(clock)) as writer,
             closing(Ledger(self._folder.ledger)) as ledger,
         ):
+            for one in self.earlier:
+                writer.append(one.process, one.type, one.f, key=one.key, value=one.value, node=one.node)
             record, processes = self._recorder(writer), self.service.clients.processes
             if self.service.entries is not None and processes is not None:
                 record = self.service.entries.recording(record, processes, self._scenario.workload.clients)

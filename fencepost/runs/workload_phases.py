@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
 from checker.history import NEMESIS, Event
@@ -29,6 +30,7 @@ from fencepost.runs.time_budgets import (
     readiness,
     recovery_budget_s,
 )
+from fencepost.runs.walk_driver import WalkDriver
 from fencepost.scenario import Scenario, adapters, fault_plan
 from fencepost.scenario.model import RECOVER_QUORUM
 from nemesis.cluster_monitor import Monitor
@@ -66,6 +68,10 @@ class RecordedPhases:
         self._scenario = scenario
         place = self._place = service.place
         self._interrupts = interrupts
+        self._walk: WalkDriver | None = None
+        if walk := next((spec for spec in scenario.nemesis if spec.is_walk), None):
+            self._walk = WalkDriver(scenario, walk, client_nodes(place.system, place.nodes), record)
+            record = self._walk.record
         self._record = record
         self._provider = service.clients
         self._starvation = service.starvation
@@ -212,7 +218,8 @@ class RecordedPhases:
         """Run the workload until it ends, is stopped or fails. Then heal all faults while the clients drain."""
         self._phase("main")
         load = asyncio.create_task(self._clients.run(self._workload.main), name="clients")
-        chaos = asyncio.create_task(self._nemesis.run(), name="nemesis")
+        driver = None if self._walk is None else partial(self._walk.run, self._nemesis, self._signal)
+        chaos = asyncio.create_task(self._nemesis.run(driver), name="nemesis")
         steps = self._scenario.workload.steps or ()
         cued = asyncio.create_task(
             step_triggers.await_triggers(self._place, steps, self._record, self._clients.notify), name="cues"

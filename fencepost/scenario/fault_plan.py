@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from cluster import places, systems
+from cluster.container_spec import ADD_MEMBER, REMOVE_MEMBER, TRANSFER
 from cluster.places.base import DISK_FAULTS, Capability, lacking, usable
 from cluster.systems.base import MAIN_PORT, Feature, data_files, other_ports
 from cluster.systems.base import roles as system_roles
@@ -14,6 +15,7 @@ from fencepost.scenario.model import Scenario
 from nemesis import kinds, random_faults, schedule
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec, Lacking, Unavailable
+from nemesis.walk import moves
 
 _DECLARE = "under `commands` of `compose` or `image` (`fencepost docs compose`)"
 #: The capabilities that the user's containers have only with a declaration.
@@ -91,15 +93,40 @@ def has_leader(scenario: Scenario) -> bool:
     return probed or reports_leader(systems.create(scenario.system, scenario.mutant))
 
 
+def commands(scenario: Scenario) -> list[str]:
+    """Return the names of the declared commands that have no meaning to the testbed."""
+    declared = () if scenario.deployment is None else scenario.deployment.commands
+    return [name for name, _ in declared if name not in (TRANSFER, REMOVE_MEMBER, ADD_MEMBER)]
+
+
+def walkable(scenario: Scenario) -> list[str]:
+    """Return the kinds of fault that a walk can inject into the scenario's cluster. Raises UnknownNameError."""
+    able = {None, *capabilities(scenario)}
+    if not commands(scenario):
+        able.discard(Capability.RUN_COMMANDS)
+    if not has_leader(scenario):
+        able.discard(Capability.MOVE_LEADERSHIP)
+    return [kind for kind in moves.MOVES if kinds.needs(kind, dict(moves.sample(kind).options)) in able]
+
+
 def faults(scenario: Scenario) -> tuple[FaultSpec, ...]:
-    """Return the scenario's faults, with `random` expanded from the seed. Raises UnknownNameError."""
-    drawn = any(spec.fault == kinds.RANDOM for spec in scenario.nemesis)
+    """Return the scenario's faults, with `random` expanded from the seed. Raises UnknownNameError.
+
+    A walk chooses its faults as it runs, so one sample stands for each of its kinds.
+    """
+    walked = (kind for spec in scenario.nemesis if spec.is_walk for kind in spec.named_kinds if kind in moves.MOVES)
+    return *_scheduled(scenario), *map(moves.sample, walked)
+
+
+def _scheduled(scenario: Scenario) -> tuple[FaultSpec, ...]:
+    specs = [spec for spec in scenario.nemesis if not spec.is_walk]
+    drawn = any(spec.fault == kinds.RANDOM for spec in specs)
     failovers = drawn and scenario.library is not None and scenario.nodes > 1
     able = capabilities(scenario)
     if drawn and not _draws_disk_faults(scenario):
         able -= DISK_FAULTS
     return random_faults.expand(
-        scenario.nemesis,
+        specs,
         scenario.seed,
         scenario.node_names(),
         scenario.time_limit_ns,
@@ -129,7 +156,7 @@ def _outlasts_pause(scenario: Scenario) -> bool:
 
 
 def plan(scenario: Scenario) -> tuple[PlannedFault, ...]:
-    return schedule.plan(faults(scenario), scenario.seed, scenario.time_limit_ns)
+    return schedule.plan(_scheduled(scenario), scenario.seed, scenario.time_limit_ns)
 
 
 def needs(scenario: Scenario) -> frozenset[Capability]:

@@ -42,7 +42,8 @@ def test_every_kind_gives_the_same_again_and_keeps_to_its_time(kind: str) -> Non
     assert history == main(spec(kind))
     assert history != main(spec(kind), seed=2)
     assert len(history) > 100
-    assert max(event.time for event in history if event.type == "invoke") < 10 * SECOND
+    last_challenges = SECOND if kind == "steady" else 0
+    assert max(event.time for event in history if event.type == "invoke") < 10 * SECOND + last_challenges
 
 
 @pytest.mark.parametrize("kind", kinds.names())

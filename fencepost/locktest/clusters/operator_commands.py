@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from cluster import container_spec
-from cluster.container_spec import ADD_MEMBER, REMOVE_MEMBER
+from cluster.container_spec import REMOVE_MEMBER
 from fencepost.locktest.cases.requirements import Evidence, Requirement
 from fencepost.locktest.clusters.deposed_leaders import DEPOSED, DeposedRound
 from fencepost.locktest.clusters.failing_links import BusyRound
@@ -78,8 +78,7 @@ def _declared(base: Scenario) -> list[str]:
 
 
 def others(base: Scenario) -> list[str]:
-    """Return the names of the declared commands that have no meaning to the testbed."""
-    return [name for name in _declared(base) if name not in (container_spec.TRANSFER, REMOVE_MEMBER, ADD_MEMBER)]
+    return fault_plan.commands(base)
 
 
 def _transfers(base: Scenario) -> bool:

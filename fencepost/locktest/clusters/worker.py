@@ -12,7 +12,7 @@ import logging
 import pickle
 import socket
 import sys
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from contextvars import ContextVar
 from dataclasses import replace
 from functools import partial
@@ -73,10 +73,13 @@ class Worker:
         """Return the current role of each node of the shared cluster that reports one. Raises PlaceError."""
         return dict(await self._ask("roles"))
 
-    async def record(self, scenario: Scenario, folder: RunFolder) -> str | None:
-        """Run a case and record its history in `folder`. Return the description of a harness failure, or None."""
+    async def record(self, scenario: Scenario, folder: RunFolder, earlier: Sequence[Event] = ()) -> str | None:
+        """Run a case and record its history in `folder`. Return the description of a harness failure, or None.
+
+        The history starts with the `earlier` calls.
+        """
         try:
-            await self._ask("record", scenario, folder)
+            await self._ask("record", scenario, folder, earlier)
         except PlaceError as problem:
             return str(problem)
         return None
@@ -160,7 +163,7 @@ class _Cluster:
             return {node: LEADER if node == leader.node else FOLLOWER for node in place.nodes}
         return {}
 
-    async def record(self, scenario: Scenario, folder: RunFolder) -> None:
+    async def record(self, scenario: Scenario, folder: RunFolder, earlier: Sequence[Event]) -> None:
         """Run a case. On a cluster of its own, too many holders or a crash skip the remaining rounds."""
         interrupts, self._recovery_s = Interrupts(), scenario.recovery_ns / 1e9
         end_early = EarlyEnd(folder, interrupts, expected=self.service is None)
@@ -181,6 +184,7 @@ class _Cluster:
         async with shared_launcher(fork=False, trace=True) if traced else contextlib.nullcontext():
             scenario = _patient(scenario) if self.service is None else scenario
             run = phases.Run(scenario, folder, interrupts, observe, lambda _: None, owner=self.service)
+            run.earlier = earlier
             if self.service is not None:
                 run.service.first_grant_budget_s = self._recovery_s
             await run.run()

@@ -24,7 +24,7 @@ from cluster.systems.base import System, TakesSnapshots, client_nodes, node_coun
 from cluster.systems.server import Server, has_client
 from fencepost.scenario import adapters, container_fields, credentials, fault_plan
 from fencepost.scenario.model import RECOVER_QUORUM, Scenario
-from fencepost.scenario.rules import step_capability_checks, trigger_validation
+from fencepost.scenario.rules import step_capability_checks, trigger_validation, walks
 from fencepost.scenario.steps import WITHOUT_GRANT
 from fencepost.scenario.syntax.yaml_document import choice
 from nemesis import other_services
@@ -32,6 +32,7 @@ from nemesis.kinds import KINDS, LOSE_REPLY, WIRE_FAULTS, TargetType
 from nemesis.random_faults import RANDOM_THROUGHOUT
 from nemesis.spec import FaultSpec, first_start_ns, validate
 from workloads import kinds
+from workloads.behaviours import steady
 from workloads.spec import WorkloadSpec
 
 #: The latest time at which the first fault of `nemesis: random` ends.
@@ -64,6 +65,8 @@ def rule_violations(scenario: Scenario) -> Iterator[RuleViolation]:
     yield from _credentials(scenario)
     for problem in trigger_validation.problems(scenario):
         yield RuleViolation(problem.field, problem.found, problem.remedy, ("workload.steps", "nemesis"))
+    for problem in walks.problems(scenario):
+        yield RuleViolation(problem.field, problem.found, problem.remedy, ("nemesis", "nodes", "place"))
     yield from _coverage(scenario)
     yield from _expectation(scenario)
 
@@ -219,7 +222,7 @@ def _unknown(field: str, name: str, known: tuple[str, ...], problem: UnknownName
     return RuleViolation(field, repr(name), f"{choice(name, known)}, or one of your own: package.module:Class")
 
 
-def _workload(scenario: Scenario) -> Iterator[RuleViolation]:
+def _durations(scenario: Scenario) -> Iterator[RuleViolation]:
     spec = scenario.workload
     run = f"a run of {format_duration(scenario.time_limit_ns)}"
     for field, ms in (("lease", spec.lease_ms), ("wait", spec.wait_ms)):
@@ -237,6 +240,12 @@ def _workload(scenario: Scenario) -> Iterator[RuleViolation]:
         delay = format_duration(spec.write_delay_ms[1] * NS_PER_MS)
         remedy = "less than the time limit"
         yield RuleViolation("workload.write_delay", f"writes that take up to {delay} in {run}", remedy, ("time_limit",))
+
+
+def _workload(scenario: Scenario) -> Iterator[RuleViolation]:
+    spec = scenario.workload
+    if spec.kind != steady.KIND:  # which renews its locks, releases them at the time limit, and waits for no expiry
+        yield from _durations(scenario)
     if spec.shared > 1 and scenario.library is not None:
         remedy = "no `shared` with a library: each of its clients is a separate process"
         yield RuleViolation("workload.shared", f"this field for clients of {scenario.library}", remedy, ("library",))
@@ -456,6 +465,8 @@ def coverage_bounds(scenario: Scenario) -> dict[str, _Bound]:
     for name, group in FAULT_KINDS.items():
         times = sum(_times(fault, time_limit_ns) for fault in faults if fault.fault in group)
         bounds[name] = _Bound(times, f"the {' and '.join(group)} faults of nemesis", ("nemesis", "time_limit"))
+    if any(fault.is_walk for fault in scenario.nemesis):  # the cluster decides how many faults fit
+        return {name: bounds[name] for name in ("operations", "nodes_with_clients")}
     if not scenario.nemesis and spec.overrun == 0 and not kinds.abandons(spec.kind):
         for name in ("expiries", "ghosts"):
             bounds[name] = _Bound(0, "a run without faults or overrun", ("nemesis", "workload.overrun"))

@@ -1,0 +1,51 @@
+"""Connects a scenario's walk (`nemesis.walk`) with the run's events and its workload."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any
+
+from checker.bounds import CALL_S
+from checker.history import Event
+from fencepost.scenario import Scenario, fault_plan
+from nemesis.nemesis import Nemesis
+from nemesis.spec import FaultSpec
+from nemesis.walk.service_watch import ServiceWatch
+from nemesis.walk.walk import Terrain, Walk
+from workloads.behaviours.steady import FAULTS_CHANGE, FAULTS_OVER
+
+
+class WalkDriver:
+    """Runs the walk `spec`. All events of the run must go through `record`. `seats` are the nodes that clients call."""
+
+    def __init__(self, scenario: Scenario, spec: FaultSpec, seats: Sequence[str], record: Callable[..., Event]) -> None:
+        self._scenario = scenario
+        self._spec = spec
+        self._record = record
+        self._watch = ServiceWatch(seats, scenario.workload.clients)
+
+    def record(self, *fields: Any, **named: Any) -> Event:
+        event = self._record(*fields, **named)
+        self._watch.see(event)
+        return event
+
+    async def run(self, nemesis: Nemesis, signal: Callable[[str], object]) -> None:
+        """Walk, and then tell the workload to end. `signal` passes it a signal."""
+        scenario = self._scenario
+        tiers = () if scenario.deployment is None else scenario.deployment.tiers
+        # It waits past the checker's bounds, so that a service that it gives up on has violated one.
+        terrain = Terrain(
+            scenario.node_names(),
+            failover_s=scenario.progress_ns / 1e9 + CALL_S,
+            recovery_s=max(scenario.recovery_ns, scenario.progress_ns) / 1e9 + CALL_S,
+            commands=fault_plan.commands(scenario),
+            other_services=[service for tier in tiers if tier.takes_faults for service in tier.services],
+        )
+        walk = Walk(self._spec, scenario.seed, terrain, nemesis, self._watch, partial(signal, FAULTS_CHANGE))
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(scenario.time_limit_ns / 1e9):
+                await walk.run()
+        signal(FAULTS_OVER)

@@ -1,0 +1,28 @@
+"""The rules for a random fault with `pace: cluster`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from cluster import places
+from cluster.registry import UnknownNameError
+from fencepost.scenario import fault_plan
+from fencepost.scenario.model import Scenario
+from nemesis.spec import Problem
+
+
+def problems(scenario: Scenario) -> Iterator[Problem]:
+    walks = {f"nemesis[{number}]": spec for number, spec in enumerate(scenario.nemesis) if spec.is_walk}
+    for count, (field, spec) in enumerate(walks.items()):
+        try:
+            usable = fault_plan.walkable(scenario)
+            simulated = places.loop_factory(scenario.place) is not None
+        except UnknownNameError:  # reported elsewhere
+            return
+        if count or spec.every_ns is not None:
+            yield Problem(f"{field}.pace", "a second or repeated fault with this pace", "one, with `at` and `for`")
+        if simulated or scenario.nodes < 2:
+            yield Problem(f"{field}.pace", "cluster", "timer, or two or more real nodes")
+        unusable = [kind for kind in spec.named_kinds if kind not in usable]
+        if unusable or not spec.named_kinds:
+            yield Problem(f"{field}.kinds", ", ".join(unusable) or "none", f"some of {', '.join(usable)}")

@@ -1,0 +1,68 @@
+"""Tells from a run's events which nodes serve and which one leads. It sends no request of its own."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Callable, Collection, Sequence
+
+from checker.claims.node_exits import EXIT
+from checker.history import Event
+
+
+class ServiceWatch:
+    """Follows the events of a run whose client i calls `seats[i % len(seats)]`."""
+
+    def __init__(self, seats: Sequence[str], clients: int) -> None:
+        self.seats = tuple(seats[:clients])
+        self.leader: str | None = None
+        #: Whether a node has exited for good, so that waiting for it is futile.
+        self.lost_node = False
+        self._clients = clients
+        self._position = 0
+        #: The history position of each client's latest acquire, and of each node's latest that was granted.
+        self._asked: dict[int, int] = {}
+        self._granted = dict.fromkeys(self.seats, -1)
+        self._changed = asyncio.Event()
+
+    def see(self, event: Event) -> None:
+        self._position = event.index
+        value = event.value or {}
+        if isinstance(event.process, int):
+            if event.f == "acquire":
+                self._see_acquire(event, event.process % self._clients)
+        elif event.f == "leader":
+            self.leader = value["node"]
+        elif event.f == EXIT and not value.get("restarted"):
+            self.lost_node = True
+            self._changed.set()
+
+    def _see_acquire(self, event: Event, client: int) -> None:
+        if event.type == "invoke":
+            self._asked[client] = event.index
+        elif event.type == "ok":
+            node = self.seats[client % len(self.seats)]
+            self._granted[node] = max(self._granted[node], self._asked[client])
+            self._changed.set()
+
+    async def any_serves(self, without: Collection[str], within_s: float) -> bool:
+        """Return whether one of the other nodes grants a lock in time that is requested from now on."""
+        return await self._await_grants(any, without, within_s)
+
+    async def all_serve(self, without: Collection[str], within_s: float) -> bool:
+        """Return whether each of the other nodes grants a lock in time that is requested from now on."""
+        return await self._await_grants(all, without, within_s)
+
+    async def _await_grants(
+        self, enough: Callable[[list[bool]], bool], without: Collection[str], within_s: float
+    ) -> bool:
+        since = self._position
+        nodes = [node for node in self.seats if node not in without]
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(within_s):
+                while not self.lost_node:
+                    if enough([self._granted[node] > since for node in nodes]):
+                        return True
+                    self._changed.clear()
+                    await self._changed.wait()
+        return False

@@ -1,0 +1,246 @@
+"""Walks from one set of faulted nodes to the next, as fast as the cluster keeps serving.
+
+Faults on a timer either leave a fast service idle, or keep a slow one from ever serving, and a fault that meets no
+request shows nothing. So each step waits for what the clients see:
+
+1. A fault lasts until the other nodes have granted a lock. Some end sooner, in the middle of the election.
+2. The next follows once every node grants locks again. Some come sooner, while a node is catching up.
+3. In a *relay*, the next node goes as the last one returns. After X, Y and Z in turn, only X has the latest writes, so
+   the node that was hit first must lead and update Y. Whatever its fault did to it then reaches the clients.
+4. With five nodes or more, one may stay out for many steps.
+
+A service that does not come back ends the walk, with everything healed, and the checker judges that silence.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import random
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+
+from nemesis import kinds
+from nemesis.injector import Fault
+from nemesis.nemesis import Nemesis
+from nemesis.partition_shapes import majority, minority
+from nemesis.schedule import PlannedFault
+from nemesis.spec import SHAPES, FaultSpec
+from nemesis.walk import moves
+from nemesis.walk.moves import MOVES, Part
+from nemesis.walk.service_watch import ServiceWatch
+
+#: The longest pause between two actions. It varies where in a node's batches, timers and snapshots a fault falls.
+PAUSE_S = 0.5
+#: How long to wait for service where a correct cluster may have none, unless this one has needed longer for a failover.
+BRIEF_S = 4.0
+#: Partitions that leave some route between all nodes.
+PARTIAL_SHAPES = ("one-way", "bridge", "majorities-ring")
+
+
+@dataclass(frozen=True, slots=True)
+class Terrain:
+    """What a walk may act on, and the seconds that the service may take to fail over and to recover."""
+
+    nodes: Sequence[str]
+    failover_s: float
+    recovery_s: float
+    commands: Sequence[str] = ()
+    other_services: Sequence[str] = ()
+
+
+class Walk:
+    """Runs one `random` fault with `pace: cluster`. `on_change` is called before each fault and each healing."""
+
+    def __init__(
+        self,
+        spec: FaultSpec,
+        seed: int,
+        terrain: Terrain,
+        nemesis: Nemesis,
+        watch: ServiceWatch,
+        on_change: Callable[[], object],
+    ) -> None:
+        self._spec = spec
+        self._terrain = terrain
+        self._nemesis = nemesis
+        self._watch = watch
+        self._on_change = on_change
+        self._stream = f"{seed}/walk"
+        self._draws = random.Random(self._stream)
+        self._numbers = itertools.count(1)
+        #: The nodes that steps may hit, starting with the one that has gone longest without a fault.
+        self._queue = list(terrain.nodes)
+        self._draws.shuffle(self._queue)
+        self._brief_s = BRIEF_S
+        self._background: asyncio.Task[None] | None = None
+        self._tasks = asyncio.TaskGroup()
+
+    async def run(self) -> None:
+        """Walk for the fault's duration, and then wait until every node serves again."""
+        time = asyncio.get_running_loop().time
+        await asyncio.sleep((self._spec.at_ns or 0) / 1e9)
+        serving = await self._recovered()
+        duration_s = self._spec.for_ns / 1e9
+        end_s = time() + duration_s
+        async with self._tasks:
+            if serving and minority(len(self._queue)) > 1 and self._chance(0.5):
+                serving = await self._steps_without_one(end_s - duration_s / 3)
+            if serving:
+                serving = await self._steps(end_s)
+        if serving:
+            await self._recovered()
+
+    async def _steps_without_one(self, end_s: float) -> bool:
+        if (kind := self._kind(Part.OUTAGE)) is None:
+            return True
+        node = self._queue.pop(0)
+        fault = await self._inject(moves.draw(kind, (node,), self._draws))
+        serving = await self._recovered() and await self._steps(end_s)
+        await self._heal(fault)
+        self._queue.append(node)
+        return serving
+
+    async def _steps(self, end_s: float) -> bool:
+        """Take steps until `end_s` on the event loop's clock. Return False if the service did not come back."""
+        settled = True
+        while asyncio.get_running_loop().time() < end_s:
+            await self._pause()
+            await self._step(settled=settled)
+            # Never twice in a row, or the service might not serve at all.
+            if settled and self._chance(0.25):
+                settled = False
+            elif await self._recovered():
+                settled = True
+            else:
+                return False
+        return True
+
+    async def _step(self, *, settled: bool) -> None:
+        self._start_background()
+        node = self._victim()
+        kind = self._kind(Part.OUTAGE, Part.HINDRANCE)
+        async with asyncio.TaskGroup() as group:
+            if (operation := self._operation(node)) is not None:
+                group.create_task(self._last(operation, 0))
+                await self._pause()
+            if kind is None:
+                return
+            fault = await self._inject(self._aimed(kind, node))
+        if fault is None:
+            return
+        if not await self._outlast(fault, settled=settled):
+            await self._heal(fault)
+        elif self._is_clean_outage(fault) and self._chance(0.4):
+            await self._relay(fault)
+        else:
+            await self._heal(fault)
+
+    async def _outlast(self, fault: Fault, *, settled: bool) -> bool:
+        """Wait while the fault lasts. Return whether the other nodes have served meanwhile."""
+        out = self._out(fault)
+        left = [node for node in self._terrain.nodes if node not in out]
+        cut_short = MOVES[fault.kind].part is Part.OUTAGE and self._chance(0.4)
+        if len(left) < majority(len(self._terrain.nodes)) or cut_short:
+            await self._pause(self._draws.choice((0, 1, 4)))
+            return False
+        # Only then must they: the quorum of some services is a majority of the nodes that last served together.
+        must_serve = settled and self._is_clean_outage(fault)
+        time = asyncio.get_running_loop().time
+        began_s = time()
+        served = await self._watch.any_serves(out, self._terrain.failover_s if must_serve else self._brief_s)
+        if served and must_serve:
+            self._brief_s = max(self._brief_s, 1.5 * (time() - began_s))
+        # Mostly the node misses a few writes. Sometimes it misses so many that it needs a snapshot, or leases end.
+        await self._pause(self._draws.choice((1, 1, 1, 8)) if self._is_clean_outage(fault) else 8)
+        return served
+
+    async def _relay(self, first: Fault) -> None:
+        """Take two more nodes away in turn, and heal all three."""
+        previous: Fault | None = first
+        for _ in range(2):
+            spec = moves.draw(self._kind(Part.OUTAGE) or first.kind, (self._queue[0],), self._draws)
+            # Before the healing, or this node could still update the one that returns.
+            fault = await self._inject(spec)
+            await self._heal(previous)
+            previous = fault
+            if fault is None or not await self._watch.any_serves(self._out(fault), self._brief_s):
+                break
+            await self._pause()
+        await self._heal(previous)
+
+    def _victim(self) -> str:
+        other = self._draws.choice(self._queue)
+        leader = self._watch.leader
+        return leader if self._chance(0.4) and leader is not None and leader in self._queue else other
+
+    def _aimed(self, kind: str, node: str) -> FaultSpec:
+        """Return the fault of a step: mostly on this node alone."""
+        draws = self._draws
+        count = len(self._terrain.nodes)
+        spec = moves.draw(kind, (node,), draws)
+        if kind in (kinds.KILL, kinds.PAUSE) and self._terrain.other_services and self._chance(0.2):
+            return replace(spec, target=(draws.choice(self._terrain.other_services),))
+        if MOVES[kind].several and self._chance(0.3):
+            size = draws.choice((max(2, minority(count)), majority(count), count))
+            others = [other for other in self._queue if other != node]
+            return replace(spec, target=(node, *others[: size - 1]))
+        if kind == kinds.PARTITION and self._chance(0.25):
+            shape = draws.choice([name for name in PARTIAL_SHAPES if SHAPES[name].nodes_min <= count])
+            return replace(spec, shape=shape, target=spec.target if SHAPES[shape].targets else None)
+        return spec
+
+    def _operation(self, node: str) -> FaultSpec | None:
+        kind = self._kind(Part.OPERATION)
+        if kind is None or self._chance(0.3):
+            return None
+        if kind != kinds.COMMAND:
+            return moves.draw(kind, (node,), self._draws)
+        return moves.draw(kind, (node,), self._draws, name=self._draws.choice(self._terrain.commands))
+
+    def _start_background(self) -> None:
+        kind = self._kind(Part.BACKGROUND)
+        if kind is not None and (self._background is None or self._background.done()):
+            spec = moves.draw(kind, (self._victim(),), self._draws)
+            self._background = self._tasks.create_task(self._last(spec, self._draws.uniform(1, BRIEF_S)))
+
+    async def _last(self, spec: FaultSpec, seconds: float) -> None:
+        fault = await self._inject(spec)
+        await asyncio.sleep(seconds)
+        await self._heal(fault)
+
+    async def _inject(self, spec: FaultSpec) -> Fault | None:
+        number = next(self._numbers)
+        self._on_change()
+        fault = await self._nemesis.inject(PlannedFault(f"w{number}", spec, 0, 0, f"{self._stream}/{number}"))
+        if fault is not None and MOVES[fault.kind].part is Part.OUTAGE:
+            self._queue.sort(key=lambda node: node in fault.targets)
+        return fault
+
+    async def _heal(self, fault: Fault | None) -> None:
+        if fault is not None:
+            self._on_change()
+            await self._nemesis.heal(fault)
+
+    async def _recovered(self) -> bool:
+        return await self._watch.all_serve(self._out(), self._terrain.recovery_s)
+
+    def _out(self, fault: Fault | None = None) -> set[str]:
+        """Return the node that stays out, if any, and the fault's targets."""
+        absent = set(self._terrain.nodes) - set(self._queue)
+        return absent if fault is None else absent.union(fault.targets)
+
+    def _is_clean_outage(self, fault: Fault) -> bool:
+        if fault.detail.get("shape") in PARTIAL_SHAPES or not set(fault.targets) <= set(self._terrain.nodes):
+            return False
+        return MOVES[fault.kind].part is Part.OUTAGE
+
+    def _kind(self, *parts: Part) -> str | None:
+        found = [kind for kind in self._spec.named_kinds if MOVES[kind].part in parts]
+        return self._draws.choice(found) if found else None
+
+    def _chance(self, share: float) -> bool:
+        return self._draws.random() < share
+
+    async def _pause(self, factor: float = 1) -> None:
+        await asyncio.sleep(self._draws.uniform(0, factor * PAUSE_S))

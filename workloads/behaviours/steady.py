@@ -1,0 +1,235 @@
+"""The workload `steady`: load that keeps flowing through any faults, and that exposes what they have lost.
+
+With a fixed set of keys, each call of unknown outcome may block one for a lease, until nearly all acquires are refused.
+So here a key is dropped at its first error. The clients have two roles:
+
+- *Writers* take a fresh key in each turn, and release it after their next acquire. A grant that was made just before
+  or after a fault is the likeliest to be lost, so they keep such a one for `hold`, and renew it.
+- *Rivals*, the first third of the clients, contend for `keys` keys. They also challenge the kept locks, and return to
+  keys that were released. In the end each of them challenges every kept lock.
+
+A rival holds nothing while it waits, and a writer never waits for another client, so a blocking lock cannot deadlock.
+
+Unlike other generators, this one changes in place, because its clients share their keys and make hundreds of calls a
+second. No combinator may wrap it.
+"""
+
+from __future__ import annotations
+
+import itertools
+import random
+from collections import deque
+from dataclasses import dataclass, field
+from typing import Any
+
+from checker.error_reasons import GAVE_UP
+from checker.history import Event
+from workloads.generators.client_state_machine import NS_PER_MS, OBSERVATIONS, names
+from workloads.generators.generator import Answer, Context, Generator, Op, Wait
+from workloads.spec import WorkloadSpec
+
+KIND = "steady"
+#: Signals: a fault is about to begin or to end; no more faults follow, and the nodes have had time to recover.
+FAULTS_CHANGE, FAULTS_OVER = "faults.change", "faults.over"
+
+#: Without this rest after an error, the clients of a dead node would take the CPU from the others.
+BACKOFF_NS = 100 * NS_PER_MS
+#: The locks that one writer keeps. Each may take a connection from a small pool.
+KEPT_MAX = 3
+#: The share of the grants that are kept although no fault was near.
+KEPT_SHARE = 0.005
+#: The longest hold of a contended key.
+CONTENDED_NS = 40 * NS_PER_MS
+#: How long the last challenges may take. Those of a blocking lock end only with the release.
+CHALLENGES_NS = 2000 * NS_PER_MS
+#: How many released keys are remembered.
+RELEASED_MAX = 50
+#: A lock that lasts as long as its client is blocked until a release gets through.
+RELEASES_MAX = 3
+
+
+@dataclass(slots=True, eq=False)
+class _Hold:
+    key: str
+    grant: dict[str, Any]
+    #: The number of changes of the faults before it was requested.
+    changes: int
+    release_ns: int
+    renew_ns: int | None = None
+    releases: int = 0
+
+
+@dataclass(slots=True)
+class _Client:
+    is_rival: bool
+    #: When it may make its next acquire, and its next call of any kind.
+    turn_ns: int = 0
+    rested_ns: int = 0
+    holds: list[_Hold] = field(default_factory=list)
+    #: A writer's last grant, which it has not yet decided to keep or to release.
+    latest: _Hold | None = None
+    #: The number of changes of the faults before its last acquire, and before the last grant that it let go.
+    changes: int = 0
+    seen_changes: int = 0
+    challenges: list[str] = field(default_factory=list)
+    calling: bool = False
+    calls: int = 0
+
+
+class Steady:
+    def __init__(self, spec: WorkloadSpec, seed: int, time_limit_ns: int) -> None:
+        self._spec = spec
+        self._draws = random.Random(f"{seed}/steady")
+        self._end_ns = time_limit_ns
+        self._ending = False
+        self._changes = 0
+        # Runs with other seeds may have left locks on the same servers.
+        tag = f"{self._draws.getrandbits(32):08x}"
+        self._fresh = (f"{spec.prefix}s{tag}-{number}" for number in itertools.count(1))
+        self._contended = [next(self._fresh) for _ in range(spec.keys)]
+        self._kept: deque[str] = deque()
+        self._released: deque[str] = deque(maxlen=RELEASED_MAX)
+        rivals = max(1, spec.clients // 3)
+        self._clients = [_Client(is_rival=thread < rivals) for thread in range(spec.clients)]
+
+    def op(self, ctx: Context) -> Answer:
+        if ctx.time >= self._end_ns and not self._ending:
+            self._wind_down(ctx.time)
+        if self._ending and self._is_done(ctx.time):
+            return None, self
+        wake_ns = ctx.time + BACKOFF_NS
+        for thread in ctx.free:
+            step = self._next(thread, ctx.time)
+            if isinstance(step, Op):
+                self._clients[thread].calling = True
+                self._clients[thread].calls += 1
+                return step, self
+            wake_ns = min(wake_ns, step)
+        return Wait(wake_ns), self
+
+    def _next(self, thread: int, now: int) -> Op | int:
+        """Return the client's call if one is due, or else when (ns) to look again."""
+        client = self._clients[thread]
+        if client.calls == self._spec.operations:
+            return now + BACKOFF_NS
+        if now < client.rested_ns:
+            return client.rested_ns
+        for hold in client.holds:
+            if hold.release_ns <= now:
+                return Op(thread, "release", hold.key, hold.grant)
+            if hold.renew_ns is not None and hold.renew_ns <= now:
+                return Op(thread, "renew", hold.key, {**hold.grant, "lease_ms": self._spec.lease_ms})
+        if client.is_rival and client.holds:
+            return client.holds[0].release_ns
+        if client.challenges:
+            return self._acquire(thread, client.challenges.pop())
+        if self._ending:
+            return now + BACKOFF_NS
+        if now < client.turn_ns:
+            return client.turn_ns
+        turns_per_s = self._spec.rate / self._spec.clients / 2
+        client.turn_ns = now + round(self._draws.uniform(0, 2e9 / turns_per_s))
+        client.changes = self._changes
+        return self._rival_turn(thread) if client.is_rival else self._acquire(thread, next(self._fresh))
+
+    def _rival_turn(self, thread: int) -> Op:
+        choice = self._draws.random()
+        if choice < 0.3 and self._kept:
+            self._kept.rotate()
+            return self._acquire(thread, self._kept[0])
+        if choice < 0.4 and self._released:
+            return self._acquire(thread, self._released.popleft())
+        wait_ms = self._draws.choice((0, self._spec.wait_ms))
+        return self._acquire(thread, self._draws.choice(self._contended), wait_ms)
+
+    def _acquire(self, thread: int, key: str, wait_ms: int = 0) -> Op:
+        return Op(thread, "acquire", key, {"lease_ms": self._spec.lease_ms, "wait_ms": wait_ms})
+
+    def update(self, ctx: Context, event: Event) -> Generator:
+        thread = ctx.thread_of(event)
+        if thread is None:
+            signal = (event.value or {}).get("name")
+            if signal == FAULTS_CHANGE:
+                self._changes += 1
+            elif signal == FAULTS_OVER:
+                self._end_ns = min(self._end_ns, ctx.time)
+        elif event.type != "invoke":
+            self._completed(self._clients[thread], event)
+        return self
+
+    def _completed(self, client: _Client, event: Event) -> None:
+        answered = event.type == "ok" or event.error in (*OBSERVATIONS, GAVE_UP)
+        if not answered:
+            client.rested_ns = event.time + BACKOFF_NS
+        if event.type == "info" and not answered and event.key in self._contended:
+            self._contended[self._contended.index(event.key)] = next(self._fresh)
+        # The harness records a release, which was never called, for each lock of a client whose process has ended.
+        called = client.calling
+        client.calling = False
+        if event.f == "acquire":
+            self._acquired(client, event)
+            return
+        hold = next((one for one in client.holds if one.key == event.key), None)
+        if hold is None:
+            return
+        if event.f == "renew":
+            self._renewed(hold, event, answered=answered)
+            return
+        hold.releases += 1
+        if hold.key in self._kept:
+            self._kept.remove(hold.key)
+        if answered or not called or hold.releases >= RELEASES_MAX:
+            client.holds.remove(hold)
+        if event.type == "ok" and not client.is_rival:
+            self._released.append(hold.key)
+
+    def _acquired(self, client: _Client, event: Event) -> None:
+        now = event.time
+        if client.latest is not None and client.latest in client.holds:
+            self._keep_or_release(client, client.latest, now)
+        client.latest = None
+        grant = names(event)
+        if grant is None or event.key is None:
+            return
+        hold = _Hold(event.key, grant, client.changes, now + self._draws.randint(0, CONTENDED_NS))
+        client.holds.append(hold)
+        if not client.is_rival and not self._ending:
+            hold.release_ns = now + self._draws.randint(*self._spec.hold_ms) * NS_PER_MS
+            self._renewed(hold, event, answered=True)
+            client.latest = hold
+
+    def _keep_or_release(self, client: _Client, hold: _Hold, now: int) -> None:
+        near_fault = client.seen_changes != self._changes
+        client.seen_changes = hold.changes
+        # The fewer places are left, the less likely one is taken, so that later faults find some too.
+        share = 0.4 ** len(client.holds) if near_fault else KEPT_SHARE
+        if len(client.holds) <= KEPT_MAX and self._draws.random() < share:
+            self._kept.append(hold.key)
+        else:
+            hold.release_ns = now
+
+    def _renewed(self, hold: _Hold, event: Event, *, answered: bool) -> None:
+        if event.type == "ok" and "renew" in self._spec.asks:
+            hold.renew_ns = event.time + self._spec.lease_ms * NS_PER_MS // 3
+        elif answered and event.type != "ok":
+            hold.release_ns = event.time
+
+    def _wind_down(self, now: int) -> None:
+        self._ending = True
+        self._end_ns = now
+        for client in self._clients:
+            client.latest = None
+            if client.is_rival:
+                client.challenges = self._draws.sample(self._kept, len(self._kept))
+
+    def _is_done(self, now: int) -> bool:
+        """Release the kept locks once the challenges are over, and return whether that has happened."""
+        challenging = any(one.is_rival and (one.challenges or one.calling) for one in self._clients)
+        if challenging and now < self._end_ns + CHALLENGES_NS:
+            return False
+        for client in self._clients:
+            client.challenges.clear()
+            for hold in client.holds:
+                hold.release_ns = now
+        busy = any(client.holds or client.calling for client in self._clients)
+        return not busy or now >= self._end_ns + 2 * CHALLENGES_NS
