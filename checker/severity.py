@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from checker.claims import node_exits
 from checker.claims.catalog import CATALOG, rank
 from checker.claims.claim import Family, Severity
 from checker.faults import unseen_syncs
@@ -78,3 +79,8 @@ def _claim(problem: str | Finding) -> str:
 
 def _count(number: int, noun: str) -> str:
     return f"{number:,} {noun}{'s' * (number != 1)}"
+
+
+def proves_itself(claim: str) -> bool:
+    """Return whether one violation is proof. A slow machine or a broken harness may explain a late answer."""
+    return is_safety(claim) or claim == node_exits.CLAIM

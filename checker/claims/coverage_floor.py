@@ -72,13 +72,15 @@ def shortfalls(
         causes.append(
             ("contended", "no two clients competed for a lock: use fewer keys, longer holds or a higher rate")
         )
-    causes += [("fault_kinds", cause) for cause in _missing_faults(plan, options.coverage, events, timeline)]
+    faults = {cause: kind for kind, cause in _missing_faults(plan, options.coverage, events, timeline)}
+    causes += [("fault_kinds", cause) for cause in faults]
     return [
         Finding(
             COVERAGE,
             Verdict.UNKNOWN,
             f"{cause}\nIf this is intended, add `coverage: {{{name}: {found[name]}}}` to the scenario.",
-            data={"kind": BELOW_FLOOR, "demand": name, "found": found[name], "needed": found[name] + 1},
+            data={"kind": BELOW_FLOOR, "demand": name, "found": found[name], "needed": found[name] + 1}
+            | ({"fault": faults[cause]} if cause in faults else {}),
         )
         for name, cause in causes
     ]
@@ -130,8 +132,8 @@ def _effective_kinds(timeline: Timeline) -> set[str]:
 
 def _missing_faults(
     plan: Plan, minimums: Mapping[str, int], events: Sequence[Event], timeline: Timeline
-) -> Iterator[str]:
-    """Describe each planned kind of fault that never took effect, unless an explicit minimum waives it."""
+) -> Iterator[tuple[str, str]]:
+    """Yield each planned kind of fault that never took effect and why, unless an explicit minimum waives it."""
     if "fault_kinds" in minimums or minimums.get("faults") == 0:
         return
     effective = _effective_kinds(timeline)
@@ -142,4 +144,4 @@ def _missing_faults(
         if kind in effective or kind in waived or (kind == ANY_FAULT and effective):
             continue
         reasons = (reason for _, skipped, reason in skips if kind in (skipped, ANY_FAULT))
-        yield f"no {kind} fault took effect: {next(reasons, 'the run ended before one was injected')}"
+        yield kind, f"no {kind} fault took effect: {next(reasons, 'the run ended before one was injected')}"

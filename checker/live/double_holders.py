@@ -13,7 +13,7 @@ from heapq import heappop, heappush
 from typing import NamedTuple
 
 from checker.events import Event
-from checker.operations import Operation, operation_of
+from checker.operations import Operation, is_shared, operation_of, thread_of
 
 
 class RunningMaximum:
@@ -44,6 +44,32 @@ class RunningMaximum:
         if not self._largest or operation.token > self._largest[-1]:
             self._ends.append(operation.end)
             self._largest.append(operation.token)
+
+
+class PlainHolder:
+    """The latest grant of one key of a lock without tokens. It is forgotten at any call that may end it."""
+
+    def __init__(self, clock_error: float, *, endless: bool) -> None:
+        self._clock_error = clock_error
+        self._endless = endless
+        self._grant: Operation | None = None
+
+    def began(self, invoke: Event) -> None:
+        """Record the invoke of a call on the lock."""
+        # A client has several processes if it has threads, so a release by any process may be the holder's.
+        if self._grant is not None and (invoke.f != "acquire" or invoke.process == self._grant.process):
+            self._grant = None
+
+    def violated(self, grant: Operation) -> bool:
+        """Record a successful acquire. Return whether it and the previous grant are both certainly in force."""
+        earlier = self._grant
+        self._grant = grant
+        if earlier is None or any(is_shared(one) or any(thread_of(one)) for one in (earlier, grant)):
+            return False
+        return all(self._lasts(one, grant.last_time) for one in (earlier, grant))
+
+    def _lasts(self, grant: Operation, until: int) -> bool:
+        return self._endless or until < grant.invoke.time + (grant.lease_ns or 0) * (1 - self._clock_error)
 
 
 class _LeaseChange(NamedTuple):

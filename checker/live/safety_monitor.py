@@ -5,7 +5,8 @@
         alarm = monitor.observe(event)
 
 An alarm is never false: the events so far are contradictory, whatever follows. It may come a few hundred events late,
-or not at all. The check of the complete history gives the final verdict and the explanation.
+or not at all. The check of the complete history gives the final verdict and the explanation. So after an event that
+the lock does not promise to survive, the claims that a known limit may excuse are left to that check.
 
 `fencing`, `resource` and `mutual-exclusion` are checked at each completion. `linearizable` is checked periodically for
 each key, by the algorithm of `checker.lock.sweep`. Across keys that share a token order, it detects only a token that
@@ -25,10 +26,12 @@ from dataclasses import dataclass, field
 
 from checker.claims.mutual_exclusion import CLOCK_ERROR, PROOFS
 from checker.events import Event
-from checker.live.double_holders import Leases, RunningMaximum
+from checker.faults.traits import traits
+from checker.live.double_holders import Leases, PlainHolder, RunningMaximum
 from checker.lock.operation_index import OperationIndex
 from checker.lock.sweep import Frontier, PartialLinearization, Sweep
-from checker.operations import OPEN, Operation, operation_of
+from checker.operations import LOST, OPEN, Operation, operation_of
+from checker.promises import EVERYTHING, Promises
 
 #: A key is swept after this many new completions, or a quarter of its retained operations if that is more.
 NEW_COMPLETIONS_MIN = 50
@@ -52,7 +55,10 @@ class Alarm:
 class Monitor:
     """The online checker. Pass every event of a well-formed history to `observe`, in order."""
 
-    def __init__(self, *, clock_error: float = 0.0, tokens_span_keys: bool = False) -> None:
+    def __init__(
+        self, *, clock_error: float = 0.0, tokens_span_keys: bool = False, promises: Promises | None = None
+    ) -> None:
+        self._promises = promises or Promises(survives=EVERYTHING)
         self._clock_error = clock_error
         self._spans = tokens_span_keys
         self._open: dict[int, Event] = {}
@@ -63,32 +69,58 @@ class Monitor:
         self._key_of: dict[int, str] = {}
         self._resources: dict[str, RunningMaximum] = {}
         self._leases: dict[str, Leases] = {}
-        # False after the first fault that breaks the clock assumption: leases can no longer be judged.
-        self._clocks_hold = True
+        self._holders: dict[str, PlainHolder] = {}
+        self._leader: object = None
+        # False after the first event that may rightly end a grant early, or lose any of the servers' state.
+        self._grants_last = not self._promises.several
+        self._state_lasts = not self._promises.several
 
     def observe(self, event: Event) -> Alarm | None:
         process = event.process
         if isinstance(process, str):
-            if event.value is not None and CLOCK_ERROR in (event.value.get("breaks") or ()):
-                self._clocks_hold = False
+            self._note_limits(event)
             return None
         if event.type == "invoke":
             self._open[process] = event
             self._lock(event.key).opened(event)
             if event.f in _MOVES and event.key is not None:
                 self._leases_of(event.key).began(event)
+            if (event.f in _MOVES or event.f == LOST) and event.key in self._holders:
+                self._holders[event.key].began(event)
             return None
         invoke = self._open.pop(process, None)
         if invoke is None or event.key is None:
             return None
         operation = operation_of(process, invoke, event)
         claim = self._violated(operation, event)
-        return None if claim is None else Alarm(claim, event.index, operation.key)
+        if claim is None or not (self._state_lasts or claim == "resource"):
+            return None
+        return Alarm(claim, event.index, operation.key)
+
+    def _note_limits(self, event: Event) -> None:
+        promises = self._promises
+        value = event.value or {}
+        fault = "fault" in value
+        of_servers = fault and traits(event.f).group != "clients"
+        if event.f == "leader":
+            of_servers = self._leader not in (None, value.get("node"))
+            self._leader = value.get("node")
+        if event.f == "clock":
+            loses_state = promises.clock == "wall" or "declared_by" in (value.get("detail") or {})
+        elif event.f == "power-cut" and promises.fsync == "deferred":
+            loses_state = True
+        else:
+            loses_state = of_servers and set(promises.survives) != set(EVERYTHING)
+        silences = promises.lease in ("renewed", "session") and (fault or event.f == "busy")
+        if loses_state:
+            self._state_lasts = False
+        if silences or CLOCK_ERROR in (value.get("breaks") or ()):
+            self._grants_last = False
 
     def finish(self) -> Alarm | None:
         """Check the operations that completed since each key was last checked. Return the alarm, if any."""
         for key, lock in self._locks.items():
-            if not lock.sweep():
+            if self._state_lasts and key not in self._holders and not lock.sweep():
                 return Alarm("linearizable", lock.last, key)
         return None
 
@@ -102,6 +134,12 @@ class Monitor:
                 accepted.add(operation)
             self._locks[operation.key].closed(operation)
             return None
+        if ok and f == "acquire" and operation.token is None and operation.key not in self._holders:
+            self._holders[operation.key] = PlainHolder(self._clock_error, endless=self._promises.lease != "ends")
+        if operation.key in self._holders:  # all other checks need tokens
+            self._locks[operation.key].closed(operation)
+            overlaps = ok and f == "acquire" and self._holders[operation.key].violated(operation)
+            return "mutual-exclusion" if overlaps and self._grants_last else None
         if ok and f == "acquire" and operation.token is not None:
             grants = self._fencing.setdefault("" if self._spans else operation.key, RunningMaximum())
             if operation.token in grants.seen or grants.behind(operation):
@@ -114,7 +152,7 @@ class Monitor:
             if f != "inspect":
                 leases.ended(operation)
             shows = ok and operation.token is not None
-            if shows and leases.violated(operation, event.time) and self._clocks_hold:
+            if shows and leases.violated(operation, event.time) and self._grants_last:
                 return "mutual-exclusion"
         return None if self._locks[operation.key].completed(operation) else "linearizable"
 

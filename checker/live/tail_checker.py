@@ -1,6 +1,6 @@
 """Checks a history file while it is being written, in a separate process so that the writer is not slowed down.
 
-    python -m checker.live.tail_checker HISTORY [--clock-error E] [--tokens-span-keys]
+    python -m checker.live.tail_checker HISTORY [--clock-error E] [--tokens-span-keys] [--promises JSON]
 
 It follows the file until its standard input closes, and then reads the rest. At the first violation it prints one line
 of JSON and exits; see `checker.live.safety_monitor` for what an alarm means.
@@ -19,6 +19,7 @@ import msgspec
 
 from checker.events import Event
 from checker.live.safety_monitor import Alarm, Monitor
+from checker.promises import Promises
 
 #: The polling interval while the file does not grow.
 POLL_S = 0.05
@@ -72,9 +73,12 @@ def main() -> None:
     parser.add_argument("history", type=Path)
     parser.add_argument("--clock-error", type=float, default=0.0)
     parser.add_argument("--tokens-span-keys", action="store_true")
+    parser.add_argument("--promises", type=lambda text: Promises.of(msgspec.json.decode(text)))
     chosen = parser.parse_args()
     os.nice(NICENESS)
-    monitor = Monitor(clock_error=chosen.clock_error, tokens_span_keys=chosen.tokens_span_keys)
+    monitor = Monitor(
+        clock_error=chosen.clock_error, tokens_span_keys=chosen.tokens_span_keys, promises=chosen.promises
+    )
     alarm = follow(lines(chosen.history, _input_ends), monitor)
     if alarm is not None:
         print(msgspec.json.encode(alarm).decode(), flush=True)

@@ -20,7 +20,7 @@ from cluster.code_identity import Subject
 from fencepost.atomic_files import document
 from fencepost.audit import checksums, signing
 from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result
-from fencepost.exits import UserError
+from fencepost.exits import Exit, UserError
 from fencepost.locktest.results import result as lock_test
 from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.results.verdict import decide
@@ -210,7 +210,7 @@ def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
     """
     results = document(run.results)
     recorded: dict[str, Any] = about if isinstance(about := results.get("run"), dict) else {}
-    if recorded.get("failure") or not results.get("claims"):
+    if (recorded.get("failure") and recorded.get("exit_code") != Exit.VIOLATED) or not results.get("claims"):
         located = {"run": {"folder": str(run.path)}} if results else None
         return Entry(run.scenario, name, Status.HARNESS, results=located)
     try:
@@ -229,7 +229,7 @@ def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
     except (HistoryError, OSError, ScenarioError, UserError, ValueError, verifier.Rejected) as problem:
         found.problems.append(f"{run.path}: cannot be verified: {problem}")
         return Entry(run.scenario, name, Status.HARNESS)
-    outcome = Outcome(replace(scenario, name=name), run, checked, interrupted=recorded.get("interrupted"))
+    outcome = Outcome(replace(scenario, name=name), run, checked, recorded.get("failure"), recorded.get("interrupted"))
     return entry_of(run.scenario, outcome, 0.0)
 
 

@@ -19,6 +19,7 @@ import msgspec
 
 from checker.events import Event
 from checker.live.safety_monitor import Alarm, Monitor
+from checker.promises import Promises
 from cluster.systems.base import python_here
 
 #: How long the subprocess may take at the end to catch up with the history.
@@ -57,10 +58,20 @@ class InProcessMonitor:
 class SubprocessMonitor:
     """Checks the growing history file in a subprocess, which starts at the first event."""
 
-    def __init__(self, history: Path, found: OnViolation, *, clock_error: float, tokens_span_keys: bool) -> None:
+    def __init__(
+        self,
+        history: Path,
+        found: OnViolation,
+        *,
+        clock_error: float,
+        tokens_span_keys: bool,
+        promises: Promises | None = None,
+    ) -> None:
         self._found = found
         self._command = [str(history), "--clock-error", str(clock_error)]
         self._command += ["--tokens-span-keys"] if tokens_span_keys else []
+        if promises is not None:
+            self._command += ["--promises", msgspec.json.encode(promises.to_dict()).decode()]
         self._process: subprocess.Popen[bytes] | None = None
         self._listener: threading.Thread | None = None
 

@@ -302,7 +302,13 @@ def _watcher(
 
     if _is_simulated(scenario):  # checking takes no simulated time
         return InProcessMonitor(Monitor(clock_error=scenario.clock_error, tokens_span_keys=spans), found)
-    return SubprocessMonitor(folder.history, found, clock_error=scenario.clock_error, tokens_span_keys=spans)
+    return SubprocessMonitor(
+        folder.history,
+        found,
+        clock_error=scenario.clock_error,
+        tokens_span_keys=spans,
+        promises=adapters.promises(scenario),
+    )
 
 
 def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_first: bool) -> _End:

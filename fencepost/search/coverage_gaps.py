@@ -1,7 +1,7 @@
 """Tracks what the runs of a fuzzing search left untested.
 
 One random variant need not reach the coverage minimums. The search fails on coverage only if all runs of a lock miss
-the same minimum.
+the same minimum, or if a kind of fault failed in every run that planned it.
 """
 
 from __future__ import annotations
@@ -12,8 +12,10 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from checker.run_warnings import message_kind
+from checker.verdict import COVERAGE
 from cluster.plurals import counted
 from fencepost.runs.results.caveats import below_floor, caveats
+from fencepost.stored_results import results_of
 from fencepost.terminal_escaping import indented
 
 #: Kinds of caveat that are printed; `--json` lists them all.
@@ -30,10 +32,19 @@ class RunGaps:
     subject: str
     below_floor: Mapping[str, str]
     caveats: tuple[str, ...]
+    #: The planned kinds of fault that never took effect, each with the cause, and those that did.
+    failed_faults: Mapping[str, str] = field(default_factory=dict)
+    injected: frozenset[str] = frozenset()
 
     @classmethod
     def of(cls, subject: str, results: Mapping[str, Any] | None) -> RunGaps:
-        return cls(subject, below_floor(results), caveats(results))
+        coverage = results_of(results).claims.get(COVERAGE)
+        shortfalls = () if coverage is None else coverage.findings
+        failed = {one.data["fault"]: one.message.partition("\n")[0] for one in shortfalls if "fault" in one.data}
+        planned = (results or {}).get("run", {}).get("faults")
+        if planned is None:  # a simulation, whose faults cannot fail
+            return cls(subject, below_floor(results), caveats(results))
+        return cls(subject, below_floor(results), caveats(results), failed, frozenset(planned).difference(failed))
 
     @property
     def idle(self) -> bool:
@@ -46,8 +57,13 @@ class Gaps:
     _always_missed: dict[str, Mapping[str, str]] = field(default_factory=dict)
     _examples: dict[str, str] = field(default_factory=dict)
     _runs: Counter[str] = field(default_factory=Counter)
+    #: By lock and kind of fault.
+    _failed_faults: dict[tuple[str, str], str] = field(default_factory=dict)
+    _injected: set[tuple[str, str]] = field(default_factory=set)
 
     def add(self, run: RunGaps) -> None:
+        self._failed_faults |= {(run.subject, kind): cause for kind, cause in run.failed_faults.items()}
+        self._injected |= {(run.subject, kind) for kind in run.injected}
         missed = self._always_missed.get(run.subject)
         if missed is None or "grants" in missed:
             self._always_missed[run.subject] = run.below_floor
@@ -59,7 +75,11 @@ class Gaps:
 
     def below_floor(self) -> list[str]:
         """Return one line for each coverage minimum that no run of a lock reached, naming the lock and the cause."""
-        return [f"{subject}: {cause}" for subject, missed in self._always_missed.items() for cause in missed.values()]
+        causes = [(subject, cause) for subject, missed in self._always_missed.items() for cause in missed.values()]
+        for (subject, kind), cause in self._failed_faults.items():
+            if (subject, kind) not in self._injected:
+                causes.append((subject, cause))
+        return [f"{subject}: {cause}" for subject, cause in dict.fromkeys(causes)]
 
     def caveats(self) -> dict[str, int]:
         """Return an example of each kind of caveat with the number of runs that had it, the most frequent first."""

@@ -20,7 +20,7 @@ import msgspec
 
 from checker.verdict import COVERAGE, Results, Verdict
 from cluster.plurals import counted
-from fencepost.exits import Exit
+from fencepost.exits import Exit, worst
 from fencepost.job_dispatch import Dispatcher
 from fencepost.scenario import Scenario
 from fencepost.search.coverage_gaps import Gaps, RunGaps
@@ -81,6 +81,8 @@ class JobResult:
     #: The run's cost, in steps of a node's core.
     effort: int = 1
     gaps: RunGaps | None = None
+    #: Whether a slow machine may explain its violations, which then count only if another run repeats one.
+    needs_repeat: bool = False
 
     @property
     def finding(self) -> bool:
@@ -154,6 +156,8 @@ class Tally:
     found: list[JobResult] = field(default_factory=list)
     failed: list[JobResult] = field(default_factory=list)
     gaps: Gaps = field(default_factory=Gaps)
+    #: The scenarios and claims of the violations that needed a repeat.
+    _seen: set[tuple[str, str]] = field(default_factory=set)
 
     def add(self, ran: JobResult, *, twice: bool) -> None:
         self.runs += 1
@@ -166,25 +170,37 @@ class Tally:
             self.gaps.add(ran.gaps)
         if ran.failure is not None:
             self.failed.append(ran)
-        elif ran.violated and ran.expected:
-            self.as_expected += 1
-        elif ran.violated:
-            self.found.append(ran)
-        elif ran.verdict == Verdict.UNKNOWN and not ran.expected and not (ran.gaps and ran.gaps.idle):
-            self.undecided += 1
+        if ran.violated:
+            self._add_violation(ran)
+        elif ran.failure is None and ran.verdict == Verdict.UNKNOWN and not ran.expected:
+            self.undecided += not (ran.gaps and ran.gaps.idle)
         self.edges |= ran.edges
         if not self.grown or len(self.edges) > 1.1 * self.grown[-1][1]:
             self.grown.append((self.runs, len(self.edges)))
 
+    def _add_violation(self, ran: JobResult) -> None:
+        violations = {(ran.scenario, claim) for claim in ran.violated}
+        if ran.expected:
+            self.as_expected += 1
+        elif not ran.needs_repeat:
+            self.found.append(ran)
+        elif ran.failure is not None:
+            return  # a fault that was not healed explains it as well
+        elif self._seen.isdisjoint(violations):
+            self._seen |= violations
+            self.undecided += 1
+        else:
+            self.found.append(ran)
+
     @property
     def exit(self) -> Exit:
-        if self.found:
-            return Exit.VIOLATED
-        if self.failed:
-            return Exit.HARNESS
-        if self.gaps.below_floor() and not (self.interrupted or self.as_expected):
-            return Exit.COVERAGE
-        return Exit.UNKNOWN if self.undecided or self.interrupted or not self.runs else Exit.VALID
+        applies = {
+            Exit.VIOLATED: bool(self.found),
+            Exit.HARNESS: bool(self.failed),
+            Exit.UNKNOWN: self.undecided > 0 or self.interrupted or not self.runs,
+            Exit.COVERAGE: bool(self.gaps.below_floor()) and not self.as_expected,
+        }
+        return worst(code for code in applies if applies[code])
 
     def describe(self) -> str:
         per_second = self.runs / self.seconds if self.seconds else 0.0

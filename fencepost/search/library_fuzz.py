@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from checker.severity import proves_itself
 from checker.timeline import NANOSECONDS
 from checker.verdict import COVERAGE, Verdict
 from cluster.plurals import counted
@@ -43,6 +44,8 @@ class Search:
         #: The default number of parallel runs. A cluster's nodes miss their timeouts on a busy machine.
         self.jobs = max(1, cores // 2) if any(map(seeded_runs.has_cluster, scenarios)) else WAITING_PER_CORE * cores
         self._plans = ((scenario, seed) for seed in seeds for scenario in scenarios)
+        #: The runs whose violation a slow machine may explain.
+        self._repeats: list[Job] = []
         self._keep_going = keep_going
         self._for_s = for_s
         #: By how many seconds the latest runs outlasted their workloads, for starting, recovering and checking.
@@ -52,6 +55,9 @@ class Search:
         found = bool(self.tally.found or self.tally.failed)
         if (found and not self._keep_going) or (self._for_s is not None and spent_s >= self._for_s):
             return None
+        if self._repeats:
+            self._number += 1
+            return replace(self._repeats.pop(), number=self._number)
         scenario, seed = next(self._plans, (None, 0))
         if scenario is None:
             return None
@@ -71,7 +77,12 @@ class Search:
         def ended(job: Job, entry: Entry) -> None:
             self._overheads_s.append(max(0, entry.seconds - _planned_ns(job.entry.load()) / NANOSECONDS))
             ran = _ran(job, entry)
+            if job.entry.load().test is not None:  # it has made its own reruns
+                ran = replace(ran, needs_repeat=False)
+            undecided = self.tally.undecided
             self.tally.add(ran, twice=False)
+            if ran.needs_repeat and self.tally.undecided > undecided:
+                self._repeats.append(job)
             on_result(ran, entry.folder)
 
         self.tally.interrupted = local_workers.run(self, jobs, store, lambda: time.monotonic() - began, ended)
@@ -103,4 +114,5 @@ def _ran(job: Job, entry: Entry) -> JobResult:
     verdict = str(Verdict.worst(Verdict(claim["verdict"]) for name, claim in claims.items() if name != COVERAGE))
     gaps = RunGaps.of(entry.name, entry.results) if claims else None
     failure = entry.message if entry.status in (Status.HARNESS, Status.BAD_FILE, Status.NOT_RUN) else None
-    return JobResult(entry.name, job.place, violated, verdict, 0.0, {}, entry.message, failure, gaps=gaps)
+    ran = JobResult(entry.name, job.place, violated, verdict, 0.0, {}, entry.message, failure, gaps=gaps)
+    return replace(ran, needs_repeat=bool(violated) and not any(map(proves_itself, violated)))

@@ -133,7 +133,7 @@ def for_newer_release(version: str, entry: Entry) -> Entry:
 def describe(outcome: Outcome) -> str:
     """Explain a run's status in a line or two."""
     results = outcome.results
-    if outcome.failure is not None:
+    if outcome.failure is not None and outcome.status is Status.HARNESS:
         return outcome.failure
     if results is None:
         return f"interrupted by {outcome.interrupted} before anything was checked"

@@ -6,8 +6,9 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
 
+from checker.severity import proves_itself
 from checker.verdict import Results, Verdict
-from fencepost.exits import Exit
+from fencepost.exits import Exit, worst
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
 
@@ -50,12 +51,13 @@ class Outcome:
 
     @property
     def exit(self) -> Exit:
-        """The exit code. A harness failure overrides any verdict on the partial history.
+        """The exit code. After a harness failure, only a violation that it cannot have caused counts.
 
         An interrupted run is unknown unless it already shows a violation.
         """
         if self.failure is not None:
-            return Exit.HARNESS
+            violated = () if self.results is None else self.results.violated
+            return worst([Exit.HARNESS, *(Exit.VIOLATED for claim in violated if proves_itself(claim))])
         if self.cut_short:
             return Exit.UNKNOWN
         return Exit.HARNESS if self.results is None else Exit(self.results.exit_code)
@@ -81,7 +83,8 @@ class Outcome:
 
     @property
     def status(self) -> Status:
-        if self.exit is Exit.HARNESS:
+        # A violation that the scenario expects is no news beside a harness failure.
+        if self.exit is Exit.HARNESS or (self.failure is not None and self.scenario.expect.invalid):
             return Status.HARNESS
         if self.cut_short:
             return Status.UNKNOWN
@@ -102,6 +105,7 @@ class Outcome:
             "run": {
                 "scenario": self.scenario.name,
                 "seed": self.scenario.seed,
+                "faults": sorted({spec.fault for spec in self.scenario.nemesis}),
                 "folder": str(self.folder.path),
                 "exit_code": int(self.exit),
                 "expected": self.expected,
