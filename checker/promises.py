@@ -14,6 +14,7 @@ Lease = Literal["ends", "renewed", "session", "never"]
 Clock = Literal["monotonic", "wall"]
 Fsync = Literal["always", "deferred"]
 ConnectsTo = Literal["assigned", "any"]
+Quorum = Literal["fixed", "shrinks"]
 Event = Literal["restart", "failover", "minority"]
 
 
@@ -53,6 +54,8 @@ class Promises:
     - `connects_to`: a client uses only its "assigned" server, or may use "any". None: not known.
     - `fsync`: servers sync a write before they confirm it ("always"), or later ("deferred"). Only with the second may a
       lock that survives a restart be lost in a power failure. None: not declared.
+    - `quorum`: any majority of all servers serves ("fixed"), or only one of the last group that did ("shrinks").
+      None: not declared, which is judged like "fixed".
     """
 
     tokens: Tokens = "none"
@@ -67,6 +70,7 @@ class Promises:
     declared_by: str | None = field(default=None, compare=False)
     connects_to: ConnectsTo | None = None
     fsync: Fsync | None = None
+    quorum: Quorum | None = None
 
     def __post_init__(self) -> None:
         _one_of("tokens", self.tokens, get_args(Tokens))
@@ -94,6 +98,8 @@ class Promises:
             _one_of("connects_to", self.connects_to, get_args(ConnectsTo))
         if self.fsync is not None:
             _one_of("fsync", self.fsync, get_args(Fsync))
+        if self.quorum is not None:
+            _one_of("quorum", self.quorum, get_args(Quorum))
         if self.shared and self.permits > 1:
             raise PromiseError("a lock is either a semaphore (permits) or a read-write lock (shared); found both")
 

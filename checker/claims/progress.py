@@ -8,6 +8,9 @@ unanswered request and the requests continued to the end of that period. The bou
 
 Only kills, stops, pauses and partitions leave the cluster in a known state. Periods with any other node or link fault
 are not judged. Requests of clients that are cut off or paused, or that disconnect by themselves, do not count.
+
+Under `quorum: shrinks`, only a majority of the last group serves, and a history does not show that group. But a node
+that has granted a lock since its last fault belongs to it. So during a fault, only such nodes count towards a majority.
 """
 
 from __future__ import annotations
@@ -22,6 +25,7 @@ from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.traits import Topology, traits
 from checker.history import NEMESIS, History, Operation
+from checker.intervals import between
 from checker.operations import wait_end
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ClaimResult, Fault, Finding, Verdict
@@ -31,6 +35,9 @@ CLAIM = "progress"
 #: Errors that report the state of a lock, and so count as answers.
 ANSWERS = ("held", "not-held")
 
+#: Why a silence is not judged under `quorum: shrinks`.
+REGROUPING = "the majority needed a node that had not rejoined"
+
 #: The most cliques of nodes to examine. Real partitions have a handful.
 GROUPS_MAX = 1_000
 
@@ -39,7 +46,7 @@ class _Span(NamedTuple):
     """A period in which the faults do not change.
 
     `alive` are the running nodes that clients can reach, `cut` the pairs that cannot communicate, and `majority` is the
-    quorum size.
+    quorum size. It is `degraded` if a node is down or cut off from another.
     """
 
     start_ns: int
@@ -47,6 +54,7 @@ class _Span(NamedTuple):
     alive: frozenset[str]
     cut: frozenset[frozenset[str]]
     majority: int
+    degraded: bool
 
     def connected(self, nodes: Collection[str]) -> frozenset[str]:
         """Return a fully connected majority among `nodes`; empty if there is none."""
@@ -71,7 +79,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, *, se
     findings: list[Finding] = []
     invoked = [one.invoke.time for one in asked]
     answers = sorted(one.last_time for one in asked if _answered(one))
-    judged_ns = judged = 0
+    judged_ns = judged = regrouping = 0
     for span in _spans(history, time.exemptions.timeline):
         judged_ns += span.end_ns - span.start_ns
         judged += bisect_left(invoked, span.end_ns) - bisect_left(invoked, span.start_ns)
@@ -80,7 +88,11 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, *, se
                 continue
             begun = asked[bisect_left(invoked, start_ns) : bisect_right(invoked, end_ns)]
             unanswered = [one for one in begun if _unanswered(one, start_ns, end_ns)]
-            majority = span.connected({one.node for one in unanswered if one.node})
+            silent = {one.node for one in unanswered if one.node}
+            majority = span.connected(silent)
+            if majority and time.exemptions.promises.quorum == "shrinks" and span.degraded:
+                majority = span.connected({node for node in silent if _has_rejoined(node, start_ns, asked, time)})
+                regrouping += not majority
             own = [one for one in unanswered if one.node in majority]
             silent_ns = max(map(_ended_ns, own), default=start_ns) - start_ns
             if own and time.running_ns(own[0], start_ns, start_ns + silent_ns) > seconds_max * NANOSECONDS:
@@ -91,7 +103,20 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, *, se
         message = "a majority of the nodes was never known to be alive and connected"
         doubt = Finding(CLAIM, Verdict.UNKNOWN, message, data={"kind": "never"})
         return ClaimResult(Verdict.UNKNOWN, (doubt,), numbers, judged=0)
-    return ClaimResult(Verdict.INVALID if findings else Verdict.VALID, tuple(findings[:FINDINGS_MAX]), numbers, judged)
+    verdict = Verdict.INVALID if findings else Verdict.VALID
+    return ClaimResult(
+        verdict, tuple(findings[:FINDINGS_MAX]), numbers, judged, {REGROUPING: regrouping} if regrouping else {}
+    )
+
+
+def _has_rejoined(node: str, by_ns: int, asked: Sequence[Operation], time: DisturbedTime) -> bool:
+    """Return whether the node had granted a lock by `by_ns`, since the last fault that took it from its peers."""
+    outages = (one for one in time.exemptions.impacts.all if one.outage and node in one.nodes)
+    healed_ns = max((one.heals for one in outages if one.start <= by_ns), default=None)
+    if healed_ns is None:
+        return True
+    calls = between(asked, healed_ns, by_ns, lambda call: call.invoke.time)
+    return any((one.node, one.f, one.outcome) == (node, "acquire", "ok") and one.last_time <= by_ns for one in calls)
 
 
 def _spans(history: History, timeline: Timeline) -> Iterator[_Span]:
@@ -138,7 +163,8 @@ def _span(start_ns: int, end_ns: int, nodes: Sequence[str], active: Sequence[Fau
         return None
     out = {node for change, fault in changes if change is not Topology.CUT for node in fault.targets}
     cut = frozenset(frozenset(link) for change, fault in changes if change is Topology.CUT for link in fault.cuts)
-    return _Span(start_ns, end_ns, frozenset(nodes) - out, cut, len(nodes) // 2 + 1)
+    degraded = any(change is not Topology.UNREACHABLE for change, _ in changes)
+    return _Span(start_ns, end_ns, frozenset(nodes) - out, cut, len(nodes) // 2 + 1, degraded)
 
 
 def _silences(answers: Sequence[int], span: _Span) -> Iterator[tuple[int, int]]:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from checker.promises import ConnectsTo
+from checker.promises import ConnectsTo, Quorum
 from checker.verdict import ASSUMPTION_BROKEN, BELOW_FLOOR, COVERAGE, NEUTRAL, ClaimResult, Results, Verdict
 from cluster.address import split_address
 from cluster.container_spec import Deployment
@@ -167,6 +167,8 @@ class Scenario:
     tls: Tls | None = None
     #: How long the nodes may take to serve at the start; None: the default.
     ready_timeout_ns: int | None = None
+    #: The service's kind of quorum, if the lock's promises do not say.
+    quorum: Quorum | None = None
 
     def node_names(self) -> tuple[str, ...]:
         """Return the names of the Compose services that are the nodes, or else n1, n2, ..."""

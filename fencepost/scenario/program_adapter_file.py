@@ -230,6 +230,7 @@ def _promises(item: Item) -> dict[str, Any]:
         "clock": one_of(get_args(promises.Clock)),
         "connects_to": one_of(get_args(promises.ConnectsTo)),
         "fsync": one_of(get_args(promises.Fsync)),
+        "quorum": one_of(get_args(promises.Quorum)),
         "fair": Item.boolean,
         "shared": Item.boolean,
     }

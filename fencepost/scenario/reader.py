@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, get_args
 
 from checker import CLAIMS
 from checker.claims.coverage import MINIMUM_KEYS
-from checker.promises import ConnectsTo
+from checker.promises import ConnectsTo, Quorum
 from cluster import mutants, places, quantities, registry, systems
 from cluster.address import split_address
 from cluster.node.follower_progress import DEFAULT_SIZES
@@ -122,6 +122,7 @@ class _Assumptions(NamedTuple):
     overtaking_ns: int = OVERTAKING_NS
     recovery_ns: int = RECOVERY_NS
     connects_to: Any = None
+    quorum: Any = None
 
 
 class _Versions(NamedTuple):
@@ -382,6 +383,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         recovery_ns=assumptions.recovery_ns,
         settle=assumptions.settle == SETTLE_FROM_LOG,
         connects_to=assumptions.connects_to,
+        quorum=assumptions.quorum,
         workload=replace(workload, asks=defaults.asks, handover=defaults.handover),
         nemesis=nemesis,
         recovery=fields.get("recovery", one_of((RECOVER_ALL, RECOVER_QUORUM)), RECOVER_ALL),
@@ -433,7 +435,7 @@ def _assumptions(item: Item) -> _Assumptions:
         return share
 
     bounds = "clock_error", "late", "leader_changes", "progress", "overtaking", "recovery"
-    fields = item.fields((*bounds, "connects_to", "settle"))
+    fields = item.fields((*bounds, "connects_to", "quorum", "settle"))
     return _Assumptions(
         fields.get("clock_error", parse, 0.01),
         fields.get("late", value_parsers.duration_ns, None),
@@ -443,6 +445,7 @@ def _assumptions(item: Item) -> _Assumptions:
         fields.get("overtaking", value_parsers.duration_ns, OVERTAKING_NS),
         fields.get("recovery", value_parsers.duration_ns, RECOVERY_NS),
         fields.get("connects_to", one_of(get_args(ConnectsTo)), None),
+        fields.get("quorum", one_of(get_args(Quorum)), None),
     )
 
 

@@ -141,7 +141,7 @@ def _assumptions(scenario: Scenario) -> dict[str, Any]:
     bounds = {"progress": scenario.progress_ns, "overtaking": scenario.overtaking_ns, "recovery": scenario.recovery_ns}
     usual = {"progress": PROGRESS_NS, "overtaking": OVERTAKING_NS, "recovery": RECOVERY_NS}
     others = {name: format_duration(ns) for name, ns in bounds.items() if ns != usual[name]}
-    servers = _given(connects_to=scenario.connects_to)
+    servers = _given(connects_to=scenario.connects_to, quorum=scenario.quorum)
     return {"clock_error": scenario.clock_error, **late, **changes, **others, **settle, **servers}
 
 

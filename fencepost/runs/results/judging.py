@@ -36,7 +36,7 @@ def rules_of(scenario: Scenario, tokens_span_keys: bool, promises: checker.Promi
         overtaking_s_min=scenario.overtaking_ns / 1e9,
         recovery_s_max=scenario.recovery_ns / 1e9,
         settle=scenario.settle,
-        promises=promises and replace(promises, connects_to=promises.connects_to or scenario.connects_to),
+        promises=promises and _with_assumptions(promises, scenario),
         nodes=scenario.nodes,
         outlive=scenario.workload.overrun > 0,
         fails_over=fails_over(scenario.system),
@@ -47,6 +47,12 @@ def rules_of(scenario: Scenario, tokens_span_keys: bool, promises: checker.Promi
         ),
     )
     return Rules(tuple(scenario.checks), options)
+
+
+def _with_assumptions(promises: checker.Promises, scenario: Scenario) -> checker.Promises:
+    return replace(
+        promises, connects_to=promises.connects_to or scenario.connects_to, quorum=promises.quorum or scenario.quorum
+    )
 
 
 def fails_over(system: str) -> bool | None:

@@ -48,7 +48,7 @@ class Script:
             Event(index, round(time * S), process, type, f, key, value, error, node)  # type: ignore[arg-type]
             for index, (time, process, type, f, key, value, error, node) in enumerate(ordered)
         ]
-        return check(events, [claim], Options(promises=FAIR, **options)).claims[claim]
+        return check(events, [claim], Options(**{"promises": FAIR, **options})).claims[claim]
 
 
 def silent(nodes: Sequence[str], start: int = 1, end: int = 14, error: str = "timeout") -> Script:

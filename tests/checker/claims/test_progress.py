@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from checker import Event, Verdict, check
+from checker import Event, Promises, Verdict, check
 from tests.checker.claims.node_calls import Script, silent
 
 
@@ -59,6 +59,32 @@ def test_who_waits_for_a_lock_that_is_held_is_not_ignored() -> None:
         script.call(node, "acquire", 1, 15, "fail", "timeout", wait_s=14)
         script.call(node, "acquire", 1, 15.5, "info", "timeout", wait_s=14)
     assert script.check("progress").verdict is Verdict.VALID
+
+
+@pytest.mark.parametrize("kind", ["partition", "kill", "pause"])
+@pytest.mark.parametrize(
+    ("quorum", "second", "rejoins", "violated"),
+    [
+        (None, "n2", False, True),
+        ("fixed", "n2", False, True),
+        ("shrinks", "n2", False, False),
+        ("shrinks", "n2", True, True),
+        ("shrinks", "n3", False, True),  # the group has not changed
+        ("shrinks", None, False, True),  # all nodes are back
+    ],
+)
+def test_only_a_shrinking_quorum_may_stall_and_only_for_a_node_that_has_not_rejoined(
+    kind: str, quorum: Any, second: str | None, rejoins: bool, violated: bool
+) -> None:
+    nodes = ["n1", "n2", "n3"]
+    script = silent(nodes, 4, 18)
+    for node, start, end in [("n3", 1, 2), *([(second, 3, 19)] if second else [])]:
+        cuts = [[node, other] for other in nodes if other != node and kind == "partition"]
+        script.fault(kind, start, end, [node], cuts)
+    script.call("n3" if rejoins else "n1", "acquire", 2.2, 2.4, "ok")
+    result = script.check("progress", promises=Promises(quorum=quorum), nodes=3)
+    assert (result.verdict is Verdict.INVALID) == violated
+    assert bool(result.exempted) != violated
 
 
 # ---- order
