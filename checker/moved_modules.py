@@ -63,6 +63,7 @@ _MOVES = {
         "server_cases",
         "standard_cases",
     ),
+    ("fencepost.locktest", "fencepost.report"): ("blame", "mistakes"),
     ("fencepost.locktest", "fencepost.locktest.results"): (
         "html_report",
         "junit",

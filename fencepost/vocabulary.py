@@ -56,6 +56,7 @@ FIXES = {
     "a deleted lock file": "never delete the file, or compare fstat() with stat() of its path after locking",
     "blind retry": "turn the client's retries off, or make a retry recognize its own first attempt",
     "failing open": "let the error propagate, and report success only after an explicit yes",
+    "no local deadline": "keep a local monotonic deadline, one lease after the last successful renewal was sent",
     "client clocks": "let the server's clock decide when a lease has expired",
     "a token drawn outside the lock": "draw the token in the same server step that grants the lock",
     "an unreplicated grant": "confirm an acquire only once a majority of the servers has stored it",

@@ -1,13 +1,17 @@
-"""Finds a bug by the ID that `fencepost test` printed, for `repro` and `explain`."""
+"""Finds a bug by the ID that a test or a suite printed, for `repro` and `explain`."""
 
 from __future__ import annotations
 
 import contextlib
 import re
+from collections.abc import Iterator
 from pathlib import Path
+from typing import NamedTuple
 
 from fencepost.exits import UserError
-from fencepost.locktest.results import result
+from fencepost.findings import storage
+from fencepost.locktest.results import bug_entries, result
+from fencepost.report.bug_entry import BugEntry
 
 
 def is_id(argument: Path) -> bool:
@@ -15,12 +19,35 @@ def is_id(argument: Path) -> bool:
     return re.fullmatch(r"f[0-9a-f]{7}", str(argument)) is not None and not argument.exists()
 
 
-def find(bug_id: str, store: Path) -> tuple[Path, result.Failure]:
-    """Return the directory of the newest test that found the bug, and its failure. Raises UserError."""
+class Found(NamedTuple):
+    """A bug's entry, and the directory that replays it. A test has none for a basic check that no run repeated."""
+
+    entry: BugEntry
+    folder: Path | None
+
+
+def find(bug_id: str, store: Path) -> Found:
+    """Return the bug from the newest test that has a run of it, or else from its finding. Raises UserError."""
+    in_test = next(_in_tests(bug_id, store), None)
+    if in_test is not None and in_test.folder is not None:
+        return in_test
+    for finding in sorted(storage.load(store / "findings"), key=lambda finding: finding.id != bug_id):
+        if bug_id in (finding.id, *(signature.id for signature in finding.signatures)):
+            return Found(finding.shown, store / "findings" / finding.id)
+    if in_test is None:
+        raise UserError(
+            f"{bug_id}: no test or suite in {store} found this bug; use --store to name the directory of runs"
+        )
+    return in_test
+
+
+def of_failure(failure: result.Failure, test: Path) -> Found:
+    return Found(bug_entries.entry_of(failure, test), None if failure.folder is None else test / failure.folder)
+
+
+def _in_tests(bug_id: str, store: Path) -> Iterator[Found]:
     for file in sorted(store.glob(f"*/*/{result.FILE}"), key=lambda file: file.parent.name, reverse=True):
         with contextlib.suppress(UserError):  # one damaged test must not hide the others
             test = result.read(file.parent)
-            for failure in (*test.parts, *test.unconfirmed) if test else ():
-                if failure.id == bug_id:
-                    return file.parent, failure
-    raise UserError(f"{bug_id}: no test in {store} found this bug; use --store to name the directory of runs")
+            failures = (*test.parts, *test.unconfirmed) if test else ()
+            yield from (of_failure(failure, file.parent) for failure in failures if failure.id == bug_id)

@@ -21,9 +21,9 @@ from fencepost.commands.app import JsonOption, StoreOption, make_console, print_
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.histories import check as checking
 from fencepost.histories import external_formats
-from fencepost.locktest.results import bug_entries, result
+from fencepost.locktest.results import result
+from fencepost.report import bug_entry, explanation_text, timeline_drawing
 from fencepost.report import explanation as story
-from fencepost.report import explanation_text, timeline_drawing
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.stored_results import results_of
@@ -48,18 +48,20 @@ def explain(
     Prints a diagram, the sequence of events and their meaning. RUN may also be a history file. Exits with
     1 if there is a violation, otherwise with 0.
     """
-    failure = None
+    bug = None
     if run == Path("store/latest"):
         run = store / "latest"
     if bug_ids.is_id(run):
-        run, failure = bug_ids.find(str(run), store)
+        bug = bug_ids.find(str(run), store)
     elif (test := result.read(run)) is not None:
-        failure = _failure(test, run, claim, number, as_json)
-    if failure is not None:
-        if failure.folder is None:
-            make_console(as_json).print(indented(f"{failure.title}: {failure.message}"), markup=False)
+        bug = bug_ids.of_failure(_failure(test, run, claim, number, as_json), run)
+    elif claim is None and number == 1:
+        bug = next((bug_ids.Found(entry, run) for entry in bug_entry.read(run) if entry.id or entry.cause), None)
+    if bug is not None:
+        if bug.folder is None or not RunFolder(bug.folder).history.exists():
+            bug_entry.show(bug.entry.lines(), make_console(as_json))
             raise Finished(Exit.VIOLATED)
-        run, claim, number = run / failure.folder, failure.claim, 1
+        run, claim, number = bug.folder, bug.entry.claim, 1
     results, events = _results(run)
     if claim is not None and claim not in (checked := results.claims):
         raise UserError(f"--claim: found {claim!r}; expected a check of this run: {', '.join(checked) or 'none'}")
@@ -74,13 +76,16 @@ def explain(
     stored = StoredRun(RunFolder.context_of(run))
     explanation = story.explain_finding(*found, events, stored.drawing_options, stored.wire)
     explanation = story.with_logs(explanation, stored.folder)
-    if failure is not None:
-        explanation = replace(explanation, requests=bug_entries.diagram(stored.folder, failure.claim))
+    if bug is not None:
+        explanation = replace(explanation, requests=bug.entry.diagram or explanation.requests)
     if as_json:
         print_json(asdict(explanation))
         raise Finished(Exit.VIOLATED)
     console = make_console(False)
-    console.print(indented(vocabulary.plain(explanation.headline)), style="bold red", highlight=False, markup=False)
+    if bug is not None:
+        bug_entry.show(bug.entry.lines(), console)
+    else:
+        console.print(indented(vocabulary.plain(explanation.headline)), style="bold red", highlight=False, markup=False)
     console.print()
     if explanation.requests is not None:
         console.print("\n".join([*explanation.requests.lines(), ""]), highlight=False, markup=False, soft_wrap=True)

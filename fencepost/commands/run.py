@@ -25,11 +25,13 @@ from fencepost.commands.app import (
 )
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.findings import bisecting
+from fencepost.report import bug_entry
 from fencepost.run_folder import RunFolder
 from fencepost.runs import runner
 from fencepost.runs.provenance import tested_code
 from fencepost.runs.results import tables
 from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.results.replay_summary import Replay
 from fencepost.runs.results.stored_run import RunState, StoredRun
 from fencepost.runs.results.violation_rate import Repetition
 from fencepost.scenario import adapters, container_replay, release_artefacts
@@ -152,11 +154,12 @@ def repro(
     rather than test an image of another commit.
     """
     console = make_console(as_json, quiet=quiet, verbose=verbose)
+    entry = None
     if bug_ids.is_id(scenario):
-        test, failure = bug_ids.find(str(scenario), folder)
-        if failure.folder is None:
+        entry, example = bug_ids.find(str(scenario), folder)
+        if example is None:
             raise UserError(f"{scenario} was found without faults: `fencepost try` on its adapter replays it")
-        scenario = test / failure.folder
+        scenario = example
     file = RunFolder(scenario).repro if RunFolder(scenario).repro.is_file() else scenario
     if build and not bisecting.build(build):
         if not bisect:
@@ -176,13 +179,20 @@ def repro(
         bisecting.expect_current_images(plan, _warn, built=bool(build))
     step = bisecting.Step(file, _warn) if bisect and times is None else None
     times = step.times if step else times or 1
+    if entry is None and file == RunFolder(file.parent).repro:
+        entry = next(iter(bug_entry.read(file.parent)), None)
+    # The details of each run matter less if it is known what to look for.
+    replay = None if entry is None or verbose or plan.test is not None else Replay(entry, console)
+    details = console if replay is None else make_console(as_json, quiet=True)
+    if replay is not None:
+        replay.begin(plan, times)
     outcomes: list[Outcome] = []
     stopped = None
     while len(outcomes) < times:
         if times > 1:
-            console.rule(f"{len(outcomes) + 1} of {times}", style="dim")
+            details.rule(f"{len(outcomes) + 1} of {times}", style="dim")
         try:
-            outcomes.append(run_or_test.run(plan, folder, console))
+            outcomes.append(run_or_test.run(plan, folder, details))
         except UserError as problem:
             if not outcomes:
                 raise
@@ -192,13 +202,17 @@ def repro(
             if not outcomes:
                 raise
             break
+        if replay is not None:
+            replay.ran(len(outcomes), outcomes[-1])
         if outcomes[-1].signal is not None:
             break
         if step is not None:
             step.add(outcomes[-1])
             times = step.times
     result = Repetition(times, tuple(outcomes), stopped)
-    if times > 1:
+    if replay is not None:
+        replay.end(result)
+    elif times > 1:
         console.print(f"rate        {result.describe()}", markup=False, highlight=False, soft_wrap=True)
     if as_json:
         print_json(result.to_dict())

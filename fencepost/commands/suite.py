@@ -156,11 +156,7 @@ def suite(
     if not journal.interrupted:
         found = replace(found, notes=(*found.notes, *plan.notes()))
     journal.end(result.exit)
-    console.print(tables.summary_table(result, found.news(result)), soft_wrap=True)
-    if found.known:
-        console.print(tables.findings_table(found), soft_wrap=True)
-    for line in tables.lead_lines(found):
-        console.print(line, soft_wrap=True)
+    tables.show(result, found, console)
     for warning in filter(None, (found.problem, *found.notes)):
         console.print(f"warning     {escape_controls(warning)}", style="yellow", markup=False, soft_wrap=True)
     for path, write in reports.writers(result, found):

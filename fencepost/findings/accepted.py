@@ -72,19 +72,25 @@ def load(path: Path) -> Mapping[str, Accepted]:
 
 
 def of(findings: Iterable[Finding], accepted: Mapping[str, Accepted], today: date) -> set[str]:
-    """Return the IDs of the findings that were seen in their latest suite run and have an unexpired acceptance."""
-    entries = matched(findings := list(findings), accepted)
+    """Return the IDs of the findings that their latest suite run saw, and only under bug IDs that are accepted."""
+    valid = in_force(findings := list(findings), accepted, today)
+    return {finding.id for finding in findings if all((finding.id, name) in valid for name in finding.latest_ids)}
+
+
+def in_force(findings: Sequence[Finding], accepted: Mapping[str, Accepted], today: date) -> set[tuple[str, str]]:
+    """Return the finding's ID and the bug ID of each unexpired acceptance that applies to the latest suite run."""
+    entries = matched(findings, accepted)
     return {
-        finding.id
+        (finding.id, name)
         for finding in findings
         if (last := finding.nights[-1]).seen
-        and finding.id in entries
-        and entries[finding.id].holds(today, last.version, last.server)
+        for name in finding.latest_ids
+        if name in entries and entries[name].holds(today, last.version, last.server)
     }
 
 
 def matched(findings: Sequence[Finding], accepted: Mapping[str, Accepted]) -> dict[str, Accepted]:
-    """Return the acceptance that applies to each finding, by the finding's ID.
+    """Return the acceptance that applies to each of the findings' bug IDs.
 
     An ID of an earlier release applies to the stored finding with that ID. If there is none, as in a fresh store, it
     applies to each finding that would have had that ID. A stored broad finding is also accepted by the narrower IDs of
@@ -99,6 +105,10 @@ def matched(findings: Sequence[Finding], accepted: Mapping[str, Accepted]) -> di
             names += finding.last_seen.causes
         if (name := next((name for name in names if name in accepted), None)) is not None:
             entries[finding.id] = accepted[name]
+        for further in finding.further:
+            names = [further.signature.id, *(old for old in further.former_ids if old not in stored - {finding.id})]
+            if (name := next((name for name in names if name in accepted), None)) is not None:
+                entries[further.signature.id] = accepted[name]
     return entries
 
 

@@ -13,26 +13,44 @@ from checker.history import NEMESIS, Event
 from fencepost.atomic_files import write_text
 from fencepost.findings import history_excerpt
 from fencepost.findings.finding import Finding, Size
+from fencepost.findings.sightings import Sighting
 from fencepost.findings.violations import Violation
-from fencepost.report import explanation, node_logs, timeline_drawing
+from fencepost.report import bug_entry, explanation, node_logs, timeline_drawing
+from fencepost.report.bug_entry import BugEntry
+from fencepost.report.bug_marks import gravity
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.stored_run import StoredRun
+from fencepost.stored_results import finding_of
 
 
 class Example:
     """A violation in a run, explained."""
 
-    def __init__(self, violation: Violation, run: RunFolder, events: Sequence[Event]) -> None:
-        self._violation, self._run, self._events = violation, run, events
-        self._told = explanation.explain_finding(
-            violation.signature.claim, violation.evidence, events, StoredRun(run).drawing_options
-        )
+    def __init__(self, violation: Violation, sighting: Sighting, events: Sequence[Event]) -> None:
+        self._violation = violation
+        self._run = run = sighting.run
+        self._events = events
+        self._repeatable = sighting.failure is not None and sighting.failure.repeatable
+        stored = StoredRun(run)
+        claim = violation.signature.claim
+        found = finding_of(violation.evidence, claim)
+        self._told = explanation.explain_finding(claim, found, events, stored.drawing_options, stored.wire)
+        own = (entry for entry in bug_entry.read(run.path) if entry.id == violation.signature.id)
+        entry = next(own, None) or bug_report.entry_of(run, found, self._told, events)
+        self._entry = replace(entry, id=violation.signature.id)
         nodes = len({event.node for event in events if event.node is not None})
         faults = len({(event.value or {}).get("fault") for event in events if event.process == NEMESIS} - {None})
         self._size = Size(nodes, faults, len(self._told.cited))
 
-    def beats(self, finding: Finding) -> bool:
+    def beats(self, finding: Finding, *, current: bool) -> bool:
+        """Return whether this is better than the finding's example, which is `current` if this suite run gave it."""
+        worth = _worth(self._entry, self._repeatable)
+        other = _worth(finding.shown, finding.repeatable)
+        if worth != other:
+            return worth > other
+        if self._repeatable:  # a test lists its best example first, and an earlier one's lines may have moved
+            return not current
         # An explanation that names a cause cites one more operation, but is worth more than a shorter one.
         return (not self._told.has_cause, self._size.weight) < (not finding.has_cause, finding.smallest.weight)
 
@@ -41,6 +59,8 @@ class Example:
         return replace(
             finding,
             smallest=self._size,
+            entry=self._entry,
+            repeatable=self._repeatable,
             headline=self._told.headline,
             steps=self._told.steps,
             meaning=tuple(self._told.meaning),
@@ -52,7 +72,11 @@ class Example:
     def write(self, target: RunFolder) -> None:
         """Replace the example in a finding's directory. Raises OSError."""
         results = {"claims": {self._violation.signature.claim: {"findings": [self._violation.evidence]}}}
-        _keep(self._run, results, self._events, self._told, target)
+        _keep(self._run, results, self._events, self._told, self._entry, target)
+
+
+def _worth(entry: BugEntry, repeatable: bool) -> tuple[int, bool, bool, bool]:
+    return gravity(entry.claim), repeatable, bool(entry.cause), bool(entry.where)
 
 
 def _keep(
@@ -60,6 +84,7 @@ def _keep(
     results: Mapping[str, Any],
     events: Sequence[Event],
     told: explanation.Explanation,
+    entry: BugEntry,
     target: RunFolder,
 ) -> None:
     """Replace a finding's example run. The files are staged first, so that a full disk leaves the old ones intact."""
@@ -71,6 +96,7 @@ def _keep(
         if run.code.is_dir():
             shutil.copytree(run.code, draft.code)
         node_logs.copy(run, draft, told.moments)
+        bug_entry.write(draft.path, [entry])
         if draft.repro.exists():  # the run's own text may be about its other violation
             bug_report.write(draft, results, events)
         write_text(draft.path / "picture.svg", timeline_drawing.svg(told, alone=True))

@@ -2,6 +2,7 @@
 
 For each suite run, a finding counts the runs of the scenarios that ever showed it, and how many of them showed it. It
 counts as resolved after enough clean runs that, at its earlier rate, it would have recurred with a probability of 95%.
+A bug that a script provokes every time needs no statistics: it is resolved once that script passes on other code.
 """
 
 from __future__ import annotations
@@ -9,10 +10,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
+from itertools import takewhile
 from typing import Any
 
+import msgspec
+
 from cluster.plurals import counted
+from fencepost import vocabulary
 from fencepost.findings.signature import Signature
+from fencepost.report.bug_entry import BugEntry
+from fencepost.report.bug_marks import Mark
 from fencepost.report.explanation import Step
 
 #: The confidence needed to call a finding resolved.
@@ -33,7 +40,9 @@ class SuiteRunCounts:
     """How often a finding occurred in one suite run: in `seen` of the `runs` runs that could have shown it.
 
     `version` and `revision` identify the code under test, and `suite` names the suite run's journal. `causes` has the
-    IDs of the narrower signatures that a broad finding showed.
+    IDs of the narrower signatures that a broad finding showed. `ids` has the bug IDs that any other showed, and `news`
+    those of them that make a known finding new. `build` is a digest of all code in the runs. `fixed` says that a
+    repeatable example has passed on other code than it failed on.
     """
 
     time: str
@@ -44,6 +53,11 @@ class SuiteRunCounts:
     server: str = ""
     suite: str = ""
     causes: tuple[str, ...] = ()
+    ids: tuple[str, ...] = ()
+    news: tuple[str, ...] = ()
+    build: str = ""
+    commit: str = ""
+    fixed: bool = False
 
     @property
     def label(self) -> str:
@@ -69,8 +83,16 @@ class Size:
 
 
 @dataclass(frozen=True, slots=True)
+class FurtherId:
+    """Another signature under which a finding's bug has shown, and the other IDs that accept it."""
+
+    signature: Signature
+    former_ids: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class Finding:
-    """A group of violations with one signature, and its counts in each suite run.
+    """One bug, named after the signature under which it first showed, and its counts in each suite run.
 
     `steps` and `meaning` explain the best example so far; `run` is that example's directory in its store.
     """
@@ -97,15 +119,46 @@ class Finding:
     also: tuple[str, ...] = ()
     #: What the example's nodes logged around the violation, as lines of text.
     logs: tuple[str, ...] = ()
+    further: tuple[FurtherId, ...] = ()
+    marks: tuple[Mark, ...] = ()
+    #: The example's entry. Earlier releases stored none.
+    entry: BugEntry | None = None
+    #: Whether the example is a case of a test that shows the bug every time.
+    repeatable: bool = False
 
     @property
     def id(self) -> str:
         return self.legacy_id or self.signature.id
 
     @property
-    def what(self) -> str:
-        """The headline, and what tells the finding apart from others that have the same one."""
-        return f"{self.headline} ({self.signature.cause})"
+    def signatures(self) -> tuple[Signature, ...]:
+        return self.signature, *(one.signature for one in self.further)
+
+    def id_of(self, signature: Signature) -> str | None:
+        """Return the one of the finding's bug IDs that covers a signature, if any."""
+        if any(own.covers(signature) for own in (self.signature, *self.narrower)):
+            return self.id
+        return next((one.signature.id for one in self.further if one.signature.covers(signature)), None)
+
+    @property
+    def latest_ids(self) -> tuple[str, ...]:
+        """The bug IDs under which it was last seen. To accept the finding is to accept each of them."""
+        return self.last_seen.ids or (self.id,)
+
+    @property
+    def shown(self) -> BugEntry:
+        """The entry, followed by the latest bug IDs that it does not name."""
+        entry = self.entry or BugEntry(self.signature.claim, self.headline, self.id, when=self.signature.cause)
+        named = " ".join([self.id, *(text for _, text in entry.more)])
+        others = [one for one in self.signatures[1:] if one.id in self.latest_ids and one.id not in named]
+        rows = (f"{vocabulary.bug(one.claim)} ({one.id}): {one.cause.partition(' · ')[2]}" for one in others)
+        return entry.shown_with(*(("Also", vocabulary.plain(row)) for row in rows))
+
+    @property
+    def always_shows(self) -> bool:
+        """Whether its example is repeatable, and no suite run has missed it on code that has the bug."""
+        broken = {night.build for night in self.nights if night.seen}
+        return self.repeatable and not any(one.runs and not one.seen and one.build in broken for one in self.nights)
 
     @property
     def first(self) -> SuiteRunCounts:
@@ -116,52 +169,48 @@ class Finding:
         return next(night for night in reversed(self.nights) if night.seen)
 
     @property
+    def _since(self) -> list[SuiteRunCounts]:
+        """The suite runs after the last one that showed it."""
+        return list(takewhile(lambda night: not night.seen, reversed(self.nights)))
+
+    @property
     def rate(self) -> float:
         """The fraction of runs that showed the finding, counting suite runs up to the last one that showed it.
 
         The denominator is increased by one, so that a small sample does not overestimate the rate.
         """
-        until = self.nights[: self.nights.index(self.last_seen) + 1]
+        until = self.nights[: len(self.nights) - len(self._since)]
         return sum(night.seen for night in until) / (sum(night.runs for night in until) + 1)
 
     @property
     def clean(self) -> int:
         """The number of runs since the finding was last seen."""
-        return sum(night.runs for night in self.nights[self.nights.index(self.last_seen) + 1 :])
+        return sum(night.runs for night in self._since)
 
     @property
     def gone(self) -> bool:
-        return (1 - self.rate) ** self.clean <= 1 - CONFIDENCE
+        return any(night.fixed for night in self._since) or (1 - self.rate) ** self.clean <= 1 - CONFIDENCE
 
     @property
     def state(self) -> State:
         """The state after the last suite run, ignoring whether the finding has been accepted."""
         if not self.nights[-1].seen:
             return State.RESOLVED if self.gone else State.NOT_SEEN
-        before = replace(self, nights=self.nights[:-1]) if any(night.seen for night in self.nights[:-1]) else None
-        # A regression of a resolved finding is new.
-        return State.NEW if before is None or before.gone else State.ONGOING
+        return State.NEW if self.appeared or self.nights[-1].news else State.ONGOING
+
+    @property
+    def appeared(self) -> bool:
+        """Whether the finding was unknown, or resolved, before the last suite run."""
+        earlier = self.nights[:-1]
+        return not any(night.seen for night in earlier) or replace(self, nights=earlier).gone
 
     def to_dict(self) -> dict[str, Any]:
         return {"id": self.id, "state": str(self.state), **asdict(self)}
 
     @staticmethod
     def parse(document: Mapping[str, Any]) -> Finding:
-        """Parse the content of finding.json. Raises KeyError or TypeError if it is not a finding."""
-        return Finding(
-            Signature.parse(document["signature"]),
-            document["headline"],
-            tuple(document["scenarios"]),
-            tuple(SuiteRunCounts(**{**one, "causes": tuple(one.get("causes", ()))}) for one in document["nights"]),
-            Size(**document["smallest"]),
-            tuple(Step(**step) for step in document.get("steps", ())),
-            tuple(document.get("meaning", ())),
-            document.get("run"),
-            document.get("has_cause", False),
-            document.get("unannounced", False),
-            document.get("legacy_id"),
-            tuple(document.get("former_ids", ())),
-            tuple(map(Signature.parse, document.get("narrower", ()))),
-            tuple(document.get("also", ())),
-            tuple(document.get("logs", ())),
-        )
+        """Parse the content of finding.json. Raises TypeError if it is not a finding."""
+        try:
+            return msgspec.convert(msgspec.to_builtins(document), Finding)
+        except msgspec.ValidationError as problem:
+            raise TypeError(str(problem)) from problem

@@ -21,6 +21,7 @@ from fencepost.findings.signature import (
     lock_of,
 )
 from fencepost.findings.violations import Violation
+from fencepost.report.bug_marks import Mark
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.result_entry import Entry
 
@@ -68,13 +69,17 @@ def identify(
 class FailureRecord(msgspec.Struct, frozen=True):
     """What a suite adds to the results of a run that stands for one failure of a test.
 
-    `test` names the test's directory. `complete` is whether all its cases ran and reached a verdict.
+    `test` names the test's directory. `complete` is whether all its cases ran and reached a verdict. `bug` is the ID
+    of the first failure in its entry. `marks` and `repeatable` are the failure's own.
     """
 
     signature: Signature
     former: tuple[Signature, ...]
     test: str
     complete: bool
+    bug: str = ""
+    marks: tuple[Mark, ...] = ()
+    repeatable: bool = False
 
     KEY: ClassVar[str] = "test_failure"
 

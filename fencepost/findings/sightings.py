@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import hashlib
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
+from typing import Any
 
 from checker import Verdict
 from checker.explain.finding_messages import FINDINGS_MAX
@@ -17,14 +19,22 @@ from fencepost.findings.finding import Finding
 from fencepost.findings.lock_tests import FailureRecord
 from fencepost.findings.signature import TEST_KINDS, Signature, lock_of
 from fencepost.findings.violations import Violation
-from fencepost.report import explanation
+from fencepost.report import bug_marks, explanation
+from fencepost.report.run_entries import LibraryRun
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.caveats import below_floor
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.results.stored_run import StoredRun
+from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.stored_results import finding_of
+from nemesis.kinds import RANDOM
 
 #: The result of `fencepost test`, whose module imports this package.
 TEST_FILE = "test.json"
+COMMIT_DIGITS = 12
+#: Selects the basic checks of a test, and starts the names of their cases.
+BASIC_CHECKS = "try"
 #: Runs with these statuses are evidence of whether a bug still exists.
 _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.COVERAGE})
 
@@ -51,6 +61,22 @@ class Sighting:
         """Identifies what counts as one run: the failures of one `fencepost test` share it."""
         return self.place if self.failure is None else self.failure.test
 
+    @property
+    def bug(self) -> tuple[str, str] | None:
+        """Identifies the entry of a test that this failure is part of."""
+        return (self.failure.test, self.failure.bug) if self.failure is not None and self.failure.bug else None
+
+    @property
+    def by_chance(self) -> bool:
+        """Whether its violations come from a run whose faults were not chosen to isolate a cause."""
+        return self.failure is None or RANDOM in self.failure.signature.faults
+
+    @cached_property
+    def build(self) -> str:
+        """A digest of all the code that the run used. The subject alone may be a dependency of the user's lock."""
+        parts = sorted({str(one.code_sha256 or one.sha256 or one.version) for one in self.run.components()})
+        return hashlib.sha256(" ".join(parts).encode()).hexdigest()[:12]
+
     def events(self) -> Sequence[Event]:
         """Read the history; it is empty if there is none. It is not cached, because a suite has many."""
         try:
@@ -64,8 +90,14 @@ class Sighting:
         results = self.entry.results or {}
         if (failure := self.failure) is not None:
             found = explanation.first_violation(results, failure.signature.claim)
-            return [Violation(failure.signature, failure.former, {} if found is None else found[1])]
-        shown = violations.of_run(results, self.events(), *self.lock)
+            return [
+                Violation(failure.signature, failure.former, {} if found is None else found[1], marks=failure.marks)
+            ]
+        events = self.events()
+        shown = violations.of_run(results, events, *self.lock)
+        if self.lock[1] and events:
+            evidence = LibraryRun(events, StoredRun(self.run).wire)
+            shown = [_marked(violation, evidence) for violation in shown]
         if (case := self._reproduced()) is None or all(one.signature.claim != case.claim for one in shown):
             return shown
         return [_as_in_the_test(one, case) for one in shown]
@@ -78,34 +110,65 @@ class Sighting:
 
     def would_show(self, finding: Finding) -> bool:
         """Return whether the finding would have been noticed here: its claim was judged, and no violation left out."""
+        if finding.repeatable and not self._test and self._reproduced() not in finding.signatures:
+            return False  # random faults seldom hit what a script aims at
         if self.failure is not None:
             return self.failure.complete
         claim = ((self.entry.results or {}).get("claims") or {}).get(finding.signature.claim) or {}
         judged = claim.get("verdict") in (Verdict.VALID, Verdict.INVALID)
         return judged and (claim["verdict"] == Verdict.VALID or len(claim["findings"]) < FINDINGS_MAX)
 
-    def left_out(self, example: RunFolder) -> bool:
-        """Return whether this is a test that lacked the time for the case of a finding's `example`."""
-        folder = self.run.path if self.failure is None else self.run.path.parent.parent / self.failure.test
-        if not (test := document(folder / TEST_FILE)).get("left_out"):
+    def left_out(self, finding: Finding, example: RunFolder) -> bool:
+        """Return whether this is a test that did not exercise the case of a finding's `example`."""
+        if not (test := self._test):
             return False
-        # A basic check has no run of its own, so its example is the whole test.
-        ran = {case["name"] if case["folder"] else self.entry.name for case in test["cases"]}
-        return document(example.record).get("name") not in ran
+        name = str(document(example.record).get("name", BASIC_CHECKS))
+        if name.partition(".")[0] == BASIC_CHECKS:  # their numbers vary
+            return not any(case["name"].partition(".")[0] == BASIC_CHECKS for case in test["cases"])
+        if states := [case["state"] for case in test["cases"] if case["name"] == name]:
+            return "not exercised" in states and finding.repeatable
+        if not finding.repeatable:
+            return bool(test.get("left_out"))
+        # A fix may have replaced the request that the case aimed at, and so removed the case.
+        planned = any(name in names for names in test.get("left_out", {}).values())
+        scripted = bool(test.get("protocol"))  # a search has no cases to remove
+        return planned or not scripted or not LockTestSpec(only=tuple(test.get("only", ()))).selects(name)
+
+    @cached_property
+    def _test(self) -> dict[str, Any]:
+        """The result of the `fencepost test` that this is, or is a failure of. Empty for another run."""
+        folder = self.run.path if self.failure is None else self.run.path.parent.parent / self.failure.test
+        return document(folder / TEST_FILE)
 
     def _reproduced(self) -> Signature | None:
         """Return the signature of the `fencepost test` failure whose stored example this run reproduces, if any."""
         if self.entry.file == (stored := RunFolder(self.entry.file.parent)).repro:
             with contextlib.suppress(KeyError, TypeError, ValueError):
-                signature = Finding.parse(document(stored.path / "finding.json")).signature
+                finding = Finding.parse(document(stored.path / "finding.json"))
+                signature = next((one for one in finding.signatures if one.id == finding.shown.id), finding.signature)
                 if signature.kind in TEST_KINDS and (signature.system, signature.library) == self.lock:
                     return signature
         return None
+
+
+def commit_of(run: RunFolder) -> str | None:
+    """Return the commit of a run's subject or, since an image has none, of the adapter in its repository."""
+    shipped = run.section("library").get("shipped")
+    parts = (run.subject(), *(one for one in run.components() if not (shipped and one.kind == "file")))
+    for one in parts:
+        if one is not None and one.commit:
+            return one.commit[:COMMIT_DIGITS] + " with uncommitted changes" * one.modified
+    return None
+
+
+def _marked(violation: Violation, evidence: LibraryRun) -> Violation:
+    blame = evidence.blame(finding_of(violation.evidence, violation.signature.claim))
+    return violation if blame is None else replace(violation, marks=tuple(bug_marks.of_violation(blame)))
 
 
 def _as_in_the_test(violation: Violation, signature: Signature) -> Violation:
     """Return a violation of a reproduced case as its test reports it, which is by the case's worst claim."""
     claim = violation.signature.claim
     if claim == signature.claim:
-        return replace(violation, signature=signature, repeat=False, follows=None)
+        return replace(violation, signature=signature, repeat=False, follows=None, marks=())
     return replace(violation, repeat=True) if worst_first(claim) > worst_first(signature.claim) else violation

@@ -1,6 +1,6 @@
 """Findings on disk. Each directory is a self-contained bug report, and a regression test for `fencepost suite`.
 
-findings/f7c1e02a/finding.json    signature, counts per suite run, state
+findings/f7c1e02a/finding.json    bug IDs, entry, counts per suite run, state
                   finding.md      the same, as Markdown
                   picture.svg     a diagram of the best example so far
                   history.jsonl   the part of its history that shows the violation
@@ -16,13 +16,15 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import groupby
 from pathlib import Path
+from typing import NamedTuple
 
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import document, write_json, write_text
 from fencepost.findings import accepted
 from fencepost.findings.example import Example
-from fencepost.findings.finding import Finding, Size, State, SuiteRunCounts
-from fencepost.findings.sightings import Sighting
+from fencepost.findings.filing import Filing, Seen
+from fencepost.findings.finding import Finding, State, SuiteRunCounts
+from fencepost.findings.sightings import Sighting, commit_of
 from fencepost.findings.signature import Signature
 from fencepost.findings.violations import Violation
 from fencepost.report.bug_entry import escaped
@@ -30,8 +32,13 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.result_entry import Entry
 
-#: A violation, and the run that showed it.
-_Seen = tuple[Sighting, Violation]
+
+class Shown(NamedTuple):
+    """A violation of `claim`, the ID of its finding, and the one of that finding's bug IDs that covers it."""
+
+    finding: str
+    claim: str
+    bug_id: str
 
 
 @dataclass
@@ -40,12 +47,14 @@ class Update:
 
     #: All findings, by ID.
     known: dict[str, Finding]
-    #: The finding's ID and the claim of each violation, by the position of its entry.
-    shown: dict[int, list[tuple[str, str]]] = field(default_factory=dict)
+    #: The violations of each entry, by its position.
+    shown: dict[int, list[Shown]] = field(default_factory=dict)
     #: The IDs of the findings whose scenarios ran.
     counted: list[str] = field(default_factory=list)
     problem: str | None = None
-    #: By finding: the IDs under which earlier releases would have counted its violations.
+    #: By finding: the bug IDs that make it new although it was known.
+    news: dict[str, set[str]] = field(default_factory=dict)
+    #: By bug ID: the IDs under which earlier releases would have counted its violations.
     once_part_of: dict[str, set[str]] = field(default_factory=dict)
 
     @contextlib.contextmanager
@@ -87,12 +96,20 @@ def update(folder: Path, entries: Sequence[Entry], time: str, suite: str = "", *
             continue
         trials = {one.trial for one in showing}
         example = RunFolder(folder / finding.id)
-        runs = trials | {one.trial for one in others if one.would_show(finding) and not one.left_out(example)}
+        runs = trials | {one.trial for one in others if one.would_show(finding) and not one.left_out(finding, example)}
         release, revision, server = accepted.newest([one.run for one in showing or others])
         changed, causes = _with_causes(finding, [violation for _, violation in seen])
         replaced = [night for night in finding.nights if suite and night.suite == suite]
         earlier = (night for night in finding.nights if night not in replaced)
         counts = SuiteRunCounts(time, len(runs), len(trials), release, revision, server, suite, causes)
+        witness = (showing or others)[0]
+        ids = tuple(dict.fromkeys(changed.id_of(violation.signature) or finding.id for _, violation in seen))
+        news = {*result.news.get(finding.id, ()), *(name for night in replaced for name in night.news)}
+        counts = replace(
+            counts, ids=ids, news=tuple(sorted(news)), build=witness.build, commit=commit_of(witness.run) or ""
+        )
+        if runs and not seen and finding.always_shows:
+            counts = replace(counts, fixed=witness.build != finding.last_seen.build)
         scenario_names = tuple(sorted({*finding.scenarios, *(one.entry.name for one in showing)}))
         changed = replace(changed, nights=(*earlier, counts), scenarios=scenario_names)
         if not any(night.seen for night in changed.nights):
@@ -108,7 +125,7 @@ def update(folder: Path, entries: Sequence[Entry], time: str, suite: str = "", *
 
 def has_example_of(violation: Violation, known: Iterable[Finding]) -> bool:
     """Return whether one of the findings covers the violation, or did so in the release that stored it."""
-    return any(one.signature.covers(other) for one in known for other in (violation.signature, *violation.former))
+    return any(one.id_of(violation.signature) or any(map(one.signature.covers, violation.former)) for one in known)
 
 
 def page(finding: Finding) -> str:
@@ -119,43 +136,41 @@ def page(finding: Finding) -> str:
     )
     seen, runs = sum(night.seen for night in finding.nights), sum(night.runs for night in finding.nights)
     also = f"\n- also violates: {escaped(', '.join(finding.also))}" if finding.also else ""
-    return f"""# {escaped(finding.headline)}
+    entry = finding.shown.shown_with(replay=f"fencepost repro {finding.id}/repro.yaml{times_option(finding)}")
+    story = f"![What happened](picture.svg)\n\n{bug_report.steps(finding.steps)}\n\n" if finding.steps else ""
+    return f"""# {escaped(entry.sentence)}
 
-![What happened](picture.svg)
+{entry.markdown()}
+{story}## History
 
-{bug_report.steps(finding.steps)}
-
-- signature: {escaped(finding.signature.describe())}{also}
+- bug IDs: {", ".join(finding.latest_ids)}{also}
 - first seen {first}
 - last seen {last}
 - seen in {seen} of {runs} runs of {escaped(", ".join(finding.scenarios))}
-- this example: {finding.smallest.describe()}
 
-{bug_report.logs(finding.logs)}To reproduce it:
-
-    fencepost repro {finding.id}/repro.yaml --times 20
-"""
+{bug_report.logs(finding.logs)}"""
 
 
-def _file(result: Update, seen: Sequence[_Seen]) -> dict[str, list[_Seen]]:
+def times_option(finding: Finding) -> str:
+    """Return what to append to `fencepost repro` for a finding that one run may miss."""
+    return "" if finding.repeatable else " --times 20"
+
+
+def _file(result: Update, seen: Sequence[Seen]) -> dict[str, list[Seen]]:
     """Assign each violation to its finding, adding the new ones to `result`. Return the violations by finding."""
-    filed: defaultdict[str, list[_Seen]] = defaultdict(list)
-    names: dict[int, str] = {}
-    # Signatures with fewer faults come first, because they cover the others.
-    for number, (_, violation) in sorted(enumerate(seen), key=lambda one: (one[1][1].repeat, _faults(one[1][1]))):
-        finding = _finding_of(violation, result.known.values())
-        if finding is None and not violation.repeat:
-            finding = Finding(violation.signature, "", (), (), Size(0, 0, 0))
-            result.known[finding.id] = finding
-        if finding is not None:
-            names[number] = finding.id
+    filed: defaultdict[str, list[Seen]] = defaultdict(list)
+    filing = Filing(result.known)
+    names = filing.assign(seen)
+    result.known = filing.known
+    result.news = filing.news
     for number, (sighting, violation) in enumerate(seen):
         shown = result.shown.setdefault(sighting.place, [])
         if number in names:
             filed[names[number]].append((sighting, violation))
-            shown.append((names[number], violation.signature.claim))
-            result.once_part_of.setdefault(names[number], set()).update(violation.once_part_of)
-        elif name := next((name for name, claim in shown if claim == violation.follows), None):
+            bug_id = result.known[names[number]].id_of(violation.signature) or names[number]
+            shown.append(Shown(names[number], violation.signature.claim, bug_id))
+            result.once_part_of.setdefault(bug_id, set()).update(violation.once_part_of)
+        elif name := next((one.finding for one in shown if one.claim == violation.follows), None):
             also = {*result.known[name].also, violation.signature.claim}
             result.known[name] = replace(result.known[name], also=tuple(sorted(also)))
     return filed
@@ -165,25 +180,14 @@ def _faults(violation: Violation) -> int:
     return len(violation.signature.faults)
 
 
-def _finding_of(violation: Violation, known: Iterable[Finding]) -> Finding | None:
-    """Return the finding that covers a violation, or else an earlier one that would have and is not narrowed yet."""
-    known = list(known)
-    covering = (
-        one for one in known if any(cause.covers(violation.signature) for cause in (one.signature, *one.narrower))
-    )
-    unnarrowed = [one for one in known if not one.narrower]
-    # A consequence says nothing about the finding of its cause, which has the cause's own violation.
-    former = violation.former[:1] if violation.repeat else violation.former
-    spanning = (one for old in former for one in unnarrowed if one.signature.covers(old))
-    return next(covering, None) or next(spanning, None)
-
-
 def _with_causes(finding: Finding, violations: Sequence[Violation]) -> tuple[Finding, tuple[str, ...]]:
     """Return the finding with what its latest violations say about IDs, and the narrower IDs that they showed."""
     if not violations:
         return finding, ()
     if not finding.signature.broad:
-        return replace(finding, former_ids=tuple(dict.fromkeys(n for one in violations for n in one.former_ids))), ()
+        own = (one for one in violations if finding.signature.covers(one.signature))
+        former_ids = tuple(dict.fromkeys(name for one in own for name in one.former_ids))
+        return replace(finding, former_ids=former_ids or finding.former_ids), ()
     narrower: list[Signature] = list(finding.narrower)
     causes = []
     for violation in sorted(violations, key=_faults):
@@ -194,22 +198,32 @@ def _with_causes(finding: Finding, violations: Sequence[Violation]) -> tuple[Fin
     return replace(finding, narrower=tuple(narrower)), tuple(dict.fromkeys(causes))
 
 
-def _keep_examples(result: Update, folder: Path, filed: dict[str, list[_Seen]]) -> None:
-    """Offer each finding the first violation of its claim in each run, as its example. Each history is read once."""
-    offers: dict[tuple[int, str], _Seen] = {}
+def _keep_examples(result: Update, folder: Path, filed: dict[str, list[Seen]]) -> None:
+    """Offer each finding its first violation in each run, as its example. Each history is read once."""
+    offers: dict[tuple[int, str], Seen] = {}
     for name, seen in filed.items():
+        finding = result.known[name]
+        claims = {signature.claim for signature in finding.signatures}
         for sighting, violation in seen:
-            if violation.signature.claim == result.known[name].signature.claim and not violation.repeat:
+            wanted = name not in result.news or finding.id_of(violation.signature) in result.news[name]
+            if wanted and violation.signature.claim in claims and not violation.repeat:
                 offers.setdefault((sighting.place, name), (sighting, violation))
+    current: set[str] = set()
     for _, keys in groupby(sorted(offers), key=lambda key: key[0]):
         events = None
         for key in keys:
-            (sighting, violation), finding = offers[key], result.known[key[1]]
+            sighting, violation = offers[key]
+            finding = result.known[key[1]]
             events = sighting.events() if events is None else events
-            example, target = Example(violation, sighting.run, events), RunFolder(folder / finding.id)
+            example = Example(violation, sighting, events)
+            target = RunFolder(folder / finding.id)
+            # What is reported as new needs an example of what is new.
+            is_new = not finding.nights or finding.gone or finding.id in result.news
+            outdated = is_new and finding.id not in current
             with result.writing(folder):
-                if not finding.headline or example.beats(finding) or not target.versions.exists():
+                if outdated or example.beats(finding, current=finding.id in current) or not target.versions.exists():
                     result.known[finding.id] = example.describing(finding)
+                    current.add(finding.id)
                     example.write(target)
 
 

@@ -24,6 +24,7 @@ from checker.severity import severity_of
 from checker.timeline import Timeline
 from fencepost.findings.signature import NO_FAULT, Signature, broad_signatures
 from fencepost.report import explanation
+from fencepost.report.bug_marks import Mark
 
 DURING, AFTER, LEADER_CHANGE = "during a fault", "after a fault", "leader change"
 #: The claim that is judged by the nodes' logs.
@@ -45,6 +46,7 @@ class Violation:
     follows: str | None = None
     #: The broad signature of its whole run. An earlier release counted it under that, even if `former` lacks it.
     run: Signature | None = field(default=None, compare=False)
+    marks: tuple[Mark, ...] = field(default=(), compare=False)
 
     @property
     def former_ids(self) -> list[str]:

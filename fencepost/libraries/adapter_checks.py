@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from checker import Promises
@@ -26,6 +26,7 @@ from cluster.errors import PlaceError
 from cluster.libraries.adapter_metadata import Adapter
 from cluster.libraries.clients import LibraryClient, LibraryClients
 from cluster.systems.base import UNABLE, NodeUnreachable, Outcome
+from fencepost.libraries.checked_calls import CallLog, CheckedCall
 
 #: The lease for checks that wait for an expiry. Servers such as etcd allow no shorter one.
 SHORT_LEASE_S = 3.0
@@ -75,6 +76,8 @@ class CheckResult:
     claim: str = availability.CLAIM
     promise: str | None = None
     observed: str | int | bool | None = None
+    #: The calls that led to a wrong result.
+    calls: tuple[CheckedCall, ...] = ()
 
 
 def first_lease_s(adapter: Adapter, short_lease_s: float = SHORT_LEASE_S) -> float:
@@ -99,6 +102,7 @@ class AdapterChecks:
         self._short_s = short_lease_s
         self._lease_s = first_lease_s(clients.adapter, short_lease_s)
         self._keys = 0
+        self._log = CallLog()
         self._tokens: list[int] = []
         self._acquired = False
         self._crowd = 0
@@ -108,6 +112,10 @@ class AdapterChecks:
 
     async def run(self) -> AsyncIterator[CheckResult]:
         """Yield the result of each check. Stop early if even a free lock cannot be acquired."""
+        async for answer in self._answers():
+            yield replace(answer, calls=tuple(self._log.calls)) if answer.mark is CheckStatus.WRONG else answer
+
+    async def _answers(self) -> AsyncIterator[CheckResult]:
         await self._use_lease(self._lease_s)
         first = await self._free_lock()
         if self._promises.permits > 1 and self._acquired:
@@ -126,6 +134,7 @@ class AdapterChecks:
             self._lease,
             self._dead_waiter,
         ):
+            self._log = CallLog()
             async for answer in question():
                 yield answer
         if self._tokens:
@@ -274,10 +283,12 @@ class AdapterChecks:
         grant, _ = await self._acquire(0, key)
         client = await self._client(0)
         number = (grant.value or {}).get("grant", 0)
-        if (renewed := await client.renew(key, number, None)).error != UNABLE:
+        renewed = await self._log.record(CheckedCall(0, "renew", key), client.renew(key, number, None), number)
+        if renewed.error != UNABLE:
             fine = renewed.type == "ok"
             yield CheckResult("a renewal", "works" if fine else _describe(renewed), _wrong(not fine))
-        if (lost := await client.lost(key, number)).error != UNABLE:
+        lost = await self._log.record(CheckedCall(0, "lost", key), client.lost(key, number), number)
+        if lost.error != UNABLE:
             fine = lost.error == HELD
             words = "reports that it is held" if fine else f"wrongly reports that it is lost: {_describe(lost)}"
             yield CheckResult("the holder's check of its lock", words, _wrong(not fine))
@@ -317,6 +328,7 @@ class AdapterChecks:
         before = time.monotonic()
         await self._clients.kill([CLIENTS[0]])
         killed = time.monotonic()
+        self._log.killed(0)
         budget_s = max(
             SESSION_S, (self._promises.session_timeout_s or 0) * (self._promises.expiry_factor or 1) + LATE_S
         )
@@ -501,7 +513,9 @@ class AdapterChecks:
             # Polling would fail: a candidate may have to watch the lease for its whole duration.
             wait_s = PATIENCE_S if wait_s is None else wait_s
         acquire = client.acquire_shared if shared else client.acquire
-        outcome = await acquire(key, round((lease_s or self._lease_s) * 1000), round((wait_s or 0) * 1000))
+        call = CheckedCall(number, "acquire", key, lease_s=lease_s or self._lease_s, wait_s=wait_s or 0, shared=shared)
+        asking = acquire(key, round(call.lease_s * 1000), round(call.wait_s * 1000))
+        outcome = await (asking if number == CROWD else self._log.record(call, asking))
         if outcome.type == "ok" and (token := (outcome.value or {}).get("token")) is not None:
             self._tokens.append(token)
         if client.gone:
@@ -511,7 +525,9 @@ class AdapterChecks:
     async def _release(self, number: int, key: str, grant: Outcome) -> Outcome:
         if grant.type != "ok":
             return grant
-        return await (await self._client(number)).release(key, (grant.value or {})["grant"])
+        client = await self._client(number)
+        held = (grant.value or {})["grant"]
+        return await self._log.record(CheckedCall(number, "release", key), client.release(key, held), held)
 
 
 def _note(noted: bool) -> CheckStatus:

@@ -10,14 +10,14 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from checker import operations
-from checker.claims import acquire_timeouts, availability
+from checker.claims import acquire_timeouts, availability, lost_lock
 from checker.claims.catalog import EXCLUSION
 from checker.error_reasons import HELD, KILLED, Reason
 from checker.history import Operation
 from cluster.wire.log import Record
-from fencepost.locktest.blame import Blame, end_of, start_of
 from fencepost.locktest.cases.baseline_requests import HANDSHAKE, INCIDENTAL
 from fencepost.locktest.cases.requirements import is_answered
+from fencepost.report.blame import Blame, end_of, start_of
 from nemesis.faults.clients import client_name
 
 #: Replies that say that a request changed nothing.
@@ -38,6 +38,10 @@ def find(blame: Blame) -> Culprit | None:
         return recovery
     if blame.finding.data.get("kind") == "exception" and blame.cited:
         return Culprit(blame.cited[-1])
+    if blame.cited and (blame.finding.claim == acquire_timeouts.CLAIM or _misled(blame)):
+        # That call should have coped with the fault, wherever it was injected.
+        last = blame.cited[-1]
+        return Culprit(last, waited=last.f != operations.LOST and last.reason is not Reason.RAISED)
     if blame.request is not None and not (blame.cited and end_of(blame.cited[-1]) < blame.request.time):
         return Culprit(blame.call, blame.request)
     if blame.short_lease is not None:
@@ -48,10 +52,13 @@ def find(blame: Blame) -> Culprit | None:
         return _of_overlap(blame)
     if blame.finding.claim == availability.CLAIM and blame.cited:
         return _of_stuck_lock(blame)
-    if not blame.cited:
-        return None
-    last = blame.cited[-1]
-    return Culprit(last, waited=blame.finding.claim == acquire_timeouts.CLAIM and last.reason is not Reason.RAISED)
+    return Culprit(blame.cited[-1]) if blame.cited else None
+
+
+def _misled(blame: Blame) -> bool:
+    """Return whether a former holder was told that it held the lock, and no other client's request is to blame."""
+    asked = blame.finding.claim == lost_lock.CLAIM and blame.cited[-1].f == operations.LOST
+    return asked and blame.foreign_release is None and blame.foreign_write is None
 
 
 def _recovery(blame: Blame) -> Culprit | None:

@@ -1,6 +1,6 @@
 """Turns the violations of a `fencepost test` into failures, one per cause, and groups those into one entry per bug.
 
-Grouping affects only the display: each failure keeps its signature, and is tolerated or not on its own.
+Each failure keeps its signature, and is accepted or not on its own. A suite makes one finding of an entry.
 """
 
 from __future__ import annotations
@@ -21,15 +21,16 @@ from checker.run_warnings import message_kind
 from checker.severity import is_safety, worst_first
 from cluster.wire.fallback_decoder import UNLABELLED
 from fencepost.findings.lock_tests import Trigger
-from fencepost.locktest import mistakes, root_causes, source_lines
+from fencepost.locktest import failure_marks, root_causes, source_lines
 from fencepost.locktest.attempt import Attempt, headline
-from fencepost.locktest.blame import Blame
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.client_traces import Traces
 from fencepost.locktest.results.result import BASICS, Failure
 from fencepost.locktest.run_log import BasicCheck, Findings, Run
+from fencepost.report import bug_marks, mistakes
+from fencepost.report.blame import Blame
 from workloads.script_thread_mapping import STEP
 
 
@@ -64,14 +65,15 @@ def entries(findings: Findings, folder: Path, root: Path) -> tuple[list[Failure]
     checks = [one for one in findings.basics if counts(one, findings)]
     found = [_of_cause(cause, runs, findings, folder, root) for cause, runs in findings.by_cause().items()]
     sure = [findings.is_confirmed(one.cause) for one in found] + [one.confirmed for one in checks]
-    found += map(_of_check, checks)
+    found += (_of_check(check, findings, folder, root) for check in checks)
     for entry in found:
         entry.failure = replace(entry.failure, former=(*_former(entry, found), *_wider(entry, findings)))
     bugs: list[list[_Entry]] = []
     for entry in sorted((one for one, confirmed in zip(found, sure, strict=True) if confirmed), key=_rank):
         near = (bug for bug in bugs if not any(_differ(one.failure, entry.failure) for one in bug))
         alike = (bug for bug in near if _same_bug(bug[0], entry) or any(_same_symptom(one, entry) for one in bug))
-        if (bug := next(alike, None)) is None:
+        marked = (bug for bug in bugs if bug_marks.same_bug(_marks(bug), entry.failure.marks))
+        if (bug := next(marked, None) or next(alike, None)) is None:
             bugs.append(bug := [])
         bug.append(entry)
     unconfirmed = [one.failure for one, confirmed in zip(found, sure, strict=True) if not confirmed]
@@ -96,9 +98,15 @@ def _rank(entry: _Entry) -> tuple[object, ...]:
     return worst_first(cause.claim), not entry.runs, not entry.faultless, vague, unrepeated, cause.origin, cause.fault
 
 
+def _marks(bug: Sequence[_Entry]) -> list[bug_marks.Mark]:
+    return [mark for entry in bug for mark in entry.failure.marks]
+
+
 def _differ(first: Failure, other: Failure) -> bool:
     """Return whether two failures need an entry each, however alike they are: each has its own line, or its own log."""
-    lines = {one.source.frames[0] for one in (first, other) if one.source is not None}
+    lines = {one.source.frames[0] for one in (first, other) if one.source is not None and one.claim != BASICS}
+    if bug_marks.differ(first.marks, other.marks, bug_marks.Basis.MISTAKE) and BASICS in (first.claim, other.claim):
+        return True
     return len(lines) > 1 or (first.claim == node_exits.CLAIM) != (other.claim == node_exits.CLAIM)
 
 
@@ -146,12 +154,23 @@ def _same_symptom(first: _Entry, other: _Entry) -> bool:
     return cause.late is None and not other.faultless and first.kind == other.kind
 
 
-def _of_check(check: BasicCheck) -> _Entry:
+def _of_check(check: BasicCheck, findings: Findings, folder: Path, root: Path) -> _Entry:
     answer = check.answer
     trigger = Trigger(f"{NO_FAULT}: {answer.tried}", fault="")
     failure = Failure(
         BASICS, None, answer.tried, answer.found, (check.name,), None, trigger, answer.claim, answer.promise
     )
+    failure = replace(failure, calls=answer.calls, repeatable=check.confirmed)
+    attempt = findings.repeated_checks.get(answer.tried)
+    violations = [] if attempt is None else attempt.violations
+    finding = next((one for one in violations if one.claim == answer.claim), None)
+    if attempt is not None and finding is not None:
+        blame = root_causes.blame_of(attempt, finding)
+        traces = Traces(attempt.outcome.folder)
+        line = source_lines.find(blame, traces)
+        source = line and source_lines.describe(line, blame, traces, root)
+        failure = replace(failure, folder=relative(attempt, folder), source=source, mistake=mistakes.recognize(blame))
+        failure = replace(failure, marks=failure_marks.of_failure(failure, blame, [attempt]))
     return _Entry(failure, Cause(answer.claim, check.name, faultless=True), faultless=True)
 
 
@@ -195,6 +214,8 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
         mistake=mistakes.recognize(blame) or next(elsewhere, None),
         stale_token=blame.stale_token,
     )
+    marks = failure_marks.of_cause(cause, failure, blame, [example, *runs], telling=bool(line and line.telling))
+    failure = replace(failure, marks=marks, repeatable=failure_marks.is_repeatable(cause, example))
     if blame.request is not None:
         labels.add(blame.request.label)
         if (command := traces.label(blame.request)) != blame.request.label:

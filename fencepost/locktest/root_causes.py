@@ -12,11 +12,11 @@ from checker.claims import mutual_exclusion, node_exits
 from checker.explain.finding_messages import FINDINGS_MAX
 from checker.severity import is_safety
 from fencepost.locktest.attempt import Attempt
-from fencepost.locktest.blame import Blame
 from fencepost.locktest.cases.baseline_cases import NO_FAULT, PAUSED, USAGE
 from fencepost.locktest.cases.case_scenario import Cause, Suspect, Symptom
 from fencepost.locktest.cases.client_fault_cases import CLOCK_JUMP, DISCONNECTED
 from fencepost.locktest.cases.contention_cases import CONTENTION
+from fencepost.report.blame import Blame
 from workloads.script_thread_mapping import STEP
 
 #: The cases of these rows are variations of one event.

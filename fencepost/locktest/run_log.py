@@ -89,6 +89,8 @@ class Findings:
     selected: int = 0
     log: list[Run | BasicRound] = field(default_factory=list)
     protocol: dict[Situation, list[Request]] = field(default_factory=dict)
+    #: The run that repeated the calls of each failed basic check, by what that tried. It only explains the failure.
+    repeated_checks: dict[str, Attempt] = field(default_factory=dict)
     #: Why the cases with faults were not run.
     unusable: str | None = None
     #: What the schedulers have to tell the user.

@@ -22,12 +22,12 @@ from cluster.systems.server import missing
 from fencepost.atomic_files import unwritable, write_json, write_text
 from fencepost.console.progress import Status, shown
 from fencepost.exits import Exit, UserError
-from fencepost.locktest import case_directories, client_traces, failure_entries, result_aggregation
+from fencepost.locktest import case_directories, client_traces, failure_entries, kept_data, result_aggregation
 from fencepost.locktest.case_executor import Executor, logged, started
 from fencepost.locktest.clusters import dask_batches, worker
 from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
 from fencepost.locktest.progress import CaseProgress
-from fencepost.locktest.results import html_report, result, terminal
+from fencepost.locktest.results import bug_entries, html_report, result, terminal
 from fencepost.locktest.results.merged_outcome import merged
 from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.run_log import Findings, Run
@@ -92,6 +92,7 @@ def run(
                     if outcome.signal != test.interrupts.first:  # it came during the writing, and must not exit with 0
                         done, outcome = test.write(scenario)
                     client_traces.discard(folder)
+                    kept_data.discard_server_data(folder, done)
             except OSError as problem:
                 raise UserError(unwritable(folder.path, problem)) from problem
             if (files := code_copy.left_out(folder, "secrets", "others")) is not None:
@@ -226,9 +227,10 @@ class _Test:
         self._ended += [(Exit.UNKNOWN, f"{signal} ended the test early")] if signal else []
         done = self._summarize(findings)
         examples = {one.folder for one in (*done.parts, *done.unconfirmed)} | {one.folder for one in done.overlaps}
-        for run in findings.runs:
-            if failure_entries.relative(run.attempt, folder.path) in examples:
-                case_directories.write_reports(run.attempt.outcome)
+        bug_entries.store(done, folder.path)
+        for attempt in (*(run.attempt for run in findings.runs), *findings.repeated_checks.values()):
+            if failure_entries.relative(attempt, folder.path) in examples:
+                case_directories.write_reports(attempt.outcome)
         done.notes.extend(self._server.notices if self._server else ())
         write_json(folder.path / result.FILE, msgspec.to_builtins(done))
         write_text(folder.report, html_report.render(done, folder.path))

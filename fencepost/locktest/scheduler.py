@@ -19,6 +19,7 @@ from cluster.libraries.fork_launcher import shared_launcher
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.case_executor import Executor, logged
+from fencepost.locktest.cases import basic_check_cases
 from fencepost.locktest.clusters.cases import Plan, cluster_of
 from fencepost.locktest.clusters.cluster_plan import ClusterPlan
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
@@ -191,3 +192,9 @@ class Scheduler:
             self._findings.log.append(BasicRound(answers))
             if all(one.mark in (CheckStatus.FINE, CheckStatus.NOTE) for one in answers):
                 return
+        # The cases start over after a contradicted promise, which must not wait for an explanation.
+        failed = [one for one in self._findings.basics if one.confirmed and one.answer.calls and not one.answer.promise]
+        for check in failed:
+            async with shared_launcher(fork=False, trace=True):
+                case = basic_check_cases.case(self._subject, check.name, check.answer)
+                self._findings.repeated_checks[check.answer.tried] = await self._executor.run(case)

@@ -17,12 +17,13 @@ from typing import NamedTuple
 from checker.claims.catalog import EXCLUSION
 from checker.error_reasons import Reason
 from checker.history import Operation
+from checker.operations import LOST
 from cluster.libraries.runtime import line_trace
 from cluster.redaction import redact
 from fencepost.locktest import culprit
-from fencepost.locktest.blame import Blame, end_of, start_of
 from fencepost.locktest.client_traces import Entry, Traces
 from fencepost.locktest.results.result import Frame, Source
+from fencepost.report.blame import Blame, end_of, start_of
 from nemesis.faults.clients import client_name
 
 CODE_CHARACTERS_MAX = 160
@@ -70,12 +71,14 @@ def describe(line: Line, blame: Blame, traces: Traces, root: Path) -> Source:
     frames = tuple(_frame(*one, root) for one in line.entry.frames)
     sent = (one for one in reversed(blame.wire) if (one.kind, one.client) == ("request", line.client))
     first_of_each = {one.label: one for one in sent}
-    shared = _shared(line.entry, [traces.sender(one, blame.wire, blame.sender(one)) for one in first_of_each.values()])
+    senders = (traces.sender(one, blame.wire, blame.sender(one)) for one in first_of_each.values())
+    shared = _shared(line.entry, list(filter(None, senders)))
     return Source(line.did, frames[shared:], frames[:shared])
 
 
 def _named(call: Operation, blame: Blame) -> str:
-    return f"client {blame.client(call)}'s {call.f}"
+    name = "check of its lock" if call.f == LOST else call.f
+    return f"client {blame.client(call)}'s {name}"
 
 
 def _during(call: Operation, blame: Blame, traces: Traces) -> list[Entry]:
@@ -131,7 +134,8 @@ def _ending(blame: Blame, call: Operation, during: Sequence[Entry], traces: Trac
     # The harness asks for the token when the call is over. A library's last line says more than its adapter's.
     lines = [one for one in during if all(function != "token" for *_, function in one.frames)]
     inside = [one for one in lines if len(one.frames) > 1]
-    return next(reversed(inside or lines), None), f"was the last line of {whose}"
+    did = f"answered {whose}" if call.f == LOST else f"was the last line of {whose}"
+    return next(reversed(inside or lines), None), did
 
 
 def _ignored_failure(attempt: Entry, during: Sequence[Entry]) -> Entry | None:
@@ -145,16 +149,16 @@ def _ignored_failure(attempt: Entry, during: Sequence[Entry]) -> Entry | None:
     return next((one for one in failures if attempt.is_below(one)), None)
 
 
-def _shared(entry: Entry, senders: Sequence[Entry | None]) -> int:
+def _shared(entry: Entry, senders: Sequence[Entry]) -> int:
     """Return how many of an entry's innermost frames only pass requests on, for other callers as well."""
     count = 0
     for depth, (file, _, function) in enumerate(entry.frames[:-2], 1):
-        if line_trace.LOCKING.search(f"{Path(file).name} {function}"):
+        if line_trace.LOCKING.search(function):
             break
-        if any(
-            one.frames[:depth] == entry.frames[:depth] and one.frames[depth : depth + 1] != [entry.frames[depth]]
-            for one in filter(None, senders)
-        ):
+        alike = [one for one in senders if one.frames[:depth] == entry.frames[:depth]]
+        if line_trace.LOCKING.search(Path(file).name) and len(alike) < 2:
+            break  # in the lock's own module, only a line that sends several kinds of request is a helper
+        if any(one.frames[depth : depth + 1] != [entry.frames[depth]] for one in alike):
             count = depth
     return count
 

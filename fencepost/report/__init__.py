@@ -22,7 +22,7 @@ from checker.history import Event
 from checker.options import Options
 from checker.verdict import CitedOperation, Finding, Results, Verdict, name_fault
 from cluster.wire.log import Record
-from fencepost.report import clocks, node_logs, plot_data, timeline_drawing
+from fencepost.report import bug_entry, clocks, node_logs, plot_data, timeline_drawing
 from fencepost.report import explanation as story
 from fencepost.report.call_pairing import Call, Ending
 from fencepost.report.history_view import HistoryView
@@ -89,6 +89,7 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) 
     found_faults = plot_data.faults(view.timeline)
     clock_offsets = clocks.offsets(view.timeline)
     violation = next(iter(story.worst_first(checked)), None)
+    stored = [] if about.folder is None else bug_entry.read(about.folder.path)
     explanation = None if violation is None else story.explain(*violation, view, about.wire)
     if explanation is not None and about.folder is not None:
         explanation = story.with_logs(explanation, about.folder)
@@ -98,6 +99,7 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) 
         .render(
             about=about,
             story=explanation,
+            entries=[entry for entry in stored if entry.claim in checked.violated and (entry.id or entry.cause)],
             log_rows=[] if explanation is None else _log_rows(explanation),
             severity=severity.headline_of(checked),
             warnings=checked.warnings,

@@ -31,7 +31,7 @@ _HINTS = (
     (EXCLUSION, r"at once", "seeing that the lock is free and taking it must be one atomic step"),
     (EXCLUSION, r"", "look for a step that frees, shortens or takes the lock without an atomic owner check"),
     (("fencing",), r"", "a token must come from the step that grants the lock, and its counter must survive"),
-    (("told",), r"", "ask the server who owns the lock, and never answer yes after an error"),
+    (("told",), r"", "answer no once a renewal is refused, or a local monotonic deadline has passed"),
     (("answers",), r"", "return what the server did for this owner, and raise if that is unknown"),
     (("available",), r"^cluster\.", "see in `fencepost explain` whether the nodes or the clients failed to recover"),
     (("available",), r": raised ", "replace a connection that has failed, and reset the client's state with it"),

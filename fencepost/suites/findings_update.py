@@ -3,49 +3,29 @@
 from __future__ import annotations
 
 import contextlib
-import glob
 import json
 import subprocess
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
 from checker.severity import is_safety, worst_first
+from cluster.plurals import counted
 from fencepost.findings import accepted, storage
 from fencepost.findings.accepted import Accepted
 from fencepost.findings.finding import Finding, State
+from fencepost.findings.lock_tests import FailureRecord
 from fencepost.findings.signature import Signature
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, ScenarioError, read
 from fencepost.suites import sanity_checks, tolerance
-from fencepost.suites.summary import Summary, commit_of, violated
-
-
-@dataclass(frozen=True, slots=True)
-class Lead:
-    """Where to start on a new finding: the commit and the report of a run that showed it, and the file to repeat."""
-
-    finding: Finding
-    commit: str | None
-    report: Path | None
-    repro: Path
-
-    @staticmethod
-    def of(finding: Finding, stored: RunFolder, runs: Sequence[RunFolder]) -> Lead:
-        """`stored` is the finding's own directory, and `runs` showed it in this suite run."""
-        run = next((one for one in runs if finding.run and one.path.match(glob.escape(finding.run))), runs[0])
-        report = _nearby(run.report) if run.report.exists() else None
-        return Lead(finding, commit_of(run), report, _nearby(stored.repro if stored.repro.exists() else run.repro))
-
-
-def _nearby(path: Path) -> Path:
-    """Return the path relative to the current directory if it lies there, so that it holds in another checkout."""
-    return path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path
+from fencepost.suites.leads import Lead, brief
+from fencepost.suites.summary import Summary, violated
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +34,7 @@ class SuiteFindings:
 
     `known` has every finding for which the suite ran a scenario that has shown it, now or earlier. `notes` name the
     narrower IDs of each ID from an earlier release that is still in use, and the findings that were part of one.
-    `leads` are those of the new findings.
+    `leads` are those of the findings that the suite showed, and `filed` has each run's findings, by its position.
     """
 
     known: Sequence[Finding]
@@ -63,6 +43,7 @@ class SuiteFindings:
     problem: str | None = None
     notes: Sequence[str] = ()
     leads: Sequence[Lead] = ()
+    filed: Mapping[int, Sequence[str]] = field(default_factory=dict)
 
     def state(self, finding: Finding) -> State:
         return State.ACCEPTED if finding.id in self.accepted else finding.state
@@ -75,15 +56,62 @@ class SuiteFindings:
     def listed(self) -> list[Finding]:
         """The findings by state (new, ongoing, not seen, resolved, accepted), and then the worst first."""
         order = list(State)
-        return sorted(self.known, key=lambda one: (order.index(self.state(one)), worst_first(one.signature.claim)))
+        return sorted(self.known, key=lambda one: (order.index(self.state(one)), worst_first(one.shown.claim)))
+
+    @property
+    def fixed(self) -> list[Finding]:
+        """The findings that this suite run has resolved."""
+        return [finding for finding in self.known if finding.state is State.RESOLVED and not finding.appeared]
 
     def news(self, summary: Summary) -> str | None:
-        """Return how many findings are new. An incomplete suite cannot say that none is."""
-        return f"{len(self.new)} new" if self.new else None if summary.gaps else "nothing new"
+        """Return how many findings are new, known and fixed. An incomplete suite cannot say that none is new."""
+        parts = []
+        if self.new:
+            parts.append(counted(len(self.new), "new bug"))
+        elif not summary.gaps:
+            parts.append("nothing new")
+        if known := sum(self.state(finding) in (State.ONGOING, State.ACCEPTED) for finding in self.known):
+            parts.append(f"{known} known")
+        if self.fixed:
+            parts.append(f"{len(self.fixed)} fixed")
+        return ", ".join(parts) or None
+
+    def briefs(self) -> Iterator[tuple[str, str]]:
+        """Yield a label and a line for each finding that needs no whole entry. One that was fixed earlier has none."""
+        whole = {lead.finding.id for lead in self.leads if lead.urgent}
+        labels = {State.ONGOING: "Known", State.ACCEPTED: "Accepted", State.NOT_SEEN: "Not seen"}
+        for finding in self.listed:
+            if finding in self.fixed:
+                yield "Fixed", brief(finding)
+            elif finding.id not in whole and (label := labels.get(self.state(finding))):
+                nights = sum(night.seen > 0 for night in finding.nights)
+                yield label, f"{brief(finding)}, seen in {counted(nights, 'suite run')}"
+
+    def runs(self, summary: Summary) -> list[tuple[Entry, list[Lead]]]:
+        """Return the suite's entries with their findings. Of a test's failures, one stands for each finding."""
+        alike: dict[object, list[int]] = {}
+        for place, entry in enumerate(summary.entries):
+            failure = FailureRecord.of(entry)
+            names = self.filed.get(place)
+            alike.setdefault((failure.test, *names) if failure and names else place, []).append(place)
+        rows = []
+        for places in alike.values():
+            entries = [summary.entries[place] for place in places]
+            worst = min(entries, key=lambda entry: entry.known is not None)
+            leads = [lead for lead in self.leads if lead.finding.id in self.filed.get(places[0], ())]
+            rows.append((replace(worst, seconds=sum(entry.seconds for entry in entries)), leads))
+        return rows
 
     def to_dict(self) -> dict[str, Any]:
         findings = [
-            {"id": one.id, "state": str(self.state(one)), "signature": asdict(one.signature), "headline": one.headline}
+            {
+                "id": one.id,
+                "state": str(self.state(one)),
+                "signature": asdict(one.signature),
+                "headline": one.headline,
+                "ids": one.latest_ids,
+                "entry": asdict(replace(one.shown, diagram=None)),
+            }
             for one in self.known
         ]
         return {"findings": findings, "notes": list(self.notes)}
@@ -114,26 +142,34 @@ def conclude(
     split = ((name, old) for name, ids in update.once_part_of.items() for old in sorted(ids & decided.keys()))
     notes = (*_notes(known, matched), *(accepted.split_off(name, old) for name, old in split if name not in matched))
     found = SuiteFindings(known, tolerated, update.problem, notes)
-    runs: defaultdict[str, list[RunFolder]] = defaultdict(list)
-    for place, shown in update.shown.items():
-        if (folder := entries[place].folder) is not None:
-            for one in dict(shown):
-                runs[one].append(RunFolder(folder))
-    new = (one for one in found.listed if found.state(one) is State.NEW and runs[one.id])
-    found = replace(found, leads=[Lead.of(one, RunFolder(findings / one.id), runs[one.id]) for one in new])
+    in_force = accepted.in_force(list(update.known.values()), decided, now.date())
 
-    def is_known(name: str) -> bool:
-        state = found.state(update.known[name])
-        return state is State.ACCEPTED or (only_new and state is not State.NEW)
+    def is_known(shown: storage.Shown) -> bool:
+        finding = update.known[shown.finding]
+        is_news = finding.appeared or shown.bug_id in finding.nights[-1].news
+        return (finding.id, shown.bug_id) in in_force or (only_new and not is_news)
 
     marked = list(entries)
+    failing: set[str] = set()
+    claims: defaultdict[str, list[str]] = defaultdict(list)
     for place, shown in update.shown.items():
-        names = [*dict.fromkeys(name for name, claim in shown if is_known(name))]
-        if names and all(is_known(name) or (only_safety and not is_safety(claim)) for name, claim in shown):
+        names = dict.fromkeys(one.finding for one in shown if is_known(one))
+        counting = {one.finding for one in shown if not is_known(one) and (is_safety(one.claim) or not only_safety)}
+        if names and not counting:
             marked[place] = replace(entries[place], known=", ".join(names))
+        failing |= counting
+        for one in shown:
+            claims[one.finding].append(one.claim)
     if only_safety:
         marked = [tolerance.safety_only(entry) for entry in marked]
-    problems = [claim for _, claim in {one for shown in update.shown.values() for one in shown}]
+    filed = {place: [one.finding for one in shown] for place, shown in update.shown.items()}
+    leads = []
+    for finding in (one for one in found.listed if one.id in claims):
+        folders = (entries[place].folder for place, names in filed.items() if finding.id in names)
+        urgent = finding.id in failing or found.state(finding) is State.NEW
+        leads.append(Lead.of(finding, findings, [RunFolder(one) for one in folders if one], urgent=urgent))
+    found = replace(found, leads=leads, filed=filed)
+    problems = [min(violated_by_one, key=worst_first) for violated_by_one in claims.values()]
     unfiled = (one for place, one in enumerate(entries) if one.status is Status.VIOLATION and place not in update.shown)
     problems += [claim for entry in unfiled for claim in violated(entry)]
     distrust = (*sanity_checks.problems(entries), *tolerance.doubts(marked))
@@ -148,6 +184,9 @@ def _notes(findings: Sequence[Finding], entries: Mapping[str, Accepted]) -> Iter
         if not finding.signature.broad:
             if entry is not None and entry.signature not in (finding.id, finding.signature.id):
                 causes[entry.signature].append(finding.signature)
+            for further in finding.signatures[1:]:
+                if further.id in entries and entries[further.id].signature not in (finding.id, further.id):
+                    causes[entries[further.id].signature].append(further)
         elif len(finding.narrower) > 1 and (entry is None or entry.signature not in finding.last_seen.causes):
             causes[finding.id] += finding.narrower
     yield from (accepted.narrower_ids(old, narrower) for old, narrower in causes.items())

@@ -15,6 +15,7 @@ CI servers show skipped cases as green. So an incomplete suite without an error 
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 
 from junitparser import Error, Failure, Skipped, TestCase
@@ -23,9 +24,12 @@ from checker import Verdict, severity
 from fencepost import command_hints
 from fencepost.findings.lock_tests import FailureRecord
 from fencepost.junit_file import write_suite, xml_safe
+from fencepost.report import bug_entry
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
+from fencepost.suites.findings_update import SuiteFindings
+from fencepost.suites.leads import Lead
 from fencepost.suites.summary import Summary, claims_with, violated
 
 _ELEMENTS: dict[Status, type[Failure] | type[Error] | type[Skipped]] = {
@@ -39,9 +43,10 @@ _ELEMENTS: dict[Status, type[Failure] | type[Error] | type[Skipped]] = {
 }
 
 
-def write(path: Path, summary: Summary) -> None:
+def write(path: Path, summary: Summary, found: SuiteFindings | None = None) -> None:
     """Write the summary to `path`. Raises OSError."""
-    cases = [_case(summary.name, entry) for entry in summary.entries]
+    runs = (found or SuiteFindings((), frozenset())).runs(summary)
+    cases = [_case(summary.name, entry, leads) for entry, leads in runs]
     erred = any(_ELEMENTS.get(entry.status) is Error for entry in summary.entries)
     if summary.gaps and not erred:
         cases.append(TestCase("the suite is complete", classname=xml_safe(_word(summary.name))))
@@ -49,12 +54,13 @@ def write(path: Path, summary: Summary) -> None:
     write_suite(path, summary.name, cases)
 
 
-def _case(suite: str, entry: Entry) -> TestCase:
+def _case(suite: str, entry: Entry, leads: Sequence[Lead]) -> TestCase:
     seed = entry.run.get("seed")
     details = ", ".join(filter(None, (entry.variant, None if seed is None else f"seed {seed}")))
     name = f"{entry.name} ({details})" if details else entry.name
-    if (failure := FailureRecord.of(entry)) is not None:  # a test has an entry for each of its failures
-        name += f": {failure.signature.claim} {failure.signature.id}"
+    if (failure := FailureRecord.of(entry)) is not None:  # a test has an entry for each of its bugs
+        signature = leads[0].finding.signature if leads else failure.signature
+        name += f": {signature.claim} {signature.id}"
     # Jenkins treats the text before the last dot as a package.
     classname = f"{_word(suite)}.{_word(entry.file.stem if entry.file.stem != 'repro' else entry.file.parent.name)}"
     case = TestCase(xml_safe(name), classname=xml_safe(classname), time=round(entry.seconds, 3))
@@ -65,12 +71,19 @@ def _case(suite: str, entry: Entry) -> TestCase:
         if entry.status is Status.VIOLATION and (claims := violated(entry)):
             message = f"{severity.headline(claims, undecided=claims_with([entry], Verdict.UNKNOWN))}; {message}"
         result = element(message=xml_safe(message), type_=str(entry.status))
-        result.text = xml_safe(_findings(entry) or entry.message)
+        bugs = [lead.entry(elsewhere=True) for lead in leads]
+        if not bugs and entry.folder is not None:
+            bugs = bug_entry.read(entry.folder)
+        parts = [bug.text() for bug in bugs]
+        if failure is None:  # an entry may be that of another run, and says nothing of this one's doubts
+            parts.append(_findings(entry))
+        result.text = xml_safe("\n\n".join(parts).strip() or entry.message)
         case.result = [result]
     if entry.folder is not None:
         folder = RunFolder(entry.folder)
         again = command_hints.command(["repro", str(folder.repro)])
-        case.system_out = xml_safe(f"seed {seed}\nreport {folder.report}\nagain {again}")
+        report = f"report {folder.report}\n" if folder.report.exists() else ""
+        case.system_out = xml_safe(f"seed {seed}\n{report}again {again}")
     if entry.caveats:
         case.system_err = xml_safe("\n".join(f"caveat: {caveat}" for caveat in entry.caveats))
     return case

@@ -1,4 +1,4 @@
-"""Splits a failed `fencepost test` into one suite entry per failure, so that each is tracked as its own finding."""
+"""Splits a failed `fencepost test` into one suite entry per failure, so that each can be accepted on its own."""
 
 from __future__ import annotations
 
@@ -9,15 +9,18 @@ from dataclasses import replace
 from pathlib import Path
 
 import msgspec
+import yaml
 from msgspec import structs
 
 from checker import Finding, Verdict
 from checker.verdict import ClaimResult
-from fencepost.atomic_files import document, write_json
+from fencepost.atomic_files import document, write_json, write_text
 from fencepost.findings.lock_tests import FailureRecord
-from fencepost.locktest.results import result
+from fencepost.findings.sightings import BASIC_CHECKS
+from fencepost.locktest.results import bug_entries, result
 from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult
 from fencepost.locktest.results.verdict import decide
+from fencepost.report import bug_entry
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
@@ -92,24 +95,38 @@ def _claims(failure: Failure) -> object:
     return json.loads(msgspec.json.encode({failure.violated: ClaimResult(Verdict.INVALID, (found,))}))
 
 
+def _server_data(folder: str, names: list[str]) -> list[str]:
+    """Return the names in a directory that a copy of a run leaves out. The test keeps what is evidence."""
+    return ["data"] if Path(folder).parent.name == "nodes" and "data" in names else []
+
+
 def _with_run(entry: Entry, failure: Failure, test: LockTestResult, folder: RunFolder, store: Path) -> Entry:
     """Give a failure its own run directory in the store, and return `entry` with that run's results.
 
     Findings and suite journals look for runs only in the store. The directory is a copy of the failed case's. A basic
-    check has none, so it gets the files that reproduce the whole test.
+    check that no run has repeated gets the files that run the basic checks.
     """
     run = layout.create(store, entry.name, link=False)
     if failure.folder is not None:
-        shutil.copytree(folder.path / failure.folder, run.path, dirs_exist_ok=True)
+        shutil.copytree(folder.path / failure.folder, run.path, ignore=_server_data, dirs_exist_ok=True)
         results = document(run.results)
     else:
         for file in filter(Path.is_file, (folder.scenario, folder.repro, folder.versions, folder.requirements)):
             shutil.copy(file, run.path)
         if folder.code.is_dir():
             shutil.copytree(folder.code, run.code)
+        if run.repro.exists():
+            scenario = yaml.safe_load(run.repro.read_text("utf-8"))
+            scenario["test"] = {**scenario["test"], "only": [BASIC_CHECKS]}
+            scenario["test"].pop("for", None)
+            write_text(run.repro, yaml.safe_dump(scenario, sort_keys=False, allow_unicode=True))
         results = document(folder.results) | {"claims": _claims(failure)}
     violation = test.identify(failure, folder)
     record = FailureRecord(violation.signature, violation.former, "/".join(folder.path.parts[-2:]), not gaps(test))
+    bug = next(first for first in test.failures if failure in first.parts)
+    record = structs.replace(record, bug=bug.id or "", marks=failure.marks, repeatable=failure.repeatable)
+    if failure.folder is None:
+        bug_entry.write(run.path, [bug_entries.entry_of(failure)])
     results["run"] |= {"scenario": entry.name, "folder": str(run.path), record.KEY: msgspec.to_builtins(record)}
     write_json(run.results, results)
     return replace(entry, results=results)

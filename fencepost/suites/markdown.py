@@ -8,15 +8,12 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from checker.claims.catalog import EXCLUSION
-from checker.severity import severity_of
 from cluster.plurals import counted
-from fencepost import command_hints
-from fencepost.findings.finding import State
 from fencepost.report.bug_entry import escaped
 from fencepost.runs.results.outcome import Status
-from fencepost.suites.findings_update import Lead, SuiteFindings
+from fencepost.suites import leads
+from fencepost.suites.findings_update import SuiteFindings
 from fencepost.suites.summary import Summary
-from fencepost.terminal_escaping import quoted
 
 CAVEATS_MAX = 5
 CAVEAT_CHARACTERS_MAX = 240
@@ -40,36 +37,21 @@ def _lines(summary: Summary, found: SuiteFindings) -> Iterator[str]:
         yield from (f"> **Warning**: {escaped(warning)}", "")
     for reason in summary.gaps:
         yield from (f"> **{'Not trustworthy' if reason in summary.distrust else 'Incomplete'}**: {escaped(reason)}", "")
-    seen = [finding for finding in found.listed if found.state(finding) is not State.RESOLVED]
-    if seen:
-        yield "| finding | state | severity | seen in | what |"
-        yield "|---|---|---|---|---|"
-        for finding in seen:
-            last = finding.nights[-1]
-            words = f"{severity_of(finding.signature.claim)} | {last.seen} of {last.runs} runs"
-            yield f"| `{finding.id}` | {found.state(finding)} | {words} | {escaped(finding.what)} |"
-        yield ""
-    for lead in found.leads:
-        yield from _lead(lead)
-    yield from ("### Runs", "") if found.leads else ()
+    for lead in (one for one in found.leads if one.urgent):
+        bug = lead.entry(elsewhere=True)
+        yield f"### {'New' if lead.finding in found.new else 'Known'}: {escaped(bug.sentence)} (`{lead.finding.id}`)"
+        yield from ("", bug.markdown())
+    for label, text in found.briefs():
+        yield from (f"**{label}:** {escaped(text)}", "")
+    yield from ("### Runs", "") if found.known else ()
     yield "| scenario | | seconds | |"
     yield "|---|---|---:|---|"
-    for entry in summary.entries:
+    for entry in (leads.abridged(*run) for run in found.runs(summary)):
         first = entry.message.partition("\n")[0]
         symbol = _SYMBOLS.get(entry.status, "⚠️")
         yield f"| {escaped(entry.title)} | {symbol} {entry.status} | {entry.seconds:.0f} | {escaped(first)} |"
     if caveats := _caveats(summary):
         yield from ("", "### Caveats", "", *caveats)
-
-
-def _lead(lead: Lead) -> Iterator[str]:
-    yield from (f"### New: `{lead.finding.id}`", "", escaped(lead.finding.headline), "")
-    facts = {"Commit": lead.commit, "Report": lead.report}
-    yield from (f"- {name}: {escaped(str(value))}" for name, value in facts.items() if value is not None)
-    # The command is for the reader's checkout, where Fencepost is not at the runner's path.
-    repro = f"{command_hints.NAME} repro {quoted(str(lead.repro))}"
-    yield from ("", "To reproduce it, and to find the commit after `git bisect start BAD GOOD`:", "")
-    yield from (f"    {repro}", f"    git bisect run {repro} --bisect", "")
 
 
 def _caveats(summary: Summary) -> list[str]:

@@ -27,7 +27,7 @@ class Reports:
     def writers(self, result: Summary, found: SuiteFindings) -> Iterator[tuple[Path, Callable[[Path], None]]]:
         """Yield each wanted path, and the function that writes the report there. That raises OSError."""
         writers: list[tuple[Path | None, Callable[[Path], None]]] = [
-            (self.junit, lambda path: junit.write(path, result)),
+            (self.junit, lambda path: junit.write(path, result, found)),
             (self.summary, lambda path: write_json(path, result.to_dict() | found.to_dict())),
             (self.markdown, lambda path: write_text(path, markdown.page(result, found))),
             (self.metrics, lambda path: write_text(path, metrics.page(result, found))),

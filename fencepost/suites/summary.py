@@ -12,12 +12,12 @@ from checker.claims.claim import Family
 from cluster.plurals import counted
 from fencepost.exits import Exit, worst
 from fencepost.findings.lock_tests import FailureRecord
+from fencepost.findings.sightings import commit_of
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.suites import lock_test_failures
 
-COMMIT_DIGITS = 12
 INTERRUPTED = "the suite was interrupted"
 #: The statuses of runs that did not test what they should, and how to say so.
 _GAPS = {
@@ -117,16 +117,6 @@ class Summary:
             "seconds": round(self.seconds, 3),
             "runs": [entry.to_dict() for entry in self.entries],
         }
-
-
-def commit_of(run: RunFolder) -> str | None:
-    """Return the commit of a run's subject or, since an image has none, of the adapter in its repository."""
-    shipped = run.section("library").get("shipped")
-    parts = (run.subject(), *(one for one in run.components() if not (shipped and one.kind == "file")))
-    for one in parts:
-        if one is not None and one.commit:
-            return one.commit[:COMMIT_DIGITS] + " with uncommitted changes" * one.modified
-    return None
 
 
 def violated(entry: Entry) -> list[str]:

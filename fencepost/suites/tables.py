@@ -1,20 +1,20 @@
-"""Console tables for a suite's summary and findings."""
+"""A suite's summary for a terminal: its runs, its bugs, and the verdict last."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Sequence
 
-from rich.console import Group, RenderableType
+from rich.console import Console, Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from checker.severity import severity_of
-from fencepost import command_hints
 from fencepost.exits import Exit
-from fencepost.findings.finding import State
+from fencepost.report import bug_entry
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.tables import row
+from fencepost.suites import leads
 from fencepost.suites.findings_update import SuiteFindings
 from fencepost.suites.summary import Summary
 from fencepost.terminal_escaping import escape_controls
@@ -34,12 +34,27 @@ CAVEATS_MAX = 6
 
 def summary_table(summary: Summary, news: str | None = None) -> RenderableType:
     """Render the headline, followed by `news` about findings, and then each run."""
+    return Group(Text(), headline(summary, news), runs_table(summary, summary.entries))
+
+
+def show(summary: Summary, found: SuiteFindings, console: Console) -> None:
+    """Print the runs, and then the findings, which the end of a CI log must show."""
+    console.print(runs_table(summary, [leads.abridged(*run) for run in found.runs(summary)]), soft_wrap=True)
+    lines = [""]
+    for lead in (one for one in found.leads if one.urgent):
+        lines += [*lead.entry().lines("NEW  " if lead.finding in found.new else "KNOWN  "), ""]
+    for label, text in found.briefs():
+        lines += bug_entry.wrapped(f"{label}: ", text)
+    bug_entry.show(lines, console)
+
+
+def runs_table(summary: Summary, entries: Sequence[Entry]) -> RenderableType:
     table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False, header_style="dim")
     table.add_column("scenario")
     table.add_column("status")
     table.add_column("seconds", justify="right")
     table.add_column("found", overflow="fold")
-    for entry in summary.entries:
+    for entry in entries:
         table.add_row(
             Text(escape_controls(entry.title)),
             entry_status(entry),
@@ -48,7 +63,8 @@ def summary_table(summary: Summary, news: str | None = None) -> RenderableType:
                 _shortened(escape_controls(entry.message)), *((f"\n{line}", "yellow") for line in _caveats(entry))
             ),
         )
-    counts = ", ".join(f"{summary.count(status)} {status}" for status in Status if summary.count(status))
+    statuses = Counter(entry.status for entry in entries)
+    counts = ", ".join(f"{statuses[status]} {status}" for status in Status if statuses[status])
     doubts = [
         Text("not trustworthy: " if reason in summary.distrust else "incomplete: ", "bold red").append(
             escape_controls(reason)
@@ -56,7 +72,7 @@ def summary_table(summary: Summary, news: str | None = None) -> RenderableType:
         for reason in summary.gaps
     ]
     last = f"{summary.name}: {counts}; total run time {summary.seconds:.0f} s"
-    return Group(Text(), headline(summary, news), Text(), table, Text(), row("suite", last), *doubts)
+    return Group(Text(), table, Text(), row("suite", last), *doubts)
 
 
 def headline(summary: Summary, news: str | None = None) -> Text:
@@ -78,24 +94,3 @@ def _shortened(message: str) -> str:
 
 def entry_status(entry: Entry) -> Text:
     return Text(str(entry.status), style=_STATUS_STYLES.get(entry.status, "bold yellow"))
-
-
-def findings_table(found: SuiteFindings) -> RenderableType:
-    table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False, header_style="dim")
-    for column in ("finding", "state", "severity", "seen in"):
-        table.add_column(column, no_wrap=True)
-    table.add_column("what", overflow="fold")
-    for finding in found.listed:
-        state, last = found.state(finding), finding.nights[-1]
-        style = {State.NEW: "bold red", State.ONGOING: "yellow", State.RESOLVED: "green"}.get(state, "dim")
-        severity, seen = str(severity_of(finding.signature.claim)), f"{last.seen} of {last.runs} runs"
-        table.add_row(finding.id, Text(state, style), severity, seen, Text(escape_controls(finding.what)))
-    return table
-
-
-def lead_lines(found: SuiteFindings) -> Iterator[Text]:
-    """Yield the report and the command of each new finding."""
-    for lead in found.leads:
-        if lead.report is not None:
-            yield Text(escape_controls(f"{lead.finding.id}    report  {lead.report}"))
-        yield Text(f"{lead.finding.id}    again   {command_hints.command(['repro', str(lead.repro)])}")

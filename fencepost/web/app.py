@@ -113,13 +113,13 @@ class Pages:
         states = self._states(known)
         wanted = _wanted(request, ("claim", "scenario"))
         choices = {
-            "claim": sorted({one.signature.claim for one in known}),
+            "claim": sorted({one.shown.claim for one in known}),
             "scenario": sorted({name for one in known for name in one.scenarios}),
         }
         found = [
             one
             for one in known
-            if wanted["claim"] in ("", one.signature.claim) and wanted["scenario"] in ("", *one.scenarios)
+            if wanted["claim"] in ("", one.shown.claim) and wanted["scenario"] in ("", *one.scenarios)
         ]
         return self._page(
             "findings.html",
@@ -135,14 +135,25 @@ class Pages:
     async def finding(self, request: Request) -> Response:
         one = self._finding(request)
         bad = None if one.run is None else self._runs.named(one.run)
-        good = next((run for run in self._runs.all() if _was_good(run, one)), None)
+        good = next((run for run in self._runs.all() if _was_good(run, one) and self._has_report(run)), None)
         repro = quoted(str(self._findings / one.id / "repro.yaml"))
         known = findings.load(self._findings)
         state = self._states(known)[one.id]
-        reason = accepted.matched(known, self._decided)[one.id].reason if state is State.ACCEPTED else None
+        reason = accepted.matched(known, self._decided)[one.latest_ids[0]].reason if state is State.ACCEPTED else None
         return self._page(
-            "finding.html", "findings", finding=one, state=state, reason=reason, repro=repro, bad=bad, good=good
+            "finding.html",
+            "findings",
+            finding=one,
+            state=state,
+            reason=reason,
+            repro=repro,
+            times=findings.times_option(one),
+            bad=bad if bad is not None and self._has_report(bad) else None,
+            good=good,
         )
+
+    def _has_report(self, run: Run) -> bool:
+        return RunFolder(self._store / run.folder).report.is_file()
 
     async def picture(self, request: Request) -> Response:
         return FileResponse(self._findings / self._finding(request).id / "picture.svg", media_type="image/svg+xml")

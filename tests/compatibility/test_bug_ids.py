@@ -1,17 +1,20 @@
 """What commit 0093b24f printed and stored still applies. `ids.json` has its IDs for the failures of each recording."""
 
 import json
-from types import SimpleNamespace
 
 import msgspec
 import pytest
 
-from fencepost.findings import storage
 from fencepost.findings.accepted import Accepted
+from fencepost.findings.filing import Filing
+from fencepost.findings.finding import Finding, Size, SuiteRunCounts
+from fencepost.findings.sightings import Sighting
 from fencepost.locktest.results import result
 from fencepost.locktest.results.verdict import decide
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
 from tests.compatibility.commands import STORED, unpack
 from tests.compatibility.interface import contains
 from tests.fencepost.locktest.replay import RECORDINGS, replayed
@@ -48,8 +51,10 @@ def test_a_rounded_lease_has_its_own_id_and_keeps_the_earlier_ones(earlier, tmp_
 def test_a_stored_finding_with_an_earlier_id_is_not_new(earlier, tmp_path):
     done = replayed("rounds-lease", tmp_path)
     violation = done.identify(done.parts[0], RunFolder(tmp_path))
-    (stored,) = (SimpleNamespace(signature=one, narrower=()) for one in violation.former if one.id == earlier)
-    assert storage._finding_of(violation, [stored]) is stored
+    (signature,) = (one for one in violation.former if one.id == earlier)
+    filing = Filing({earlier: Finding(signature, "", (), (SuiteRunCounts("", 1, 1),), Size(0, 0, 0))})
+    sighting = Sighting(0, Entry(tmp_path, "", Status.VIOLATION), RunFolder(tmp_path))
+    assert (filing.assign([(sighting, violation)]), filing.news) == ({0: earlier}, {})
 
 
 def test_every_stored_test_is_read_whole_and_decided_alike(tmp_path):

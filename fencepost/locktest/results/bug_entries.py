@@ -9,12 +9,11 @@ from pathlib import Path
 
 import checker
 from checker.history import HistoryError
-from fencepost import vocabulary
 from fencepost.atomic_files import document
 from fencepost.command_hints import command
-from fencepost.locktest.blame import Blame
 from fencepost.locktest.results.result import BASICS, Failure, LockTestResult
-from fencepost.report import explanation, hints, request_diagram
+from fencepost.report import bug_entry, explanation, hints, request_diagram
+from fencepost.report.blame import Blame
 from fencepost.report.bug_entry import BugEntry, replay_command
 from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
@@ -34,9 +33,10 @@ def entry_of(failure: Failure, test: Path | None = None) -> BugEntry:
     )
     if test is not None and failure.folder is not None:
         entry = replace(entry, diagram=diagram(RunFolder(test / failure.folder), failure.violated))
-    if (mistake := failure.mistake) is not None:
-        fix = vocabulary.FIXES.get(mistake.name, mistake.name)
-        return replace(entry, cause=plain(mistake.seen), fix=fix, docs=mistake.page)
+    if failure.folder is None:
+        entry = entry.shown_with(*bug_entry.labelled("Calls", [call.describe() for call in failure.calls]))
+    if failure.mistake is not None:
+        return failure.mistake.explaining(entry)
     if failure.promise:
         return entry
     seen = failure.request, failure.title, failure.message, failure.source.did if failure.source else None
@@ -60,6 +60,14 @@ def shown(failure: Failure, result: LockTestResult, *, drawn: bool = False) -> B
 def listed(result: LockTestResult, *, drawn: bool = False) -> list[tuple[BugEntry, Failure]]:
     """Return each bug of a test with its entry, followed by those that no rerun repeated."""
     return [(shown(failure, result, drawn=drawn), failure) for failure in (*result.failures, *result.unconfirmed)]
+
+
+def store(result: LockTestResult, test: Path) -> None:
+    """Store the entries of a test in its directory, and each failure's in that of its example. Raises OSError."""
+    entries = [(failure, entry_of(failure, test)) for failure in (*result.parts, *result.unconfirmed)]
+    bug_entry.write(test, (entry for failure, entry in entries if failure in result.failures))
+    for case in {failure.folder for failure, _ in entries if failure.folder is not None}:
+        bug_entry.write(test / case, (entry for failure, entry in entries if failure.folder == case))
 
 
 def diagram(run: RunFolder, claim: str) -> request_diagram.Diagram | None:

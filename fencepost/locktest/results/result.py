@@ -18,6 +18,9 @@ from fencepost.exits import Exit, UserError
 from fencepost.findings import lock_tests
 from fencepost.findings.lock_tests import Trigger
 from fencepost.findings.violations import Violation
+from fencepost.libraries.checked_calls import CheckedCall
+from fencepost.report.bug_marks import Mark
+from fencepost.report.mistakes import Mistake as Mistake
 from fencepost.run_folder import RunFolder
 
 FILE = "test.json"
@@ -119,17 +122,6 @@ class Source(msgspec.Struct, frozen=True):
     through: tuple[Frame, ...] = ()
 
 
-class Mistake(msgspec.Struct, frozen=True):
-    """A well-known mistake that the evidence matches. `name` is a heading in the manual; `seen` is that evidence."""
-
-    name: str
-    seen: str
-
-    @property
-    def page(self) -> str:
-        return f"mistakes#{self.name.replace(' ', '-')}"
-
-
 class Failure(msgspec.Struct, frozen=True):
     """The violating cases that share a cause.
 
@@ -157,6 +149,12 @@ class Failure(msgspec.Struct, frozen=True):
     stale_token: bool = False
     severity: str = ""
     former: tuple[tuple[str, Trigger], ...] = ()
+    #: What identifies its bug, whichever fault exposed it.
+    marks: tuple[Mark, ...] = ()
+    #: Whether a script provokes it, rather than chance, and did so again in a rerun.
+    repeatable: bool = False
+    #: The calls of a failure of basic use. It has a `folder` if a run of them violated the claim too.
+    calls: tuple[CheckedCall, ...] = ()
 
     def __post_init__(self) -> None:
         force_setattr(self, "severity", str(severity.severity_of(self.violated)))
@@ -299,7 +297,7 @@ class LockTestResult(msgspec.Struct, frozen=True):
     def identify(self, failure: Failure, folder: RunFolder) -> Violation:
         """Return the signatures of one of the failures. `folder` is where the test's directory is now."""
         cases = [failure.folder, *(case.folder for case in self.cases if case.name in failure.cases)]
-        runs = (RunFolder(folder.path / case) for case in cases if case is not None)
+        runs = (RunFolder(folder.path / case) for case in cases if case is not None and failure.claim != BASICS)
         trigger = failure.trigger or Trigger(failure.request or failure.title)  # earlier releases stored none
         return lock_tests.identify(folder, failure.violated, trigger, runs, failure.former)
 

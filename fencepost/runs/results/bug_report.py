@@ -1,15 +1,16 @@
-"""Writes `issue.md`, which describes a violation for an issue tracker."""
+"""Stores the entry of a run's violation, and writes `issue.md`, which describes it for an issue tracker."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from checker import Finding
 from checker.history import Event
 from fencepost import vocabulary
 from fencepost.atomic_files import write_text
-from fencepost.report import explanation, node_logs
-from fencepost.report.bug_entry import escaped
+from fencepost.report import bug_entry, explanation, node_logs, run_entries
+from fencepost.report.bug_entry import BugEntry, escaped
 from fencepost.report.explanation import Step
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
@@ -19,11 +20,24 @@ SCENARIO_LINES_MAX = 40
 
 
 def write(folder: RunFolder, results: Mapping[str, Any], events: Sequence[Event]) -> None:
-    """Write the run's `issue.md` about the worst violation in the results, if there is one. Raises OSError."""
-    for violation in explanation.worst_first(results)[:1]:
+    """Write `issue.md` about the run's first entry. Raises OSError.
+
+    A run without an entry gets that of the worst violation in the results, if there is one.
+    """
+    entry = next(iter(bug_entry.read(folder.path)), None)
+    for claim, finding in explanation.worst_first(results, entry.claim if entry else None)[:1]:
         stored = StoredRun(folder)
-        told = explanation.explain_finding(*violation, events, stored.drawing_options, stored.wire)
-        write_text(folder.issue, "\n".join(_lines(folder, explanation.with_logs(told, folder))) + "\n")
+        told = explanation.explain_finding(claim, finding, events, stored.drawing_options, stored.wire)
+        if entry is None:
+            entry = entry_of(folder, finding, told, events)
+            bug_entry.write(folder.path, [entry])
+        write_text(folder.issue, "\n".join(_lines(folder, entry, explanation.with_logs(told, folder))) + "\n")
+
+
+def entry_of(folder: RunFolder, finding: Finding, told: explanation.Explanation, events: Sequence[Event]) -> BugEntry:
+    """Return the entry of a violation in a run that is no case of a test."""
+    wire = StoredRun(folder).wire
+    return run_entries.entry_of(finding, told, run_entries.LibraryRun(events, wire).blame(finding) if wire else None)
 
 
 def steps(explanation: Sequence[Step]) -> str:
@@ -37,14 +51,13 @@ def logs(lines: Sequence[str]) -> str:
     return "".join(["## What the nodes logged\n\n", *(f"    {line}\n" for line in lines), "\n"]) if lines else ""
 
 
-def _lines(folder: RunFolder, explanation: explanation.Explanation) -> Iterator[str]:
+def _lines(folder: RunFolder, entry: BugEntry, explanation: explanation.Explanation) -> Iterator[str]:
     subject, recorded = folder.subject(), folder.recorded()
-    yield f"# {escaped(f'{subject.release}: {explanation.headline}' if subject else explanation.headline)}\n"
-    happened = steps(explanation.steps)
-    yield f"Failed check: {vocabulary.check(explanation.claim)} (`{explanation.claim}`).\n"
-    yield f"## What happened\n\n{happened}\n"
-    if explanation.requests is not None:
-        yield from ("## Requests\n", *(f"    {line}" for line in explanation.requests.lines()), "")
+    yield f"# {escaped(f'{subject.release}: {entry.sentence}' if subject else entry.sentence)}\n"
+    yield f"Failed check: {vocabulary.check(entry.claim)} (`{entry.claim}`).\n"
+    yield entry.markdown()
+    if explanation.steps:
+        yield f"## What happened\n\n{steps(explanation.steps)}\n"
     yield logs(node_logs.as_text(explanation.logs)) + "## Versions\n"
     facts = {
         "Tested": subject and subject.label,

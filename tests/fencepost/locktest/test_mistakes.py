@@ -8,9 +8,10 @@ import checker
 from checker import Options, Promises
 from checker.history import History
 from cluster.wire.log import Record
-from fencepost.locktest import culprit, mistakes
-from fencepost.locktest.blame import Blame
+from fencepost.locktest import culprit
 from fencepost.locktest.results.result import Mistake
+from fencepost.report import mistakes
+from fencepost.report.blame import Blame
 from tests.checker import script
 from tests.docs.markdown import DOCS
 

@@ -79,7 +79,7 @@ def test_two_threads_with_one_session_are_prominent(tmp_path):
         ("ContenderCapsExpiry", EXCLUSION, "PEXPIRE in a contended acquire", "attempt", "check then act"),
         ("ReleasesUnguarded", EXCLUSION, "unlink KEY in release", "release", "check then act"),
         ("ChecksPath", EXCLUSION, "flock KEY in acquire", "release", "a deleted lock file"),
-        ("soft-state-file", "timely", "write KEY.state in acquire", "_write_lock_info", None),
+        ("soft-state-file", "timely", "write KEY.state in acquire", "_poll_until_acquired", None),
     ],
 )
 def test_a_race_is_named_with_its_request_and_line(name, claim, request_, function, mistake, tmp_path):

@@ -13,8 +13,8 @@ from checker.verdict import CitedOperation
 from cluster.libraries.runtime import line_trace
 from cluster.wire.log import Record
 from fencepost.locktest import source_lines
-from fencepost.locktest.blame import Blame
 from fencepost.locktest.client_traces import Traces
+from fencepost.report.blame import Blame
 from fencepost.run_folder import RunFolder
 
 #: A client library. `arrived` has the times at which a proxy would have seen its requests.

@@ -13,9 +13,9 @@ from msgspec.structs import replace
 from checker.history import History
 from fencepost import vocabulary
 from fencepost.exits import UserError
-from fencepost.locktest import mistakes
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.results import bug_entries, html_report, markdown, result, terminal
+from fencepost.report import mistakes
 from fencepost.run_folder import RunFolder
 from tests.checker import script
 from tests.fencepost.locktest.replay import replayed
@@ -82,7 +82,7 @@ def test_the_printed_command_finds_its_case(found):
             fencepost("repro", *words)
         assert load.call_args.args == (folder / failure.folder / "repro.yaml",)
         explained = fencepost("explain", *words)
-        assert (explained.returncode, explained.stdout.splitlines()[2].split()[-1]) == (1, "server")
+        assert (explained.returncode, "[AT FAULT]" in explained.stdout) == (1, True)
     assert fencepost("repro", "f0000000", *words[1:]).returncode == 254
 
 

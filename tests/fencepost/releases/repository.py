@@ -1,7 +1,11 @@
 """A repository of a small Redis lock with three releases: 1.0 is correct, 1.1 omits NX, 1.2 is fixed."""
 
 import subprocess
+import sys
 
+from uv import find_uv_bin
+
+from fencepost.ci import install_source
 from tests.wheels import project, wheel
 
 RELEASES = {"1.0": "NX", "1.1": "", "1.2": "nx"}
@@ -56,6 +60,15 @@ workload: {kind: mutex, clients: 2, keys: 1, rate: 50/s, lease: 1h, hold: 100ms.
 def git(folder, *arguments):
     settings = ["-c", "user.name=test", "-c", "user.email=test@example.org", "-c", "commit.gpgsign=false"]
     return subprocess.check_output(["git", "-C", folder, *settings, *arguments], text=True).strip()
+
+
+def installed_fencepost(folder):
+    """Install this checkout's wheel into the new environment `folder`/env, and return its `fencepost`."""
+    name, content = install_source.wheel()
+    (folder / name).write_bytes(content)
+    subprocess.run([find_uv_bin(), "venv", "-q", "-p", sys.executable, folder / "env"], check=True)
+    subprocess.run([find_uv_bin(), "pip", "install", "-q", "-p", folder / "env", folder / name], check=True)
+    return folder / "env/bin/fencepost"
 
 
 def make(folder, version):

@@ -4,14 +4,11 @@ import json
 import re
 import shutil
 import subprocess
-import sys
 
 import pytest
 import requests
-from uv import find_uv_bin
 
-from fencepost.ci import install_source
-from tests.fencepost.releases.repository import git, make, wheel_of
+from tests.fencepost.releases.repository import git, installed_fencepost, make, wheel_of
 from tests.needed import needs_program
 from tests.wheels import offline
 
@@ -20,10 +17,7 @@ pytestmark = pytest.mark.slow
 
 @needs_program("redis-server")
 def test_suite_bug_report_and_audit(tmp_path, monkeypatch):
-    name, content = install_source.wheel()
-    (tmp_path / name).write_bytes(content)
-    subprocess.run([find_uv_bin(), "venv", "-q", "-p", sys.executable, tmp_path / "env"], check=True)
-    subprocess.run([find_uv_bin(), "pip", "install", "-q", "-p", tmp_path / "env", tmp_path / name], check=True)
+    installed_fencepost(tmp_path)
     monkeypatch.delenv("PYTHONPATH", raising=False)
     offline(monkeypatch, tmp_path)
     repository = make(tmp_path / "latch", "1.0")
@@ -33,7 +27,7 @@ def test_suite_bug_report_and_audit(tmp_path, monkeypatch):
         assert done.returncode == code, done.stdout + done.stderr
         return done.stdout
 
-    for version, code, text in [("1.0", 0, "1 passed"), ("1.1", 1, "  new  "), ("1.2", 0, "  not seen  ")]:
+    for version, code, text in [("1.0", 0, "1 passed"), ("1.1", 1, "\nNEW "), ("1.2", 0, "\nNot seen: ")]:
         git(repository, "checkout", "-q", f"v{version}")
         assert text in fencepost(code, "suite", "chaos/load.yaml", "--fail-on", "new")
     broken = f"latch 1.1 ({git(repository, 'rev-parse', 'v1.1')[:7]})"

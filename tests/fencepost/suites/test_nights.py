@@ -40,7 +40,7 @@ def test_a_mutant_that_is_swapped_for_another_is_news_and_the_first_is_not_gone_
     code, _, said = night(load=f"mutant: token-from-wall-clock\ncoverage: {{grants: 0, releases: 0}}\n{CALM}")
     assert code is Exit.VIOLATED
     assert states() == {"mutual-exclusion": State.NOT_SEEN, "agreement": State.NEW}
-    assert [word for word in ("new", "not seen", "resolved") if f"  {word}  " in said] == ["new", "not seen"]
+    assert [word for word in ("NEW", "Not seen:", "Fixed:") if f"\n{word} " in said] == ["NEW", "Not seen:"]
 
 
 def test_a_finding_that_is_accepted_is_no_news_on_any_machine(night, tmp_path):
@@ -50,7 +50,7 @@ def test_a_finding_that_is_accepted_is_no_news_on_any_machine(night, tmp_path):
     accepted.write_text(f"accepted: [{{signature: {found.signature.id}, reason: planted}}]")
     elsewhere = ["suite", tmp_path / "suite", "--store", tmp_path / "empty", "--fail-on", "new"]
     done = fencepost(*elsewhere, "--accepted", accepted)
-    assert (done.returncode, "  accepted  " in done.stdout) == (Exit.VALID, True)
+    assert (done.returncode, "\nAccepted: " in done.stdout) == (Exit.VALID, True)
 
 
 def test_a_suite_whose_faults_were_all_skipped_is_not_trustworthy(night):

@@ -1,6 +1,7 @@
 """A suite's reports lead with severity, and none is green unless the suite was complete."""
 
 import json
+import re
 import shlex
 from dataclasses import replace
 from pathlib import Path
@@ -155,14 +156,14 @@ def test_the_summary_leads_from_a_new_finding_to_its_commit_report_and_command(t
     run.repro.write_text(CALM + "seed: 4711\n")
     summary, found = night(store, entry)
     page = (reported(tmp_path, summary, found) / "m.md").read_text()
-    command, bisect = (shlex.split(line) for line in page.splitlines() if line.startswith("    "))
+    bisect, command = map(shlex.split, re.findall(r"`(.*fencepost repro .*)`", page))
     assert command == ["fencepost", "repro", f"my store/findings/{found.new[0].id}/repro.yaml"]
     assert bisect == ["git", "bisect", "run", *command, "--bisect"]
     assert Path(command[2]).is_file()
     assert commit[:12] in page
-    assert f" {run.report.relative_to(tmp_path)}" in page
+    assert f"`{run.report.relative_to(tmp_path)}" in page
     assert [one.seed for one in findings_update.open_examples(store / "findings", {})["load"]] == [4711]
-    assert night(store, entry)[1].leads == []
+    assert not night(store, entry, only_new=True)[1].leads[0].urgent
 
 
 def test_caveats_are_grouped_and_those_on_exclusion_come_first(tmp_path):

@@ -6,14 +6,52 @@ A rule returns one sentence on what was seen, or None. It cannot see the lock's 
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 
-from checker.claims import fencing
+import msgspec
+
+from checker.claims import fencing, lost_lock
 from checker.claims.catalog import EXCLUSION
+from checker.operations import LOST
 from checker.severity import is_safety
-from fencepost.locktest.blame import Blame, end_of, start_of
-from fencepost.locktest.results.result import Mistake
+from fencepost import vocabulary
+from fencepost.report.blame import Blame, end_of, start_of
+from fencepost.report.bug_entry import BugEntry
 from nemesis.faults.clients import client_name
 from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, KILL
+
+
+class Mistake(msgspec.Struct, frozen=True):
+    """A well-known mistake that the evidence matches. `name` is a heading in the manual; `seen` is that evidence."""
+
+    name: str
+    seen: str
+
+    @property
+    def page(self) -> str:
+        return f"mistakes#{self.name.replace(' ', '-')}"
+
+    def explaining(self, entry: BugEntry) -> BugEntry:
+        """Return the entry with this mistake as its cause, and with the usual fix."""
+        fix = vocabulary.FIXES.get(self.name, self.name)
+        return replace(entry, cause=vocabulary.plain(self.seen), fix=fix, docs=self.page)
+
+
+def _no_deadline(blame: Blame) -> str | None:
+    if blame.finding.claim != lost_lock.CLAIM or not blame.grants or (question := blame.cited[-1]).f != LOST:
+        return None
+    client = blame.client(question)
+    sent = (one for one in blame.wire if (one.kind, one.client) == ("request", client_name(client)) and not one.file)
+    confirmed = [one.time for one in sent if blame.answered(one, question) and not blame.failed(one, question)]
+    lease_ns = blame.grants[0].lease_ns
+    if not confirmed or not lease_ns or blame.requests(question):
+        return None
+    if (silence_ns := start_of(question) - confirmed[-1]) < lease_ns:
+        return None
+    return (
+        f"client {client} trusted its lease of {lease_ns / 1e9:g} s, although the server had confirmed no request"
+        f" of the last {silence_ns / 1e9:.1f} s"
+    )
 
 
 def _client_clocks(blame: Blame) -> str | None:
@@ -118,6 +156,7 @@ def _unchecked_renewal(blame: Blame) -> str | None:
 RULES: dict[str, Callable[[Blame], str | None]] = {
     "client clocks": _client_clocks,
     "an unreplicated grant": _unreplicated_grant,
+    "no local deadline": _no_deadline,
     "failing open": _failing_open,
     "blind retry": _blind_retry,
     "a token drawn outside the lock": _token_outside_lock,
@@ -127,6 +166,8 @@ RULES: dict[str, Callable[[Blame], str | None]] = {
     "renewal without an owner check": _unchecked_renewal,
     "a refused acquire that writes": _refused_write,
 }
+#: These are in no single call, so the request that a fault hit says nothing about their place.
+OF_DESIGN = ("client clocks", "an unreplicated grant", "no local deadline")
 
 
 def recognize(blame: Blame) -> Mistake | None:
