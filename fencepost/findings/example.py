@@ -46,7 +46,7 @@ class Example:
     def beats(self, finding: Finding, *, current: bool) -> bool:
         """Return whether this is better than the finding's example, which is `current` if this suite run gave it."""
         worth = _worth(self._entry, self._repeatable)
-        other = _worth(finding.shown, finding.repeatable)
+        other = _worth(finding.entry or finding.shown, finding.repeatable)
         if worth != other:
             return worth > other
         if self._repeatable:  # a test lists its best example first, and an earlier one's lines may have moved

@@ -161,7 +161,9 @@ def _basics(test):
         failure, answer = failures.get(case.name), CheckResult(case.title, case.reason)
         noted = CheckStatus.NOTE if f"{case.title}: {case.reason}" in test.notes else CheckStatus.FINE
         wrong = failure and CheckResult(case.title, case.reason, CheckStatus.WRONG, failure.violated, failure.promise)
-        rounds[0].append(wrong or replace(answer, mark=_MARKS.get(case.state, noted)))
+        rounds[0].append(
+            replace(wrong, calls=failure.calls) if wrong else replace(answer, mark=_MARKS.get(case.state, noted))
+        )
         rounds[1].append(answer if case.unconfirmed else rounds[0][-1])
     return rounds
 

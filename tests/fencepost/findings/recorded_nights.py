@@ -1,0 +1,37 @@
+"""Turns a recorded test into the runs of a suite. All recordings stand for builds of one lock."""
+
+import shutil
+from unittest import mock
+
+import msgspec
+
+from fencepost.atomic_files import write_json
+from fencepost.locktest.results import bug_entries, result
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
+from fencepost.store import layout
+from fencepost.suites import lock_test_failures
+from tests.fencepost.locktest import replay
+
+
+def runs_of(name, store, only=None):
+    test = layout.create(store, "mine")
+    versions = {
+        "system": {"name": "redis"},
+        "library": {"adapter": "mine:Mine"},
+        "components": [{"kind": "file", "name": "mine.py", "sha256": name}],
+    }
+    with mock.patch.object(replay, "load", return_value=replay.load(name) | {"versions": versions}):
+        done = replay.replayed(name, test.path, only=only)
+    write_json(test.path / result.FILE, msgspec.to_builtins(done))
+    bug_entries.store(done, test.path)
+    test.repro.write_text("library: mine\ntest: {}\n")
+    for case in map(RunFolder, test.cases.iterdir()):
+        shutil.copy(test.versions, case.versions)
+        case.repro.write_text("library: mine\n")
+    claims = {claim: {"verdict": "valid", "findings": []} for claim in done.claims}
+    results = {"verdict": done.verdict, "claims": claims, "run": {"folder": str(test.path)}}
+    write_json(test.results, results)
+    status = Status.VIOLATION if done.failures else Status.PASSED
+    return lock_test_failures.split(Entry(store / "mine.yaml", "mine", status, results=results), store)

@@ -1,0 +1,149 @@
+"""One bug is one finding, whatever exposed it, and no known bug hides another."""
+
+import itertools
+from dataclasses import replace
+
+import msgspec
+import pytest
+
+from bench.finding_pairs import is_new
+from bench.request_faults import BROKEN
+from fencepost.atomic_files import write_json
+from fencepost.findings.lock_tests import FailureRecord
+from fencepost.findings.signature import TEST_FAILURE, Signature
+from fencepost.locktest.failure_marks import of_search
+from fencepost.locktest.results.result import CaseResult, LockTestResult, State
+from fencepost.report.bug_marks import Basis, Mark
+from fencepost.run_folder import RunFolder
+from tests.fencepost.findings.recorded_nights import runs_of
+from tests.fencepost.suites.made_up_runs import Story, night
+
+OVERLAP = "mutual-exclusion"
+NO_OWNER = Mark(Basis.MISTAKE, "release without an owner check", "release", "free")
+RACE = replace(NO_OWNER, what="check then act")
+OUTAGE = Mark(Basis.WEAKNESS, "an outage", "held")
+DISK = replace(OUTAGE, what="a disk fault")
+
+
+def built(entry, build):
+    code = {"kind": "file", "name": "mine.py", "sha256": build}
+    write_json(RunFolder(entry.folder).versions, {"system": {"name": "mine"}, "components": [code]})
+    return entry
+
+
+@pytest.fixture
+def failure(tmp_path):
+    """Return the run of a test's failure. Those with the same `bug` are one entry."""
+
+    def make(situation, *marks, claim=OVERLAP, bug="", build="1", faults=(), repeatable=True):
+        entry = built(Story().overlap(1).run(tmp_path), build)
+        write_json(RunFolder(entry.folder).record, {"name": situation})
+        signature = Signature(claim, TEST_FAILURE, faults, "mine", "", situation)
+        record = FailureRecord(signature, (), "load/test", True, bug or situation, marks, repeatable)
+        entry.results["run"][record.KEY] = msgspec.to_builtins(record)
+        return entry
+
+    return make
+
+
+def outcome(store, *entries, **options):
+    """Return the exit code under `--fail-on new`, and the number of findings."""
+    summary, found = night(store, *entries, **{"only_new": True, **options})
+    return summary.exit, len(found.known)
+
+
+@pytest.mark.parametrize(
+    ("mark", "expected"),
+    [
+        (NO_OWNER, (0, 1)),
+        (replace(NO_OWNER, function=""), (0, 1)),
+        (replace(NO_OWNER, function="clean_up"), (1, 2)),
+        (replace(NO_OWNER, call="acquire"), (1, 2)),
+        (RACE, (1, 2)),
+    ],
+)
+def test_a_further_id_is_known_by_its_mistake_and_place(mark, expected, failure, tmp_path):
+    assert outcome(tmp_path, failure("paused", NO_OWNER)) == (1, 1)
+    assert outcome(tmp_path, failure("delayed", mark, build="2")) == expected
+
+
+@pytest.mark.parametrize(("first", "then"), list(itertools.product(range(3), repeat=2)))
+def test_a_further_id_is_new_once_if_it_is_more_severe(first, then, failure, tmp_path):
+    claims = "available", "answers", OVERLAP
+    night(tmp_path, failure("paused", NO_OWNER, claim=claims[first]))
+    further = failure("delayed", NO_OWNER, claim=claims[then])
+    assert outcome(tmp_path, further) == (int(then > first), 1)
+    summary, found = night(tmp_path, further, only_new=True)
+    assert (summary.exit, found.known[0].shown.claim) == (0, claims[max(first, then)])
+
+
+def test_another_mistake_is_new_even_under_a_known_id_or_in_a_known_entry(failure, tmp_path):
+    night(tmp_path, failure("delayed", NO_OWNER))
+    assert is_new([failure("delayed", RACE, build="2")], tmp_path / "findings")
+    assert outcome(tmp_path, failure("lost", RACE), failure("delayed", NO_OWNER, bug="lost")) == (1, 2)
+
+
+def test_any_known_failure_ties_its_entry_to_the_finding(failure, tmp_path):
+    night(tmp_path, failure("paused"))
+    assert outcome(tmp_path, failure("delayed"), failure("paused", bug="delayed")) == (0, 1)
+    assert outcome(tmp_path, failure("delayed"), failure("lost")) == (1, 2)
+
+
+@pytest.mark.parametrize(("build", "expected"), [("1", (0, 1)), ("2", (1, 2))])
+@pytest.mark.parametrize("searched", [False, True])
+def test_another_weakness_of_a_cluster_is_new_on_other_code(searched, build, expected, failure, tmp_path):
+    search = of_search(OVERLAP, safety=True)
+    marks = OUTAGE, replace(search, basis=Basis.ENTAILED)
+    night(tmp_path, failure("partition", *marks))
+    further = failure("power", DISK, bug="partition", build=build)
+    if searched:
+        further = failure("search", search, claim="fencing", faults=("random",), build=build)
+    assert outcome(tmp_path, failure("partition", *marks, build=build), further) == expected
+
+
+def test_each_id_of_a_finding_is_accepted_on_its_own(failure, tmp_path):
+    runs = failure("paused", NO_OWNER), failure("delayed", NO_OWNER, claim="available")
+    first, second = night(tmp_path, *runs)[1].known[0].latest_ids
+    for ids, code, state in (([first], 1, "ongoing"), ([second], 1, "ongoing"), ([first, second], 0, "accepted")):
+        summary, found = night(tmp_path, *runs, accepting=ids)
+        assert (summary.exit, found.state(found.known[0])) == (code, state)
+        assert [entry.exit for entry, _ in found.runs(summary)] == [code]
+    assert night(tmp_path, *runs, accepting=[first], only_safety=True)[0].exit == 0
+
+
+def test_stored_findings_of_one_bug_keep_their_histories(failure, tmp_path):
+    night(tmp_path, failure("paused"), failure("delayed"))
+    summary, found = night(tmp_path, failure("paused", NO_OWNER), failure("delayed", NO_OWNER), only_new=True)
+    assert (summary.exit, [[one.seen for one in finding.nights] for finding in found.known]) == (0, [[1, 1]] * 2)
+
+
+@pytest.mark.parametrize(
+    ("build", "repeatable", "state", "fields", "fixed"),
+    [
+        ("2", True, State.HELD, {}, True),
+        ("2", True, None, {}, True),
+        ("1", True, State.HELD, {}, False),
+        ("2", False, State.HELD, {}, False),
+        ("2", True, State.NOT_EXERCISED, {}, False),
+        ("2", True, None, {"left_out": {"pause": ["paused"]}}, False),
+        ("2", True, None, {"only": ("combined",)}, False),
+    ],
+)
+def test_a_bug_is_fixed_when_its_case_passes_on_other_code(build, repeatable, state, fields, fixed, failure, tmp_path):
+    broken = failure("paused", repeatable=repeatable)
+    night(tmp_path, broken)
+    clean = built(Story().run(tmp_path), build)
+    cases = [CaseResult("paused", "pause", "", state)] if state else []
+    test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], {"acquiring": ["SET"]}, cases, **fields)
+    write_json(clean.folder / "test.json", msgspec.to_builtins(test))
+    random_run = built(Story().run(tmp_path), build)
+    assert bool(night(tmp_path, clean, random_run)[1].fixed) is fixed
+    assert outcome(tmp_path, broken) == (int(fixed), 1)
+
+
+@pytest.mark.slow
+def test_no_planted_bug_hides_another(tmp_path):
+    runs = {name: runs_of(name, tmp_path / name) for name in BROKEN}
+    for known in BROKEN:
+        night(tmp_path / known, *runs[known])
+        assert [name for name in BROKEN if not is_new(runs[name], tmp_path / known / "findings")] == [known]
