@@ -65,7 +65,7 @@ class PowerRound(Round):
         self.warm = tuple(key.warm_up(self._previous) for key in (*self.keys, spare))
         self._isolation = self._id("isolation")
         self.struck = self._catch_up(outage) if outage.catching_up else self._serve(outage)
-        served = spare.turns("served", spare.witness, self.struck, retry_s=script.recovery_s)
+        served = spare.turns("served", spare.witness, self.struck, retry_s=script.majority_s)
         self.healed = (self.over, self._isolation + HEALED)
         for key in self.keys:
             self._ask(key)

@@ -119,6 +119,11 @@ class ClusterScript:
         return self.timing.recovery_s
 
     @property
+    def majority_s(self) -> float:
+        """How long a client keeps asking a connected majority: until its silence would violate `progress`."""
+        return max(self.recovery_s, self.timing.progress_s) + 2 * OVERDUE_S
+
+    @property
     def fault_s(self) -> float:
         """The most that a round's fault lasts. `timing` may change between rounds."""
         return self.timing.patience_s + self.expiry_s + 2
@@ -153,7 +158,7 @@ class ClusterScript:
             steps=tuple(self.steps),
             wire=False,
         )
-        recoveries = sum(8 if one.fault.target_answers else 3 for one in self.rounds)
+        recoveries = sum(8 if one.fault.target_answers or one.fault.outage else 3 for one in self.rounds)
         base, progress_s = self.base, self.timing.progress_s
         if progress_s:
             base = replace(base, checks=(*base.checks, progress.CLAIM), progress_ns=to_ns(progress_s))
@@ -335,7 +340,7 @@ class Round:
 
     def _need_majority(self, name: str, spare: Key, lane: Lane, others: Sequence[str], after: str) -> str:
         """Add a turn on `lane`. If it takes long, clients of the majority's `others` ask too, as `progress` needs."""
-        retry_s = max(self.script.recovery_s, self.script.timing.progress_s) + 2 * OVERDUE_S
+        retry_s = self.script.majority_s
         turn = spare.served_by(name, lane, (after,), retry_s)
         for number, other in enumerate(map(self._lane_at, others), 1):
             spare.turns(f"{name}-too{number}", other, (after,), at_s=OVERDUE_S, retry_s=retry_s, until=(turn,))
@@ -483,7 +488,7 @@ class Key:
 
     def ask(self, name: str, lane: Lane, after: Sequence[str]) -> str:
         """Add a step that tries to acquire the lock until it gets an answer, and releases it if it was granted."""
-        return self.turns(name, lane, after, retry_s=self.recovery_s, until=(ANSWER,))
+        return self.turns(name, lane, after, retry_s=self.round.script.majority_s, until=(ANSWER,))
 
     def ask_in_fault(self, name: str, lane: Lane) -> str:
         """Add such a step that starts once only the other nodes can answer, and gives up when the fault ends."""
