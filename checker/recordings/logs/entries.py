@@ -40,6 +40,7 @@ _WRAPPERS = ("_source", "result", "jsonPayload")
 
 _PAIR = re.compile(r'(?<![\w.@/-])([\w.@/-]++)=("(?:[^"\\]|\\.)*+"|\S*)')
 _TIME_OF_DAY = re.compile(r"\s*\d\d?:\d\d:\d\d")
+_JSON_OBJECT = re.compile(r"""^\{\s*['\w]+\s*:|\{\s*\"""")
 _JSON_DOCUMENT = re.compile(r'\s*(\[\s*\{\s*"|\{[ \t]*\n\s*")')
 _REDIS_MONITOR = re.compile(r'(OK\s+)?\d+\.\d+ \[\d+ \S+\] "')
 _SEPARATORS = re.compile(r"[\s,\[\]]*")
@@ -211,6 +212,17 @@ def fields_of(line: str, *, nested: bool = False) -> Fields:
     if MESSAGE not in found:
         found[MESSAGE] = line
     return found
+
+
+def is_broken_json(text: str) -> bool:
+    """Return whether a text has the start of a JSON object that cannot be parsed, or is one with more after it."""
+    if (start := _JSON_OBJECT.search(text)) is None:
+        return False
+    try:
+        _, end = json.JSONDecoder().raw_decode(text, start.start())
+    except (ValueError, RecursionError):
+        return True
+    return start.start() == 0 and end < len(text.rstrip())
 
 
 def _best_time(values: list[Any]) -> Any:

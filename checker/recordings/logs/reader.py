@@ -16,7 +16,7 @@ from checker.events import HistoryError
 from checker.formats.input_decoding import plain_text
 from checker.recordings.calls import Recording
 from checker.recordings.logs import line_times, needles, timestamps
-from checker.recordings.logs.entries import Fields, Fragment, entries, lookup
+from checker.recordings.logs.entries import Fields, Fragment, entries, is_broken_json, lookup
 from checker.recordings.logs.field_map import (
     ASKS,
     DATE,
@@ -152,6 +152,9 @@ class _Matcher:
         self._last: Fields = {}
         #: Where parts of other entries matched a rule, as source code in a stack trace does.
         self._fragments: list[str] = []
+        #: Where lines may be about a lock, but could not be parsed.
+        self._unreadable: list[str] = []
+        self._words = needles.either([rule.pattern.needles for rule in self.rules])
         self._number: int | None = None
         self._names = [source for source in (*meaning.process, meaning.host) if isinstance(source, str)]
         self._identity = itemgetter(*self._names)
@@ -166,10 +169,9 @@ class _Matcher:
         meaning, self._number = self.meaning, None
         fields = (meaning.time, meaning.event, meaning.key, meaning.lease)
         named = [*self._names, *(source for source in fields if isinstance(source, str))]
-        words = needles.either([rule.pattern.needles for rule in self.rules])
         # These fields are not part of a line's text.
         usable = filtered and meaning.event not in (FILE, FILE_NAME, DATE)
-        wanted = needles.LineFilter(words) if usable and words else None
+        wanted = needles.LineFilter(self._words) if usable and self._words else None
         with plain_text(self.sources[path]) as file:
             try:
                 found = entries(file, named, wanted, self._progress and partial(self._progress, path))
@@ -182,13 +184,28 @@ class _Matcher:
         with self.opened(path, filtered=True) as matches:
             for number, fields, rule in matches:
                 if rule is None:
-                    continue
-                if type(fields) is Fragment and lookup(fields, self.meaning.time) is None:
+                    if self._is_unreadable(fields):
+                        self._unreadable.append(f"{path}, line {number}")
+                elif type(fields) is Fragment and lookup(fields, self.meaning.time) is None:
                     self._fragments.append(f"{path}, line {number}")
                 else:
                     rule.matched += 1
                     found.append(self._line(fields, rule))
         return found
+
+    def _is_unreadable(self, fields: Fields) -> bool:
+        """Return whether a line that matches no rule has a rule's words, and may have failed only by its syntax."""
+        text = str(fields.get(MESSAGE, ""))
+        if self._words is not None and not self._words.occur_in(text):
+            return False
+        has_event = lookup(fields, self.meaning.event) is not None
+        if has_event and self.meaning.event not in (MESSAGE, TEXT):
+            return False
+        if is_broken_json(text):
+            return True
+        # A stack trace may quote the code that logs a grant.
+        quoted = type(fields) is Fragment and DATE not in fields
+        return not has_event and not quoted and _ABOUT_LOCKS.search(text) is not None
 
     def _matches(self, found: Iterable[tuple[int, Fields]], file: str) -> Iterator[tuple[int, Fields, Rule | None]]:
         """Pair each entry with the first rule that matches it, and add the named groups to its fields."""
@@ -258,6 +275,8 @@ class _Matcher:
     def examples(self) -> str:
         if self._fragments:
             return f"; {self._fragments[0]} matches a rule but has no field {self.meaning.time!r}"
+        if self._unreadable and not self._unmatched:
+            return f"; {self._unreadable[0]} cannot be parsed; the last line has the fields {', '.join(self._last)}"
         if self._unmatched:
             return f"; unmatched lines have {', '.join(map(repr, self._unmatched))}"
         if self._last and lookup(self._last, self.meaning.event) is None:
@@ -265,11 +284,16 @@ class _Matcher:
         return ""
 
     def doubts(self) -> Iterator[str]:
-        """Yield a warning for each rule that matched no line.
+        """Yield a warning for the unreadable lines, and for each rule that matched no line.
 
         There is no warning if another rule for the same event matched, except for `granted` and `holds`: a wrong rule
         for those could hide a holder.
         """
+        if self._unreadable:
+            yield (
+                f"{self._unreadable[0]} has the words of a rule, but is not valid JSON or has no field"
+                f" {self.meaning.event!r}. Correct or remove such lines ({len(self._unreadable):,} in all)"
+            )
         seen = {rule.event for rule in self.rules if rule.matched} - {GRANTED, HOLDS}
         for rule in self.rules:
             if not rule.matched and rule.event not in seen and rule.event not in self.meaning.optional:

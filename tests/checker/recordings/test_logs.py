@@ -101,3 +101,27 @@ def test_what_is_missing_is_named(log: Path) -> None:
     log.write_text(line(1, "lock acquired", ts="yesterday"))
     with pytest.raises(HistoryError, match="cannot read 'yesterday' as a time"):
         exit_code(log)
+
+
+@pytest.mark.parametrize("earlier_lines", [0, 200])
+@pytest.mark.parametrize(
+    "damage",
+    [
+        lambda text: text.replace("JOB", "C:\\jobs"),
+        lambda text: text.replace("JOB", 'the "big" one'),
+        lambda text: text.replace("JOB", "two\nlines"),
+        lambda text: text.replace('"', "'"),
+        lambda text: text.replace('"msg"', '"event"'),
+        lambda text: text[:-9] + "\n",
+        lambda text: text.strip() + line(4, "hello"),
+        lambda text: "web-1 | " + text.strip() + " (took 3 ms)\n",
+        lambda text: json.dumps({"log": text.replace("JOB", "C:\\jobs"), "stream": "stdout"}) + "\n",
+    ],
+)
+def test_a_line_that_cannot_be_parsed_is_a_doubt_if_it_has_the_words_of_a_rule(log, damage, earlier_lines) -> None:
+    before = line(0, "hello") * earlier_lines + line(1, "lock acquired")
+    after = line(9, "lock released") + line(12, "lock acquired", 2) + line(13, "lock released", 2)
+    for message, code in (("lock acquired", 2), ("cache filled", 0)):
+        log.write_text(before + damage(line(3, message, 2, job="JOB")) + after)
+        assert exit_code(log) == code
+        assert all(f"line {earlier_lines + 2} " in doubt for doubt in read([log], MEANING).doubts)
