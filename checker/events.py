@@ -43,6 +43,17 @@ class HistoryError(ValueError):
         super().__init__(f"{where}: {problem}" if where else problem)
 
 
+def escape_surrogates(value: Any) -> Any:
+    """Return a JSON value that UTF-8 can encode. Python reads a file name's undecodable byte as a surrogate."""
+    if isinstance(value, str):
+        return value.encode(errors="backslashreplace").decode()
+    if isinstance(value, dict):
+        return {escape_surrogates(name): escape_surrogates(part) for name, part in value.items()}
+    if isinstance(value, list | tuple):
+        return [escape_surrogates(part) for part in value]
+    return value
+
+
 class Recorder:
     """Numbers the events of a run without storing them. `clock` returns monotonic nanoseconds since the run began."""
 
@@ -95,7 +106,11 @@ class HistoryWriter(Recorder):
     ) -> Event:
         """Record one event and return it."""
         event = super().append(process, type, f, key=key, value=value, error=error, node=node)
-        line = self._encoder.encode(event) + b"\n"
+        try:
+            line = self._encoder.encode(event) + b"\n"
+        except UnicodeEncodeError:
+            event = Event(*map(escape_surrogates, msgspec.structs.astuple(event)))
+            line = self._encoder.encode(event) + b"\n"
         while line:
             line = line[os.write(self._file, line) :]
         return event

@@ -98,6 +98,8 @@ class ClientProcess:
         self.on_lost: Callable[[int], object] = lambda _: None
         #: Called with each call and line that blocks its event loop.
         self.on_blocked: Callable[[str], object] = lambda _: None
+        #: Called with its exit status and last output if it ends by itself after it was ready.
+        self.on_exit: Callable[[str], object] = lambda _: None
         self.files: FileRecorder | None = None
 
     async def start(
@@ -251,6 +253,9 @@ class ClientProcess:
         with each_tick(self._check):
             await process.ended(None)
         self._read()
+        if self.opened and not self._killed:
+            self._log.append(self._redactor.finish())
+            self.on_exit(await process.account())
         self._fail(ClientGoneError(ENDED, Reason.ENDED))
         with contextlib.suppress(ProcessLookupError, PermissionError):
             os.killpg(process.pid, signal.SIGKILL)

@@ -119,6 +119,8 @@ class LibraryClients:
         self.serial = False
         #: The clients that start an interpreter of their own, although the others are forks.
         self.unforked: set[str] = set()
+        #: Called with the name of each client whose process ends by itself, and with an account of that.
+        self.on_exit: Callable[[str, str], object] = lambda *_: None
 
     def use_files(self, recorders: Mapping[str, FileRecorder], *, host_names: bool) -> None:
         """Make the Python clients that start from now on report their file operations, if they have a recorder."""
@@ -191,6 +193,7 @@ class LibraryClients:
         process = self._processes[name] = ClientProcess(
             name, self._folder / "clients", self._protocol(), self._spawn(name)
         )
+        process.on_exit = lambda account: self.on_exit(name, account)
         if not self.shifts_clocks:
             process.acquires_to_watch = 0
         server = self._servers[name].plain(name, self._servers, self._folder)

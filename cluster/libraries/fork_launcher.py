@@ -72,15 +72,15 @@ class Launcher:
             return await asyncio.create_subprocess_exec(*argv, **options)
         changes = dict(options["env"].items() - self._environments[control].items())
         async with self._forking:
-            ours, theirs = socket.socketpair()
+            ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
             ours.setblocking(False)
             with ours:
                 with theirs:
                     descriptors = channel, options["stdout"].fileno(), theirs.fileno()
                     socket.send_fds(control, [json.dumps(changes).encode()], descriptors)
-                if not (pid := await _receive(ours)):
+                if not (pid := await _receive(ours)).isdigit():
                     raise OSError("the fork server does not answer")
-        return ForkedProcess(int(pid))
+                return ForkedProcess(int(pid), ours.dup())
 
     async def _start_server(
         self, before: Sequence[str], after: Sequence[str], environment: Mapping[str, str]
@@ -124,9 +124,10 @@ async def _receive(control: socket.socket) -> bytes:
 
 
 class ForkedProcess:
-    """A child of a fork server. Its real exit status is not available, so `returncode` becomes 1."""
+    """A child of a fork server. Its `returncode` becomes 1 unless the server sends its wait status on `reply`."""
 
-    def __init__(self, pid: int) -> None:
+    def __init__(self, pid: int, reply: socket.socket | None = None) -> None:
+        self._reply = reply
         self.pid = pid
         self.returncode: int | None = None
         self._exited = asyncio.Event()
@@ -136,9 +137,21 @@ class ForkedProcess:
     def _on_exit(self) -> None:
         asyncio.get_running_loop().remove_reader(self._pidfd)
         os.close(self._pidfd)
-        self.returncode = 1
+        if self._reply is None:
+            self._ended(b"")
+        else:
+            asyncio.get_running_loop().add_reader(self._reply, self._on_status, self._reply)
+
+    def _on_status(self, reply: socket.socket) -> None:
+        asyncio.get_running_loop().remove_reader(reply)
+        with reply:
+            self._ended(reply.recv(64).removeprefix(b"status "))
+
+    def _ended(self, status: bytes) -> None:
+        self.returncode = os.waitstatus_to_exitcode(int(status)) if status else 1
         self._exited.set()
 
     async def wait(self) -> int:
         await self._exited.wait()
-        return 1
+        assert self.returncode is not None
+        return self.returncode

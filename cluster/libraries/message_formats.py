@@ -12,6 +12,7 @@ import re
 from collections.abc import Callable, Collection, Iterator
 from typing import Protocol
 
+from checker.events import escape_surrogates
 from checker.operations import UNLIMITED
 from cluster.errors import PlaceError
 from cluster.libraries.runtime.call_dispatch import PROCESS_GONE, UNABLE, Message
@@ -57,7 +58,11 @@ class JsonProtocol:
         *lines, self._buffer = (self._buffer + data).split(b"\n")
         if len(self._buffer) > ANSWER_BYTES_MAX:
             raise ValueError("an answer exceeds the maximum line length")
-        return (_masked(json.loads(line.decode())) for line in lines)
+        return map(self._parse, lines)
+
+    def _parse(self, line: bytes) -> Message:
+        message = _masked(json.loads(line.decode()))
+        return escape_surrogates(message) if b"\\ud" in line else message
 
 
 class LineProtocol:

@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import inspect
 import multiprocessing
+import os
 import threading
 import traceback
 from concurrent.futures import Future, wait
@@ -171,7 +172,11 @@ def _start_process(campaign: Callable[..., Any], candidate: Candidate) -> None:
             while True:
                 callback, argument = events.recv()
                 getattr(candidate, callback)(argument)
-        candidate.crashed(RuntimeError("the candidate's process exited"))
+        if not candidate.withdrawn:
+            # The child stands for the user's program, so its exit is the client's. A signal gets the shell's code.
+            child.join()
+            code = child.exitcode or 0
+            os._exit(code if code >= 0 else 128 - code)
 
     def terminate() -> None:
         child.kill()

@@ -11,6 +11,7 @@ import functools
 import gc
 import json
 import os
+import select
 import signal
 import socket
 import sys
@@ -29,17 +30,31 @@ def serve(control: socket.socket, preload: Callable[[], object]) -> socket.socke
     if _threads_and_files() != before:  # threads do not survive a fork, and connections would be shared
         os._exit(0)
     gc.freeze()  # keeps memory pages shared
-    handler = signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+    replies: dict[int, int] = {}
+    handler = signal.signal(signal.SIGCHLD, lambda *_: None)
+    exits, wakeup = os.pipe2(os.O_NONBLOCK)
+    signal.set_wakeup_fd(wakeup, warn_on_full_buffer=False)
+    ready = select.poll()
+    ready.register(control, select.POLLIN)
+    ready.register(exits, select.POLLIN)
     control.send(b"ready")
     while True:
+        if exits in dict(ready.poll()):
+            os.read(exits, select.PIPE_BUF)
+            _report_exits(replies)
+            continue
         request, ancillary, _, _ = control.recvmsg(REQUEST_BYTES_MAX, socket.CMSG_SPACE(64))
         if not request:
             os._exit(0)
         channel, log, reply = array.array("i", ancillary[0][2])
-        if os.fork() == 0:
+        if (pid := os.fork()) == 0:
             break
-        for descriptor in (channel, log, reply):
-            os.close(descriptor)
+        replies[pid] = reply
+        os.close(channel)
+        os.close(log)
+    signal.set_wakeup_fd(-1)
+    for descriptor in (exits, wakeup, *replies.values()):
+        os.close(descriptor)
     # Linux shares CPU time out by session. With one each, a hundred clients would crowd out the proxies and the server.
     os.setpgid(0, 0)
     signal.signal(signal.SIGCHLD, handler)
@@ -51,6 +66,18 @@ def serve(control: socket.socket, preload: Callable[[], object]) -> socket.socke
     os.close(reply)
     control.close()
     return socket.socket(fileno=channel)
+
+
+def _report_exits(replies: dict[int, int]) -> None:
+    """Send the wait status of each client that has ended, which only its parent can learn. `replies` are by PID."""
+    while replies:
+        pid, status = os.waitpid(-1, os.WNOHANG)
+        if not pid:
+            return
+        if (reply := replies.pop(pid, None)) is not None:
+            with contextlib.suppress(OSError):
+                os.write(reply, b"status %d" % status)
+            os.close(reply)
 
 
 def _warm(preload: Callable[[], object]) -> None:

@@ -12,6 +12,7 @@ import pytest
 from cluster import venvs
 from cluster.libraries import adapter_metadata
 from cluster.libraries.clients import LibraryClients
+from cluster.libraries.fork_launcher import shared_launcher
 from cluster.places.base import ProcessState
 from tests.cluster.libraries.connected import HERE, SERVERS, connect, ended
 from tests.patience import eventually
@@ -182,3 +183,23 @@ async def test_the_time_that_a_client_stands_still_is_none_of_its_calls(clients:
     await asyncio.sleep(4.5)
     process.resume()
     assert (await call).type == "ok"
+
+
+@pytest.mark.parametrize("fork", [False, True])
+async def test_only_an_exit_that_the_harness_did_not_cause_is_reported(python: Path, tmp_path: Path, fork) -> None:
+    accounts: list[str] = []
+    async with shared_launcher(fork=fork):
+        clients = LibraryClients(adapter_metadata.find("misbehaving", [HERE]), python, tmp_path)
+        clients.on_exit = lambda _, account: accounts.append(account)
+        await clients.start(SERVERS)
+        try:
+            await (await connect(clients)).acquire("crashes", 1000, 0)
+            await clients.discard("client-0")
+            await clients.discard("client-0")
+            psutil.Process(clients.process("client-0").pid).terminate()  # between calls
+            await eventually(lambda: len(accounts) > 1, "the second exit is reported")
+            await clients.discard("client-0")
+        finally:
+            await clients.close()
+    aborted, terminated = accounts
+    assert ("SIGABRT" in aborted, "SIGTERM" in terminated) == (True, True)
