@@ -11,7 +11,15 @@ from enum import StrEnum
 from typing import TYPE_CHECKING
 
 from checker import run_warnings
-from checker.claims import coverage, coverage_floor, fencing, node_exits, replica_digests, unexpected_exceptions
+from checker.claims import (
+    client_exits,
+    coverage,
+    coverage_floor,
+    fencing,
+    node_exits,
+    replica_digests,
+    unexpected_exceptions,
+)
 from checker.claims.catalog import BY_TOKENS, CATALOG, EXCLUSION, of_family
 from checker.claims.claim import GRAPH_OPERATIONS_MAX as GRAPH_OPERATIONS_MAX
 from checker.claims.claim import Case, Family
@@ -65,7 +73,7 @@ def check(
             history = History.of(history)
         if claims is DEFAULT_CLAIMS and any(one.f == LOST for one in history.operations):
             wanted.append("told")
-        if node_exits.CLAIM not in wanted and node_exits.exits(history.events):
+        if node_exits.CLAIM not in wanted and (node_exits.exits(history.events) or client_exits.exits(history.events)):
             wanted.append(node_exits.CLAIM)
         if replica_digests.CLAIM not in wanted and replica_digests.is_implied(history.events, options):
             wanted.append(replica_digests.CLAIM)

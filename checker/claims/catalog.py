@@ -8,6 +8,7 @@ from checker.claims import (
     acquire_timeouts,
     availability,
     believed_overlaps,
+    client_exits,
     coverage,
     coverage_floor,
     fairness,
@@ -229,13 +230,16 @@ _RECORDS = (
     ),
     Claim(
         name=node_exits.CLAIM,
-        check=lambda case: node_exits.check(case.history.events, case.timeline),
+        check=lambda case: client_exits.add(node_exits.check(case.history.events, case.timeline), case.history.events),
         severity=Severity.AVAILABILITY,
         family=Family.LIVENESS,
         rank=UNRANKED,
-        description="No node exited by itself, and every node started again after a fault.",
-        harm="a node exited by itself",
-        meaning=("A cluster that has lost a node tolerates one failure less, until an operator repairs it.",),
+        description="No node or client exited by itself, and every node started again after a fault.",
+        harm="a process exited by itself",
+        meaning=(
+            "A cluster that has lost a node tolerates one failure less, until an operator repairs it.",
+            "A client that exits takes the program that uses the lock with it.",
+        ),
     ),
     Claim(
         name="progress",

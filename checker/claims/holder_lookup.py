@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import cached_property
 from operator import attrgetter
 
@@ -69,6 +69,13 @@ class Holders:
             if taken == self._permits:
                 return grant
         return None
+
+    def beside(self, hold: Hold, before: Operation) -> Iterator[tuple[Operation, int]]:
+        """Yield other clients' grants between `hold` and the call `before`, and until when (ns) each surely lasted."""
+        began = before.invoke.time, before.index
+        for other in self.holds[bisect_right(self._shown, hold.shown) : bisect_left(self._shown, began)]:
+            if self.grant(other).process != self.grant(hold).process:
+                yield self.grant(other), min(began, other.over(other.asked))[0]
 
     def successor(self, hold: Hold, before: Operation) -> Operation | None:
         """Return another client's acquire that proves that `hold` had ended when the call `before` began, or None.

@@ -7,9 +7,9 @@ nor have been released before the answer.
 Some libraries acquire an expired lock again when asked to renew it. With fixed leases and no renewals, a loss is final:
 a positive answer is wrong once any later grant is known, even if that grant has ended too.
 
-An elected leader leads until its library's callback says otherwise; a question or its release shows whether it was
-still leading. A callback takes time, so that is a violation only after another client has led for a whole lease during
-which the old leader was able to run.
+An elected leader leads until its library's callback says otherwise. The time of that callback, a question or its
+release shows how long it led. A callback takes time, so that is a violation only after other clients have led for a
+whole lease during which the old leader was able to run.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import lifetime_ns
 from checker.history import History, Operation
 from checker.lock.grant_intervals import LeaseTerms
+from checker.lock.token_order_exclusion import Hold
 from checker.operations import LOST, was_leading
 from checker.verdict import ClaimResult, Finding, Verdict
 
@@ -37,15 +38,14 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, terms
         final = not terms.endless and all(one.f != "renew" for one in operations)
         for hold in holders.holds:
             for question in holders.uses(hold):
-                if _confirms_hold(question):
+                other = None
+                if election and (_confirms_hold(question) or _led_until(question)):
+                    other = _overdue(holders, hold, question, time)
+                    if other is None and _confirms_hold(question) and holders.after(hold, question):
+                        continue  # wrong, but its callback is not due yet
+                elif _confirms_hold(question):
                     other = holders.after(hold, question) or (holders.successor(hold, question) if final else None)
-                    if election and other is not None and not _overdue(holders.grant(hold), question, other, time):
-                        continue
-                elif was_leading(question):
-                    other = holders.after(hold, question)
-                    if other is None or not _overdue(holders.grant(hold), question, other, time):
-                        continue
-                else:
+                if other is None and not _confirms_hold(question):
                     denied += question.f != "release" and (question.outcome == "ok" or question.error == "not-held")
                     continue
                 asked += 1
@@ -64,25 +64,33 @@ def _confirms_hold(question: Operation) -> bool:
     return question.f == "renew" and question.outcome == "ok"
 
 
-def _overdue(grant: Operation, question: Operation, other: Operation, time: DisturbedTime) -> bool:
-    """Return whether the leader could run for a whole lease between the grant `other` and its own `question`."""
-    assert other.completion is not None
-    until, exemptions = question.invoke.time, time.exemptions
-    faults = exemptions.impacts.affecting(grant, other.completion.time, until)
-    since = max(
-        [other.completion.time, *(one.end for one in faults if one.kind == "client-pause" and one.start < until)]
-    )
-    lease_ns = lifetime_ns(exemptions.promises, grant.lease_ns)
-    return time.running_ns(question, since, until) > lease_ns
+def _led_until(call: Operation) -> bool:
+    """Return whether the call ends a leadership: the leader's release, or its library's callback."""
+    return was_leading(call) or (call.f == LOST and call.end == call.index)
+
+
+def _overdue(holders: Holders, hold: Hold, sign: Operation, time: DisturbedTime) -> Operation | None:
+    """Return the grant with which successors had led for a whole lease before this `sign` of the old leader."""
+    grant = holders.grant(hold)
+    faults = time.exemptions.impacts.affecting(grant, grant.invoke.time, sign.invoke.time)
+    resumed = max((fault.end for fault in faults if fault.kind == "client-pause"), default=0)
+    beside_ns = 0
+    for successor, until in holders.beside(hold, sign):
+        since = max(successor.last_time, resumed)
+        if since < until:
+            beside_ns += time.running_ns(sign, since, until)
+        if beside_ns > lifetime_ns(time.exemptions.promises, grant.lease_ns):
+            return successor
+    return None
 
 
 def _finding(question: Operation, grant: Operation, other: Operation, narrator: FindingBuilder) -> Finding:
-    leading = was_leading(question)
+    leading = _led_until(question)
     outcome = "was still leading more than a lease later" if leading else "was told that it still held it"
     headline = f"key {grant.key!r}: {narrator.who(grant)} had lost the lock to {narrator.who(other)}, and {outcome}"
     roles = [
         (grant, "acquired the lock"),
         (other, "acquired it next"),
-        (question, "had not been told to stop" if leading else "reported that it was held"),
+        (question, "had not been told to stop before" if leading else "reported that it was held"),
     ]
     return narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=grant.key, data={"kind": "not-told"})

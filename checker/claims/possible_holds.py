@@ -6,7 +6,8 @@
   outcome. Nor does a `not-held` release extend a grant that was already reported as lost. Asking whether a running
   lease is still held may extend it, unless the answer is no.
 - An acquire of unknown outcome may have been granted until it ended or its wait was over, and lasts one lifetime from
-  then. If the lock never expires, it gets only the grace period: no client could ever release it.
+  then. If the lock never expires, it gets only the grace period: no client could ever release it. The same
+  holds if it raised, and the lock lasts as long as its process, as a file lock does.
 - A waiter that gave up holds nothing. A cancelled acquire must not leave a lock behind, even if its session stays
   alive.
 - A refused acquire may occupy the key while a fault delays its client in the middle of the call: queue-based locks and
@@ -61,6 +62,7 @@ def possible_spans(operations: Sequence[Operation], exemptions: Exemptions, late
             span = Span(one.invoke.time, FOREVER, one, kept=True)
         else:
             endless = promises.lease == "never" or (promises.lease == "session" and one.reason is Reason.CANCELLED)
+            endless |= exemptions.ends_with_process and one.reason is Reason.RAISED
             life = 0 if endless else latest_expiry_ns(promises, one.lease_ns)
             turn = max(one.completion.time, min(latest, wait_end(one)) if life else 0)
             span = Span(one.invoke.time, exemptions.expires_by(one, turn, life + grace_ns), one)

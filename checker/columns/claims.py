@@ -14,6 +14,7 @@ import numpy as np
 
 from checker import run_warnings
 from checker.claims import (
+    client_exits,
     coverage,
     coverage_floor,
     fencing,
@@ -61,8 +62,12 @@ TASKS_PER_PROCESS = 4
 def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int = 1) -> Results:
     """Check the `wanted` claims, which must be in `COLUMN_CLAIMS`, using `jobs` processes."""
     timeline = Timeline.of(columns.others)
-    if node_exits.exits(columns.others) or replica_digests.is_implied(columns.others, options):
-        raise UnsupportedHistoryError("a node exited by itself, or replicas were read")
+    if (
+        node_exits.exits(columns.others)
+        or client_exits.exits(columns.others)
+        or replica_digests.is_implied(columns.others, options)
+    ):
+        raise UnsupportedHistoryError("a process exited by itself, or replicas were read")
     if recovery.CLAIM in wanted and timeline.final is not None:
         unserved = (columns.index > timeline.final) & (columns.f == ACQUIRE) & (columns.outcome != OK)
         if unserved.any():

@@ -151,6 +151,7 @@ class Exemptions:
         self._fails_over = fails_over
         # A file lock's session is its process, which no server times out.
         local = promises.session_timeout_s is None and any("lock_file" in one for one in timeline.details.values())
+        self.ends_with_process = promises.lease == "session" and local
         self._connected = promises.lease == "renewed" or (promises.lease == "session" and not local)
         self._by_client: dict[tuple[int, str | None, int | None] | None, IntervalIndex[Threat]] = {}
         self._by_grant: dict[int, list[Threat]] = {}

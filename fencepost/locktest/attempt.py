@@ -14,15 +14,16 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from checker import COVERAGE, Finding, History, Promises, Results, Verdict
-from checker.claims import node_exits
+from checker.claims import acquire_timeouts, availability, node_exits
 from checker.claims.catalog import EXCLUSION
 from checker.faults.known_limits import LIMITS
 from checker.severity import is_safety, worst_first
 from checker.timeline import NANOSECONDS
 from checker.verdict import Excused
 from cluster import systems
+from fencepost.locktest import surprises
 from fencepost.locktest.cases.case_scenario import KEY, Case
-from fencepost.locktest.cases.requirements import Evidence
+from fencepost.locktest.cases.requirements import Absent, Evidence, Unserved
 from fencepost.locktest.results.result import State
 from fencepost.runs.results import judging
 from fencepost.runs.results.outcome import Outcome
@@ -52,7 +53,19 @@ class Attempt:
     def _findings(self) -> list[Finding]:
         claims = self.evidence.results.claims
         names = sorted(claims.keys() - {COVERAGE}, key=worst_first)
-        return [one for name in names for one in claims[name].findings if one.verdict is not Verdict.VALID]
+        found = [one for name in names for one in claims[name].findings if one.verdict is not Verdict.VALID]
+        if self._ended_early:
+            return found
+        # A late answer explains no missing one.
+        explained = {finding.key for finding in found if finding.claim != acquire_timeouts.CLAIM}
+        explained.update(excused.key for claim, excused in self.excused if claim == availability.CLAIM)
+        return [*found, *surprises.failed_steps(self.case, self.evidence, explained)]
+
+    @property
+    def _ended_early(self) -> bool:
+        """Whether a violation or a harness failure cut the run short."""
+        stopped = self.outcome.enough is not None or self.evidence.timeline.final is None
+        return self.history is None or bool(self.error) or (bool(self.violated) and stopped)
 
     @cached_property
     def waived(self) -> list[Finding]:
@@ -81,7 +94,10 @@ class Attempt:
     def doubts(self) -> list[Finding]:
         """The undecided findings. A run that ended early cannot show that a lock becomes free, which is no doubt."""
         found = (one for one in self._findings if one.verdict is Verdict.UNKNOWN and one not in self.waived)
-        return [one for one in found if is_safety(one.claim) or not (self.violated or self.error)]
+        broken = {finding.key for finding in self.violations if finding.claim != acquire_timeouts.CLAIM}
+        if self._ended_early or None in broken:
+            return [doubt for doubt in found if is_safety(doubt.claim)]
+        return [doubt for doubt in found if is_safety(doubt.claim) or doubt.key not in broken]
 
     @property
     def error(self) -> str | None:
@@ -109,9 +125,12 @@ class Attempt:
 
     @property
     def misfired(self) -> bool:
-        """Whether a fault did not take effect although it applied. Those after a missed one may have depended on it."""
-        missed = (one for one in self.evidence.timeline.logged if one.skipped or not one.evidence)
-        return not next((one.inapplicable for one in missed), True)
+        """Whether the run missed its case, and neither the lock's nature nor a finding accounts for that."""
+        if self.evidence.misfired:
+            return True
+        if self.gap is None or self.case.optional or self._ended_early:
+            return False
+        return not isinstance(self.unmet, Absent | Unserved)  # `surprises` accounts for the second
 
     def is_suspect_under(self, promises: Promises, claims: Iterable[str]) -> bool:
         """Return whether the run shows a node's exit, or is unsafe or doubtful under these promises and claims too."""

@@ -37,8 +37,10 @@ class EarlyEnd:
         # The final phase itself kills a client, to try a fresh one.
         failed = isinstance(event.process, int) and event.type in ("fail", "info") and event.error != KILLED
         self._troubled |= event.f == EXIT or (failed and self._steps_over)
-        if not self._steps_over:
+        if self._steps or not self._steps_over:
+            # The final phase's first calls stay in the history, and may explain the last refusal of the steps.
             self._steps.append(event)
+        if not self._steps_over:
             self._steps_over = event.f == "phase" and (event.value or {}).get("name") == "recovery"
             if failed and event.time > self._due_ns:
                 self._due_ns, history = math.inf, checker.History.of(self._steps)

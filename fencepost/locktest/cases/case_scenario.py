@@ -464,7 +464,9 @@ class Script:
         # No earlier grant is left, so a shorter lease can save time.
         short = subject.kept_alive and not self._fillers and subject.adapter.form != "election"
         lease_s = subject.lease_s if short else self.lease_s
-        self.hold("works-again", VICTIM, "the tested client", retry_s=RECONNECT_S, lease_s=lease_s)
+        # A release may leave its lease to expire. Refusals prove nothing until after that.
+        patience_s = RECONNECT_S + self.expiry_s + STUCK_S
+        self.hold("works-again", VICTIM, "the tested client", retry_s=patience_s, lease_s=lease_s)
         self.refill()
         self.require(self._one_too_many("last", lease_s))
         self.release_all(["works-again", *self._fillers.values()])

@@ -2,7 +2,11 @@
 
 A case without a violation has shown nothing if, say, the competing client's calls all raised. Each case therefore lists
 requirements: functions that read the finished run, and return why their situation was not reached, or None. A case with
-an unmet requirement is adapted or repeated, and then reported as "not exercised". A violation always counts.
+an unmet requirement is adapted or repeated. A violation always counts. The type of a reason says what it means:
+
+- `Absent`: the lock answered properly, and does not have this situation. Only this skips a case.
+- `Unserved`: a step that had to succeed did not. That is a doubt, unless a finding or a known limit explains it.
+- Any other text: nothing explains why the case was missed, so the test is incomplete.
 """
 
 from __future__ import annotations
@@ -14,7 +18,7 @@ from itertools import permutations, product
 from pathlib import Path
 
 from checker import Results, operations, run_warnings
-from checker.error_reasons import Reason
+from checker.error_reasons import UNABLE, Reason
 from checker.history import OPEN, History, Operation
 from checker.timeline import NANOSECONDS, Timeline
 from cluster.wire import log
@@ -42,6 +46,12 @@ class Evidence:
     def wire(self) -> Sequence[log.Record]:
         return log.read(self.wire_file)
 
+    @property
+    def misfired(self) -> bool:
+        """Whether a fault did not take effect although it applied. Those after a missed one may have depended on it."""
+        missed = (fault for fault in self.timeline.logged if fault.skipped or not fault.evidence)
+        return not next((fault.inapplicable for fault in missed), True)
+
     def calls(self, step: str) -> list[Operation]:
         """Return the calls that the step with this id made: none if it was skipped, several if it retried."""
         return list(self._by_step.get(step, ()))
@@ -54,9 +64,25 @@ class Evidence:
         return calls
 
 
+class Absent(str):
+    """Why a lock does not have the situation of a case."""
+
+
+class Unserved(str):
+    """How a step failed that had to succeed. `calls` are its attempts."""
+
+    calls: Sequence[Operation]
+
+    @classmethod
+    def of(cls, reason: str, calls: Sequence[Operation]) -> Unserved:
+        unserved = cls(reason)
+        unserved.calls = calls
+        return unserved
+
+
 Requirement = Callable[[Evidence], str | None]
 #: This reason lies in the lock rather than in a run's timing, so a repeat would meet it again.
-NEVER_WAITS = "the lock refused a waiter at once, instead of letting it wait"
+NEVER_WAITS = Absent("the lock refused a waiter at once, instead of letting it wait")
 
 
 def _never_waits(step: str, evidence: Evidence) -> str | None:
@@ -73,17 +99,27 @@ def all_faults_took_effect(evidence: Evidence) -> str | None:
     """Require every fault of a case. A run's minimum coverage is content with one of each kind."""
     skipped = ((kind, reason) for _, kind, reason in run_warnings.skipped_faults(evidence.history.events))
     unproven = ((one.kind, "no effect was seen") for one in evidence.timeline.faults if not one.took_effect)
-    return next((f"a {kind} fault did not take effect: {reason}" for kind, reason in (*skipped, *unproven)), None)
+    for kind, reason in (*skipped, *unproven):
+        missed = f"a {kind} fault did not take effect: {reason}"
+        return missed if evidence.misfired else Absent(missed)
+    return None
 
 
-def _of_last_call(step: str, who: str, missed: str, reached: Callable[[Operation], bool]) -> Requirement:
+def _of_last_call(
+    step: str, who: str, missed: str, reached: Callable[[Operation], bool], *, may_refuse: bool = False
+) -> Requirement:
     def unmet(evidence: Evidence) -> str | None:
         calls = evidence.calls(step)
         explained = evidence.failed & {None, calls[-1].key} if calls else evidence.failed
         if explained or (calls and reached(calls[-1])):
             return None
-        outcome = _outcome(calls[-1]) if calls else "its step did not run"
-        return _never_waits(step, evidence) or f"{who} {missed}: {outcome}"
+        if not calls:
+            return f"{who} {missed}: its step did not run"
+        last = calls[-1]
+        reason = f"{who} {missed}: {_outcome(last)}"
+        # The checker judges an unexpected grant.
+        proper = last.outcome == "ok" or last.error == UNABLE or (may_refuse and operations.refused(last))
+        return _never_waits(step, evidence) or (Absent(reason) if proper else Unserved.of(reason, calls))
 
     return unmet
 
@@ -105,7 +141,7 @@ def granted_in_fault(step: str, who: str) -> Requirement:
     def unmet(evidence: Evidence) -> str | None:
         healing = min((one.healing for one in evidence.timeline.faults if one.healing is not None), default=OPEN)
         in_time = any(one.outcome == "ok" and one.end < healing for one in evidence.calls(step))
-        return None if in_time else f"{who} did not acquire the lock while the fault lasted"
+        return None if in_time else Absent(f"{who} did not acquire the lock while the fault lasted")
 
     return unmet
 
@@ -116,7 +152,7 @@ def refused(step: str, who: str) -> Requirement:
     def unmet(evidence: Evidence) -> str | None:
         reason, calls = _of_last_call(step, who, "was not refused", operations.refused)(evidence), evidence.calls(step)
         free = reason and calls and calls[-1].outcome == "ok" and _why_free(calls[-1], evidence.history)
-        return f"{who} found it free: {free}" if free else reason
+        return Absent(f"{who} found it free: {free}") if free else reason
 
     return unmet
 
@@ -156,7 +192,7 @@ def kept_waiting(step: str, excuse: str) -> Requirement:
 
     def unmet(evidence: Evidence) -> str | None:
         reason = served(evidence) or waited(evidence)
-        return reason and f"{excuse}; {reason}"
+        return reason and Absent(f"{excuse}; {reason}")
 
     return unmet
 
@@ -167,7 +203,7 @@ def timed(step: str) -> Requirement:
     def reached(call: Operation) -> bool:
         return operations.refused(call) and call.last_time - call.invoke.time > call.value["wait_ms"] * 5e5
 
-    waited = _of_last_call(step, "the waiter", "did not wait until its limit", reached)
+    waited = _of_last_call(step, "the waiter", "did not wait until its limit", reached, may_refuse=True)
 
     def unmet(evidence: Evidence) -> str | None:
         timely = evidence.results.claims.get("timely")
@@ -189,7 +225,9 @@ def succeeded(step: str, who: str) -> Requirement:
 def cancelled(evidence: Evidence) -> str | None:
     """Require that a call was cancelled before it had ended."""
     return (
-        None if any(one.reason is Reason.CANCELLED for one in evidence.history.operations) else "no call was cancelled"
+        None
+        if any(one.reason is Reason.CANCELLED for one in evidence.history.operations)
+        else Absent("no call was cancelled")
     )
 
 
@@ -200,7 +238,10 @@ def waiting_at_fault(step: str, who: str) -> Requirement:
         start = min((one.start for one in evidence.timeline.faults), default=OPEN)
         calls = [one for one in evidence.calls(step) if one.index < start]
         waiting = any(one.completion is None or one.completion.index > start for one in calls)
-        return None if waiting else _never_waits(step, evidence) or f"{who} was not waiting when the fault began"
+        if waiting:
+            return None
+        reason = f"{who} was not waiting when the fault began"
+        return _never_waits(step, evidence) or (Absent(reason) if calls and is_answered(calls[-1]) else reason)
 
     return unmet
 
@@ -208,6 +249,11 @@ def waiting_at_fault(step: str, who: str) -> Requirement:
 def if_granted(step: str, then: Requirement) -> Requirement:
     """Require `then` only if the acquire `step` succeeded."""
     return lambda evidence: None if granted(step, "")(evidence) else then(evidence)
+
+
+def if_offered(requirement: Requirement) -> Requirement:
+    """Require something that the lock does not promise, so that a miss only skips the case."""
+    return lambda evidence: (reason := requirement(evidence)) and Absent(reason)
 
 
 def contended(steps: Sequence[str]) -> Requirement:
@@ -220,7 +266,8 @@ def contended(steps: Sequence[str]) -> Requirement:
             if one.outcome == "ok" and one.key == other.key and _together(one, other):
                 return None
         failed = next((one for one in calls if one not in served), None)
-        return "no client acquired the lock while another asked for it" + (f": {_outcome(failed)}" if failed else "")
+        reason = "no client acquired the lock while another asked for it"
+        return Unserved.of(f"{reason}: {_outcome(failed)}", [failed]) if failed else reason
 
     return unmet
 
@@ -230,7 +277,11 @@ def overlapped(pairs: Sequence[tuple[str, str]]) -> Requirement:
 
     def unmet(evidence: Evidence) -> str | None:
         calls = (both for first, second in pairs for both in product(evidence.calls(first), evidence.calls(second)))
-        return None if any(_together(*both) for both in calls) else "no call began while the other client's was running"
+        return (
+            None
+            if any(_together(*both) for both in calls)
+            else Absent("no call began while the other client's was running")
+        )
 
     return unmet
 

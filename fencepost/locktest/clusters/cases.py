@@ -218,9 +218,11 @@ class Plan:
         blind &= fault.row != faults.CLIENTS_SPLIT or self.base.deployment is not None
         timing = (pace or Pace()).timing(fault, spares_leader=follows, blind=blind)
         timing = kind_of(fault).timing(timing, len(self.nodes))
+        progress_s = pace.progress_s if pace is not None and self.judges_progress else 0
+        if fault.outage is not None:
+            timing = replace(timing, progress_s=progress_s)
         if not fault.target_answers:
             return replace(timing, restart_s=timing.restart_s + fault.aftermath_s * fault.restarts)
-        progress_s = pace.progress_s if pace is not None and self.judges_progress else 0
         # Each of the ending's two partitions may cause an election.
         return replace(timing, restart_s=timing.restart_s + timing.recovery_s, progress_s=progress_s)
 
@@ -231,7 +233,7 @@ class Plan:
         script = ClusterScript(self._lock(fault, pace), self.base, timing, fresh=fresh)
         round = script.add_round(fault, aim, self._placements(fault))
         own = round.requirements() if isinstance(round, PowerRound) else self._requirements(round, roles.get(aim.node))
-        requires = list(own)
+        requires = [*own, *round.must_serve]
         if planned.target in self.roles and roles.get(aim.node) != planned.target:
             requires.insert(0, lambda _: f"no node reported the role {planned.target}")
         title = fault.title.format(f"the {roles[aim.node]} {aim.node}" if aim.node in roles else aim.node)
@@ -320,7 +322,10 @@ class Plan:
         yield from round.requirements()
         if round.fault.fails_over:
             unreachable = round.fault.silences or round.fault.row == faults.CLIENTS_SPLIT
-            yield partial(failovers.unmet, round, _is_sharded(self.base) and role == PRIMARY and unreachable)
+            failed_over = partial(failovers.unmet, round, _is_sharded(self.base) and role == PRIMARY and unreachable)
+            yield failed_over if self.must_fail_over(round.fault) else requirements.if_offered(failed_over)
+            if self.resilient:
+                yield partial(failovers.majority_served, round)
         yield held[0].excludes(lock_states.ASK_AFTER, "after the fault, the competing client")
 
 

@@ -71,7 +71,7 @@ class PowerRound(Round):
             self._ask(key)
             key.release_fillers()
         last = spare.turns("over", spare.witness, (served, *self.awaited), at_s=1 if script.subject.blocks else 0)
-        spare.turns("recovered", self._writer, (*self.healed, last), retry_s=script.recovery_s)
+        spare.served_by("recovered", self._writer, (*self.healed, last))
 
     def requirements(self) -> Iterator[Requirement]:
         yield requirements.all_faults_took_effect
@@ -109,7 +109,8 @@ class PowerRound(Round):
 
     def _catch_up(self, outage: Outage) -> tuple[str, ...]:
         """Do the same for a target that has to catch up."""
-        spare, power, recovery_s = self._spare, self._id("power"), self.script.recovery_s
+        spare = self._spare
+        power = self._id("power")
         # The target needs a state of its own to fall back to.
         aged = (self._write("ageing", self.warm),) if self.script.fresh and not self._previous else ()
         back = (power if outage.call else self._id("back")) + STARTED
@@ -118,10 +119,10 @@ class PowerRound(Round):
         writes = self._write("writes", self._hold(self.keys, (down,)))
         if outage.call is None:
             spare.turns("back", self._writer, (writes,), at_s=SNAPSHOT_S)
-            writes = spare.turns("rejoined", self._own, (down + HEALED, self._id("back")), retry_s=recovery_s)
+            writes = spare.served_by("rejoined", self._own, (down + HEALED, self._id("back")))
         self._add("power", power_spec((self.aim.node,), outage), (writes,), at_s=SNAPSHOT_S)
         lag = self._cut("lag", self._rest, (power + HEALED,), until=self._isolation)
-        ahead = spare.turns("ahead", self._own, (lag,), retry_s=recovery_s)
+        ahead = spare.served_by("ahead", self._own, (lag,))
         self._cut("isolation", self._lost_nodes, (ahead,), until=self.over)
         return (lag + HEALED,)
 

@@ -82,7 +82,9 @@ class RollingRound(Round):
 
 def _exited_in_time(evidence: Evidence) -> str | None:
     stops = (one.evidence or "" for one in evidence.timeline.faults if one.kind == kinds.STOP)
-    return next((f"the stop was not graceful: {said}" for said in stops if "SIGKILL" in said), None)
+    return next(
+        (requirements.Absent(f"the stop was not graceful: {said}") for said in stops if "SIGKILL" in said), None
+    )
 
 
 STOP = replace(

@@ -194,6 +194,8 @@ class Round:
         #: The signals that the fault waits for before it starts, and before it ends.
         self.prepared: list[str] = []
         self.awaited: list[str] = []
+        #: The steps that wait for a cluster which must serve.
+        self.must_serve: list[Requirement] = []
         #: Signals: stage 2 may begin; the fault is in effect; it is to be healed; stage 5 may begin.
         self.warm: tuple[str, ...] = ()
         self.struck: tuple[str, ...] = ()
@@ -472,8 +474,13 @@ class Key:
         )
 
     def served_by(self, name: str, lane: Lane, after: Sequence[str], within_s: float = 0) -> str:
-        """Add a step that waits until the lane's node grants the lock, by default as long as a recovery may take."""
-        return self.turns(name, lane, after, retry_s=within_s or self.recovery_s)
+        """Add a step that waits for a grant from the lane's node. It must get one, unless `within_s` is its limit."""
+        step = self.turns(name, lane, after, retry_s=within_s or self.recovery_s)
+        if not within_s:
+            seats = self.round.script.seats
+            who = f"in the step {step}, a client of {seats[lane.client % len(seats)]}"
+            self.round.must_serve.append(requirements.granted(step, who))
+        return step
 
     def set_up(self, after: Sequence[str] = ()) -> str:
         """Add the step in which the holder acquires the lock before the fault."""

@@ -2,6 +2,7 @@
 `protects`; each with the excuse that keeps it from a false alarm."""
 
 import pytest
+from msgspec.structs import replace
 
 import checker
 from checker import Options, Promises, Verdict
@@ -144,6 +145,25 @@ def test_a_deposed_leader_is_told_to_stop_within_a_lease(text: str, answer: str,
 def test_a_candidate_may_first_watch_an_abandoned_lease(released: str, until: int, verdict: Verdict) -> None:
     text = f"{HELD}1 release a\n1 {released}\n@ 20\n2 acquire a lease_ms=7000 wait_ms=20000\n@ {until}\n2 ok"
     assert judge("available", text, promises=Promises(lease="renewed")) is verdict
+
+
+@pytest.mark.parametrize(
+    ("text", "late"),
+    [
+        ("@ 11.5\n{callback}{resigns}", True),
+        ("@ 4.5\n{callback}@ 20\n{resigns}", False),
+        ("@ 8\n{resigns}@ 11.5\n{callback}", True),
+        ("@ 4\n{resigns}@ 11.5\n{callback}", False),
+        ("@ 4.5\n{resigns}3 acquire a\n3 ok\n@ 6\n{callback}", True),
+    ],
+)
+def test_the_time_of_a_leaders_callback_is_judged_without_a_question(text: str, late: bool) -> None:
+    events = script.events(
+        LOST + text.format(callback="nemesis lost {}\n", resigns="2 release a\n2 ok resigned=true\n")
+    )
+    events = [replace(event, process=1, key="a") if event.f == "lost" else event for event in events]
+    results = checker.check(events, ["told"], Options(promises=Promises(lease="renewed")))
+    assert bool(results.violated) is late
 
 
 def test_the_warning_about_an_exempted_overlap_names_the_promise_that_removes_the_exemption() -> None:

@@ -69,3 +69,10 @@ def test_an_expected_exit_is_noted(events):
 
 def test_without_an_exit_the_results_are_as_before():
     assert "crashes" not in check(history(fault("kill", "n1"))).claims
+
+
+@pytest.mark.parametrize("earlier", [[], fault("client-kill", "client-0"), fault("disk-wipe", "n1")])
+def test_no_fault_excuses_the_exit_of_a_client(earlier):
+    value = {"client": "client-0", "says": "client-0 exited with code 101; its log ends:\n  panicked"}
+    (finding,) = check(history(earlier, [(3, "exit", value)])).claims["crashes"].findings
+    assert (finding.verdict, "101" in finding.message, "panicked" in finding.message) == (Verdict.INVALID, True, True)

@@ -1,0 +1,55 @@
+"""Accounts for the requirements that a run did not meet. Whatever these rules do not explain keeps a test from passing.
+
+The checker reads only the history, so it cannot know that a step had to succeed. Such a failed step is explained if:
+
+1. the checker has a finding or a known limit on its lock, which says more;
+2. the case does not check `available`, because the lock does not promise it or the case misuses the lock;
+3. it was refused after the run had already left its script, as when a holder was never killed; or
+4. its case tries something that an adapter need not offer. That explains no outage of a cluster.
+
+Any other is a doubt. A repeat can settle it, unless the step kept asking for as long as a recovery may take.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+
+from checker import Finding, Verdict
+from checker.bounds import SETTLE_NS
+from checker.claims import availability
+from checker.explain.finding_messages import FindingBuilder
+from checker.operations import refused
+from checker.timeline import NANOSECONDS
+from fencepost.locktest.cases.case_scenario import Case
+from fencepost.locktest.cases.requirements import Evidence, Unserved
+
+#: The kinds of doubt, as `data["kind"]` of a finding.
+FAILED_STEP, OUTAGE = "failed-step", "outage"
+
+
+def failed_steps(case: Case, evidence: Evidence, explained: Collection[str | None]) -> Iterator[Finding]:
+    """Yield a doubt for each step that had to succeed and did not, except on the `explained` keys; None means all."""
+    if None in explained or availability.CLAIM not in case.scenario.checks:
+        return
+    on_script = True
+    for requirement in case.requires:
+        reason = requirement(evidence)
+        if not isinstance(reason, Unserved):
+            on_script = on_script and reason is None
+            continue
+        first, last = reason.calls[0], reason.calls[-1]
+        if last.key in explained:
+            continue
+        asked_ns = last.last_time - first.invoke.time
+        on_cluster = case.cause_of is not None
+        outage = on_cluster and asked_ns + SETTLE_NS >= case.scenario.recovery_ns
+        expected = case.optional or (refused(last) and not on_script)
+        if expected and not outage:
+            continue
+        headline = f"{reason} (it asked for {asked_ns / NANOSECONDS:.1f} s)"
+        roles = [(last, "the last attempt")]
+        if first is not last:
+            roles.insert(0, (first, "the first attempt"))
+        data = {"kind": OUTAGE if outage else FAILED_STEP}
+        narrator = FindingBuilder(evidence.timeline)
+        yield narrator.finding(availability.CLAIM, Verdict.UNKNOWN, headline, roles, key=last.key, data=data)
