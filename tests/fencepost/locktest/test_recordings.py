@@ -26,7 +26,6 @@ CLUSTER_ROWS = ("failover", "clients split")
             (*CLUSTER_ROWS, "power failure", "disk stalled", "graceful restart", "links fail", "node isolated"),
         ),
         ("consul", ("clients split", "server restart")),
-        ("kubernetes", ()),
         pytest.param("lockd-in-compose", (*CLUSTER_ROWS, "power failure", "disk stalled"), marks=pytest.mark.slow),
     ],
 )
@@ -48,6 +47,13 @@ def test_zookeeper_is_safe_and_kazoo_keeps_its_ids(tmp_path):
     assert [(one.claim, len(one.parts)) for one in result.failures] == [("available", 2), ("timely", 1)]
     assert result.exit_code == 0
     assert [(one.name, set(one.exempted)) for one in result.overlaps] == [("cluster.split.leader", {SERVER_OUT})]
+
+
+def test_two_leaders_fail_although_no_question_met_them(tmp_path):
+    """The official client's renewal has no timeout. It led for 8.5 s beside its successor, on a lease of 3 s."""
+    result = replayed("kubernetes", tmp_path)
+    assert (result.exit_code, [failure.claim for failure in result.failures]) == (1, ["told"])
+    assert "holder-cut-off" in result.failures[0].cases
 
 
 def test_a_race_is_one_entry(tmp_path):
