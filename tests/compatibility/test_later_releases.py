@@ -16,7 +16,13 @@ from tests.compatibility import interface
 from tests.compatibility.commands import STORED, fencepost, unpack
 
 #: Each release, and the ID that it gave to the violation in `bad.yaml`.
-FINDINGS = {"15714a4": "f3bf0299", "40f672ab": "f3bf0299", "7190d06d": "fe9da992", "0093b24f": "fe9da992"}
+FINDINGS = {
+    "15714a4": "f3bf0299",
+    "40f672ab": "f3bf0299",
+    "7190d06d": "fe9da992",
+    "0093b24f": "fe9da992",
+    "a129c8e4": "fe9da992",
+}
 THEN = {name: json.loads((STORED / name / "interface.json").read_text()) for name in FINDINGS}
 each_release = pytest.mark.parametrize("release", THEN)
 
