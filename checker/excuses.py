@@ -115,7 +115,10 @@ class Excuses:
         if symptom is Symptom.LINGERING_GRANT:
             expired = self._exemptions.expires_by(calls[0], max(threat.end, threat.resumed), life)
             serves = self._last_grant >= min(threat.end, calls[-1].last_time)
-            return serves and self._unserved_until(calls[-1]) <= expired + GRACE_NS + FREE_NS
+            # A lease that began under a shifted clock lasts for the whole shift, and may be on the run's only key.
+            holder = calls[0]
+            stretched = threat.reason == SERVER_CLOCK and holder.outcome == "ok" and holder.last_time >= threat.start
+            return (serves or stretched) and self._unserved_until(calls[-1]) <= expired + GRACE_NS + FREE_NS
         return True
 
     def _calls(self, finding: Finding) -> list[Operation]:

@@ -25,7 +25,7 @@ class Symptom(Flag):
     FORGOTTEN_CALL = auto()
     #: A holder is told that it has the lock that it lost, for up to a lease after the fault.
     WRONG_ANSWER = auto()
-    #: A lock stays taken for up to a lease after the fault, while the service grants others.
+    #: A lock stays taken for up to a lease and a clock's shift after the fault, while the service grants others.
     LINGERING_GRANT = auto()
     #: A wait that overlaps the fault ends early or late.
     MISTIMED_WAIT = auto()

@@ -64,13 +64,17 @@ def _recurring(attempt: Attempt) -> dict[Symptom, Cause]:
 
 def _inherited(attempt: Attempt, finding: Finding, recurring: Mapping[Symptom, Cause]) -> Cause | None:
     """Return the cause in a trace that a finding repeats; None if it is the run's own."""
-    if not recurring:
+    if not attempt.case.inherited:
         return None
     symptom = _symptom(attempt, finding)
     if symptom in recurring or is_safety(finding.claim):
         return recurring.get(symptom)
-    # A call that is late or raises without a fault does so in the steps that the trace lacks too.
-    return next((cause for known, cause in recurring.items() if known._replace(step=symptom.step) == symptom), None)
+    # A call that is late or refused without a fault is so in other steps too. If the fault was active meanwhile, the
+    # run must also show the trace's own step failing.
+    for known, cause in recurring.items() if finding.faults else attempt.case.inherited:
+        if known.step and known._replace(step=symptom.step) == symptom:
+            return cause
+    return None
 
 
 def _follows(finding: Finding, worse: Finding) -> bool:

@@ -1,4 +1,4 @@
-"""What commit 0093b24f printed and stored still applies. `ids.json` has its IDs for the failures of each recording."""
+"""What earlier releases printed and stored still applies. `ids.json` has their IDs for each recording."""
 
 import json
 
@@ -19,7 +19,7 @@ from tests.compatibility.commands import STORED, unpack
 from tests.compatibility.interface import contains
 from tests.fencepost.locktest.replay import RECORDINGS, replayed
 
-IDS = json.loads((STORED / "0093b24f/ids.json").read_text())
+IDS = {path.parent.name: json.loads(path.read_text()) for path in sorted(STORED.glob("*/ids.json"))}
 WHOLE_TEST_BYTES = 50_000
 
 
@@ -27,14 +27,17 @@ def accepting(*ids):
     return Tolerance(accepted={one: Accepted(one, one) for one in ids})
 
 
-def by_size(name):
-    whole = (RECORDINGS / f"{name}.json.xz").stat().st_size > WHOLE_TEST_BYTES
-    return pytest.param(name, marks=[pytest.mark.slow] * whole)
+def each_set_of_ids():
+    """Yield each recording with the IDs of each release that changed them."""
+    releases = {(name, frozenset(ids)): release for release in reversed(IDS) for name, ids in IDS[release].items()}
+    for (name, ids), release in releases.items():
+        whole = (RECORDINGS / f"{name}.json.xz").stat().st_size > WHOLE_TEST_BYTES
+        yield pytest.param(name, ids, id=f"{name}-{release}", marks=[pytest.mark.slow] if whole else [])
 
 
-@pytest.mark.parametrize("name", [by_size(name) for name in IDS])
-def test_the_ids_of_a_recording_still_accept_its_failures(name, tmp_path):
-    done = replayed(name, tmp_path, accepting(*IDS[name]))
+@pytest.mark.parametrize(("name", "ids"), list(each_set_of_ids()))
+def test_the_ids_of_a_recording_still_accept_its_failures(name, ids, tmp_path):
+    done = replayed(name, tmp_path, accepting(*ids))
     assert done.parts
     assert [(one.id, one.claim, one.cases) for one in done.parts if not one.tolerated] == []
 
@@ -57,9 +60,10 @@ def test_a_stored_finding_with_an_earlier_id_is_not_new(earlier, tmp_path):
     assert (filing.assign([(sighting, violation)]), filing.news) == ({0: earlier}, {})
 
 
-def test_every_stored_test_is_read_whole_and_decided_alike(tmp_path):
-    paths = list(unpack("0093b24f", tmp_path).glob("**/2026-*/test.json"))
-    assert len(paths) == 3
+@pytest.mark.parametrize(("release", "tests"), [("0093b24f", 3), ("a129c8e4", 4)])
+def test_every_stored_test_is_read_whole_and_decided_alike(release, tests, tmp_path):
+    paths = list(unpack(release, tmp_path).glob("**/2026-*/test.json"))
+    assert len(paths) == tests
     for path in paths:
         now = result.read(path.parent)
         assert contains(json.loads(msgspec.json.encode(now)), json.loads(path.read_text())), path

@@ -85,6 +85,12 @@ def test_excused_findings_crowd_out_no_violation(limit):
     assert ([one.data["tokens"] for one in result.findings], len(result.excused)) == ([[99, 1]], len(stale) + 1)
 
 
+def test_a_lock_from_the_time_of_a_clock_jump_may_stay_taken_for_as_long_as_the_jump():
+    for until, expected in ((30, SERVER_CLOCK), (60, "invalid")):
+        lines = acquire(11, 1) + release(13, 1) + attempts(range(17, until, 2), "fail held")
+        assert outcome(judged(SERVER_CLOCK, "available", lines)) == expected
+
+
 @pytest.mark.parametrize("survives", [(), ("restart",)])
 def test_tokens_must_survive_a_restart_of_all_servers(survives):
     lines = fault("kill", "n1 n2 n3", 10, 12) + tokens({1: 50, 15: 1})
