@@ -13,7 +13,6 @@ from checker.history import NEMESIS, Event
 from fencepost.atomic_files import write_text
 from fencepost.findings import history_excerpt
 from fencepost.findings.finding import Finding, Size
-from fencepost.findings.sightings import Sighting
 from fencepost.findings.violations import Violation
 from fencepost.report import bug_entry, explanation, node_logs, timeline_drawing
 from fencepost.report.bug_entry import BugEntry
@@ -27,11 +26,13 @@ from fencepost.stored_results import finding_of
 class Example:
     """A violation in a run, explained."""
 
-    def __init__(self, violation: Violation, sighting: Sighting, events: Sequence[Event]) -> None:
+    def __init__(
+        self, violation: Violation, run: RunFolder, events: Sequence[Event], *, repeatable: bool = False
+    ) -> None:
         self._violation = violation
-        self._run = run = sighting.run
+        self._run = run
         self._events = events
-        self._repeatable = sighting.failure is not None and sighting.failure.repeatable
+        self._repeatable = repeatable
         stored = StoredRun(run)
         claim = violation.signature.claim
         found = finding_of(violation.evidence, claim)

@@ -215,7 +215,8 @@ def _keep_examples(result: Update, folder: Path, filed: dict[str, list[Seen]]) -
             sighting, violation = offers[key]
             finding = result.known[key[1]]
             events = sighting.events() if events is None else events
-            example = Example(violation, sighting, events)
+            repeatable = sighting.failure is not None and sighting.failure.repeatable
+            example = Example(violation, sighting.run, events, repeatable=repeatable)
             target = RunFolder(folder / finding.id)
             # What is reported as new needs an example of what is new.
             is_new = not finding.nights or finding.gone or finding.id in result.news
