@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import itertools
+import secrets
 import time
-from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
@@ -17,6 +17,7 @@ from cluster.plurals import counted
 from fencepost import scenario as scenarios
 from fencepost import worker_pools
 from fencepost.atomic_files import write_text
+from fencepost.commands import cluster_fuzz
 from fencepost.commands.adapter_options import scenario_or_adapter
 from fencepost.commands.app import (
     EPILOG,
@@ -31,9 +32,12 @@ from fencepost.commands.app import (
 )
 from fencepost.commands.simulation_options import EngineOption, JobsOption, engine_named, seconds, with_mutant
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.locktest import seeded_runs
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
 from fencepost.scenario import Scenario
+from fencepost.scenario.lock_test import BUDGET_NS_MIN, SearchSpec
+from fencepost.scenario.syntax.value_parsers import SEED_MAX
 from fencepost.search import corpus as corpora
 from fencepost.search import fuzz as fuzzing
 from fencepost.search import fuzz_scheduler, library_fuzz, variants
@@ -46,6 +50,9 @@ app = typer.Typer()
 
 #: This many findings per search are rerun and stored in run directories. For the rest, only the scenario is written.
 KEPT_MAX = 20
+
+#: A new seed is below this, so that it is easy to copy.
+FRESH_SEEDS = 10**6
 
 #: The minimum interval between progress lines.
 PROGRESS_S = 2.0
@@ -60,6 +67,9 @@ def fuzz(
     seeds: Annotated[str | None, typer.Option(metavar="A..B", help="The range of seeds, inclusive.")] = None,
     for_: Annotated[
         str | None, typer.Option("--for", metavar="DURATION", help="Try new seeds for this long, such as 10m.")
+    ] = None,
+    seed: Annotated[
+        int | None, typer.Option(min=0, max=SEED_MAX, help="With --for, the seed for real servers. Default: a new one.")
     ] = None,
     jobs: JobsOption = None,
     engine: EngineOption = None,
@@ -88,7 +98,8 @@ def fuzz(
     any, the verdict is unknown.
 
     Library scenarios run in real time, several in parallel. Only their library and server are kept; the workload and
-    faults are random. A cluster gets node faults while its locks are in random states.
+    faults are random. Clusters, such as a Compose project, keep running under load while one node fault follows the
+    other. A bug is then reduced to the fewest kinds of fault. There, --seeds gives one period of 20 s for each seed.
 
     With --for, part of the time goes to short variants whose workload, faults and settings are all random, and every
     second run mutates an earlier one that reached new coverage in the nodes. With --seeds, this guidance needs --guide
@@ -98,9 +109,11 @@ def fuzz(
     if (seeds is None) == (for_ is None):
         raise UserError("give either --seeds A..B or --for DURATION")
     try:
-        chosen: Iterable[int] | None = None if seeds is None else variants.seeds_of(seeds)
+        chosen = None if seeds is None else variants.seeds_of(seeds)
     except ValueError as problem:
         raise UserError(f"--seeds: found {seeds!r}; expected {problem}") from None
+    if seed is not None and chosen is not None:
+        raise UserError("give either --seed or --seeds")
     if compose and not scenarios:
         raise UserError("--compose needs an adapter")
     given = [scenario_or_adapter(path, compose) for path in scenarios or ()]
@@ -113,9 +126,19 @@ def fuzz(
                 f"{', '.join(others)}: simulated scenarios cannot be fuzzed together with library scenarios"
             )
         for_s = None if for_ is None else seconds("--for", for_)
-        numbers = itertools.count() if chosen is None else chosen
+        if seed is None:
+            seed = secrets.randbelow(FRESH_SEEDS) if chosen is None else chosen[0]
+        if all(map(seeded_runs.is_searched_whole, loaded)):
+            spec = SearchSpec(periods=None if chosen is None else len(chosen), keep_going=keep_going)
+            each_ns = None if for_s is None else max(BUDGET_NS_MIN, round(for_s / len(loaded)) * 10**9)
+            searches = [seeded_runs.search(one, seed, each_ns, spec) for one in loaded]
+            raise Finished(cluster_fuzz.run(searches, folder, console, jobs, engine, as_json=as_json))
+        console.print(f"seed        {seed}", highlight=False)
+        numbers = itertools.count(seed) if chosen is None else chosen
         search = library_fuzz.Search(loaded, numbers, keep_going=keep_going, for_s=for_s)
         raise Finished(_libraries(search, jobs, console, folder, as_json=as_json))
+    if seed is not None:
+        raise UserError("--seed is for real servers; a simulation takes --seeds")
     guided = (seeds is None or corpus is not None) if guide is None else guide
     source = corpus or (corpora.shipped() if guided and for_ is not None and not scenarios else None)
     kept = [with_mutant(runner.load(file, place="sim"), mutant) for file in (corpora.files(source) if source else ())]

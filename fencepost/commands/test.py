@@ -139,7 +139,7 @@ def run_test(
         raise UserError(f"--from needs {upgrades.NEEDS}, and -k must not exclude {upgrades.CASE}")
     console = make_console(as_json, quiet=quiet, verbose=verbose)
     late = Interrupts()
-    with contextlib.ExitStack() as stack, _connected(engine) as dask:
+    with contextlib.ExitStack() as stack, connected(engine) as dask:
         result, _ = runner.run(
             scenario,
             store,
@@ -168,7 +168,8 @@ def run_test(
 
 
 @contextlib.contextmanager
-def _connected(address: str | None) -> Iterator[worker_pools.DaskPool | None]:
+def connected(address: str | None) -> Iterator[worker_pools.DaskPool | None]:
+    """Yield the Dask workers at the address of `--engine`; None for this machine. Raises UserError."""
     try:
         engine = worker_pools.named(address)
         pool = engine.open() if isinstance(engine, worker_pools.Dask) else None

@@ -18,7 +18,7 @@ def discard_server_data(test: RunFolder, result: LockTestResult) -> None:
     bugs = [bug for bug in (*result.failures, *result.unconfirmed) if not all(part.tolerated for part in bug.parts)]
     examples = {test.path / bug.folder for bug in bugs if bug.folder is not None}
     runs = {test.path, *test.cases.glob("*")} - examples
-    of_clusters = [example for example in examples if example.name.startswith("cluster.")]
+    of_clusters = [example for example in examples if example.name.startswith(("cluster.", "search."))]
     if all(any(example.glob("nodes/*/data/*")) for example in of_clusters):
         runs.update(test.path.glob("clusters/*"))
     for run in runs:

@@ -47,7 +47,8 @@ def summarize(
     cases += (_check(one, findings) for one in findings.basics)
     failures, unconfirmed = failure_entries.entries(findings, folder, subject.adapter.root)
     failed = (one for one in runs.values() if one.state is State.BROKEN and not one.disturbed)
-    missing = dict(_unexercised_rows(findings))
+    # A search has deleted most of its periods, and reports its gaps from its own totals.
+    missing = {} if subject.spec.search else dict(_unexercised_rows(findings))
     problems = list(ended) or [(Exit.COVERAGE, gap) for gap in _gaps(subject, findings, cases, missing)]
     result = LockTestResult(
         library=subject.adapter.name,
@@ -165,6 +166,8 @@ def _table(subject: LockUnderTest, cases: Sequence[CaseResult], missing: dict[st
     claims = sorted({*subject.base.checks, *subject.adapter.unpromised} - {SECOND_RELEASE, CLOCKS}, key=worst_first)
     rows = [baseline_cases.NO_FAULT, *(fault.row for fault in request_cases.FAULTS), *standard_cases.ROWS]
     rows += [*server_cases.ROWS, *(case.fault for case in cases if case.fault != BASICS)]
+    if subject.spec.search is not None:
+        rows = [case.fault for case in cases]
     return {row: {claim: cell(row, claim) for claim in claims} for row in dict.fromkeys(rows)}
 
 
@@ -206,7 +209,7 @@ def _gaps(
     if findings.unusable is not None:
         yield f"the lock does not work without faults: {findings.unusable}"
         return
-    if not findings.protocol.get(baseline_cases.ACQUIRE) and subject.networked:
+    if subject.spec.search is None and subject.networked and not findings.protocol.get(baseline_cases.ACQUIRE):
         yield "an acquire sent nothing to the server address given to the adapter, so no request was tested"
     elif not findings.selected:
         yield "no case matches -k"

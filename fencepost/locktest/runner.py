@@ -32,6 +32,9 @@ from fencepost.locktest.results.merged_outcome import merged
 from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.run_log import Findings, Run
 from fencepost.locktest.scheduler import Scheduler
+from fencepost.locktest.search import bug_details
+from fencepost.locktest.search.progress import SearchProgress
+from fencepost.locktest.search.searcher import Searcher, searched_cluster
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.run_folder import RunFolder
 from fencepost.runs import event_loop, userns_fork
@@ -45,6 +48,7 @@ from fencepost.runs.time_budgets import first_grant_budget_s
 from fencepost.scenario import Scenario, adapters, container_fields, dump
 from fencepost.scenario.writer import dump_repro
 from fencepost.store import layout
+from fencepost.terminal_escaping import indented
 from fencepost.worker_pools import DaskPool
 
 #: A case has about 50 open files and sockets.
@@ -72,6 +76,10 @@ def run(
     subject = subject_of(scenario)
     if dask is not None and userns_fork.is_needed(subject.base):  # a user namespace has no route to the scheduler
         raise UserError(f"--engine needs root with {scenario.system}; or give its nodes as containers, with --compose")
+
+    if subject.spec.search is not None:
+        nodes = ", ".join(searched_cluster(subject).node_names())
+        console.print(Text(indented(f"{subject.adapter.name} on {nodes}; seed {scenario.seed}")), soft_wrap=True)
 
     def work() -> tuple[LockTestResult, Outcome]:
         try:
@@ -137,9 +145,12 @@ class _Test:
         self._server: Service | None = None
         self._executor: Executor | None = None
         self._began = time.monotonic()
+        self._searcher: Searcher | None = None
+        self._findings.agenda.deadline_s = self._began + subject.spec.limit_s - ENDING_S
         self.progress = CaseProgress(self._findings)
-        if subject.spec.budget_ns is not None:
-            self._findings.agenda.deadline_s = self._began + subject.spec.budget_ns / 1e9 - ENDING_S
+        if subject.spec.search is not None:
+            self._findings.forks = False  # no period is repeated without forks
+            self.progress = SearchProgress(self._findings, subject.spec.limit_s, lambda: self._searcher)
 
     async def run(self, console: Console) -> None:
         interrupts, findings = self.interrupts, self._findings
@@ -159,6 +170,9 @@ class _Test:
         self.progress.doing = "writing the reports"
         if not (self._ended or interrupts.first or findings.agenda.complete or findings.unusable):
             self._ended.append((Exit.COVERAGE, "the time was up before the lock's requests had been recorded"))
+        if self._searcher is not None:
+            self._ended += self._searcher.conclude(hurried=interrupts.hurried)
+            return
         for attempt in self._executor.cut_short() if self._executor and not interrupts.hurried else ():
             findings.add(attempt)
 
@@ -212,7 +226,12 @@ class _Test:
             executor.load.dask = self._dask
             if subject.may_block and await executor.blocks():
                 subject = self._subject = replace(subject, cannot_try=True)
-            await Scheduler(subject, executor, findings, self._jobs).run(stack.aclose)
+            if subject.spec.search is None:
+                await Scheduler(subject, executor, findings, self._jobs).run(stack.aclose)
+                return
+            await stack.aclose()
+            self._searcher = Searcher(subject, executor, findings, self._began)
+            await self._searcher.run()
 
     def _summarize(self, findings: Findings) -> LockTestResult:
         base = self._subject.base
@@ -226,6 +245,8 @@ class _Test:
         findings, folder, signal = self._findings, self._folder, self.interrupts.first
         self._ended += [(Exit.UNKNOWN, f"{signal} ended the test early")] if signal else []
         done = self._summarize(findings)
+        if self._searcher is not None:
+            done = bug_details.detailed(done, self._searcher, scenario)
         examples = {one.folder for one in (*done.parts, *done.unconfirmed)} | {one.folder for one in done.overlaps}
         bug_entries.store(done, folder.path)
         for attempt in (*(run.attempt for run in findings.runs), *findings.repeated_checks.values()):

@@ -26,7 +26,7 @@ FILE = "bugs.json"
 #: The columns of a summary.
 WIDTH = 100
 #: The labels of the rows that are code or commands, and so are never wrapped.
-VERBATIM = ("", "Docs", "Calls", "Report", "Bisect", "Replay")
+VERBATIM = ("", "Before", "Logs", "Docs", "Calls", "Report", "Bisect", "Replay")
 
 #: A label and its text. An empty label continues the row above.
 Row = tuple[str, str]

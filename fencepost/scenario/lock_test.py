@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Any
@@ -9,8 +10,10 @@ from typing import Any
 from cluster.quantities import NS_PER_MS, format_duration
 from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, one_of
+from nemesis.walk.moves import MOVES
 
-FIELDS = ("thorough", "lease", "only", "fork", "for")
+FIELDS = ("thorough", "lease", "only", "fork", "for", "search")
+SEARCH_FIELDS = ("kinds", "nodes", "periods", "keep_going")
 #: The scenario's fields that each case sets for itself.
 GENERATED = ("time_limit", "workload", "nemesis", "recovery", "coverage", "nodes")
 #: Short enough to wait for, and long enough for servers with a minimum, such as etcd.
@@ -21,6 +24,27 @@ A_LEASE = "a lease from 2s to 2m"
 #: In less time a test only starts its server and records the lock's requests.
 BUDGET_NS_MIN = 30 * 10**9
 A_BUDGET = "at least 30s"
+#: How long a search runs if nothing limits it.
+SEARCH_NS = 180 * 10**9
+
+
+@dataclass(frozen=True, slots=True)
+class SearchSpec:
+    """The options of a search on a cluster, which runs instead of the cases."""
+
+    #: The kinds of fault; None for all that the cluster can get.
+    kinds: tuple[str, ...] | None = None
+    #: The size of a cluster of shipped servers; None for the usual one.
+    nodes: int | None = None
+    #: How many periods to run; None for as many as fit into the time.
+    periods: int | None = None
+    #: Whether it goes on after a bug.
+    keep_going: bool = False
+
+    def to_dict(self) -> dict[str, Any]:
+        kinds = None if self.kinds is None else list(self.kinds)
+        values = kinds, self.nodes, self.periods, self.keep_going
+        return {name: value for name, value in zip(SEARCH_FIELDS, values, strict=True) if value is not None}
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,11 +62,21 @@ class LockTestSpec:
     budget_ns: int | None = None
     #: The cases that go ahead of the others: in a suite, those that showed its open findings.
     first: tuple[str, ...] = ()
+    search: SearchSpec | None = None
 
     @property
     def usual_ns(self) -> int:
         """The estimated duration of the whole test, in ns, for a suite's time budget."""
+        if self.search is not None:
+            return self.budget_ns or SEARCH_NS
         return (600 if self.thorough else 60) * 10**9
+
+    @property
+    def limit_s(self) -> float:
+        """The seconds that the test may take."""
+        if self.budget_ns is not None:
+            return self.budget_ns / 1e9
+        return SEARCH_NS / 1e9 if self.search is not None and self.search.periods is None else math.inf
 
     def selects(self, case: str) -> bool:
         return not self.only or any(fnmatchcase(case.lower(), f"*{pattern.lower()}*") for pattern in self.only)
@@ -50,6 +84,8 @@ class LockTestSpec:
     def to_dict(self) -> dict[str, Any]:
         lease = format_duration(self.lease_ms * NS_PER_MS)
         budget = {} if self.budget_ns is None else {"for": format_duration(self.budget_ns)}
+        if self.search is not None:
+            return {"search": self.search.to_dict(), "lease": lease, "fork": self.fork, **budget}
         return {"thorough": self.thorough, "lease": lease, "only": list(self.only), "fork": self.fork, **budget}
 
 
@@ -63,6 +99,17 @@ def read(item: Item) -> LockTestSpec:
         fields.get("only", lambda names: names.each("names of cases", value_parsers.text("part of a case's name")), ()),
         fields.get("fork", Item.boolean, True),
         fields.get("for", _budget_ns, None),
+        search=fields.get("search", _search, None),
+    )
+
+
+def _search(item: Item) -> SearchSpec:
+    fields = item.fields(SEARCH_FIELDS)
+    return SearchSpec(
+        fields.get("kinds", lambda names: names.each("faults", one_of(tuple(MOVES))), None),
+        fields.get("nodes", lambda number: number.integer(2, value_parsers.COUNT_MAX), None),
+        fields.get("periods", lambda number: number.integer(1, value_parsers.COUNT_MAX), None),
+        fields.get("keep_going", Item.boolean, False),
     )
 
 

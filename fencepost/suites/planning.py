@@ -7,7 +7,7 @@ Without a time budget, each entry runs once, in order. With one, the important w
 2. Tests. Each gets a share of the time that the other scenarios leave, and runs the most valuable cases that fit.
 3. The other scenarios, once each.
 4. The search: `fuzz` entries, and then repeats with fresh seeds in proportion to the weights, while a run still fits.
-   A test is not repeated if a `fuzz` entry searches its adapter.
+   A test is not repeated if a `fuzz` entry searches its adapter. A cluster is searched for up to half an hour a run.
 
 A `fuzz` entry is for the time that is left, so the suite is complete without it if a test has run. All choices are
 drawn from the suite's seed.
@@ -32,6 +32,8 @@ from fencepost.scenario.syntax.value_parsers import SEED_MAX
 OVERHEAD_S = 6.0
 #: The weight multiplier for recently failing scenarios.
 RED_WEIGHT = 4
+#: The longest search on a cluster, and so the most that `--resume` has to repeat.
+SEARCH_S_MAX = 1800
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +70,8 @@ class _Outline(NamedTuple):
     usual_s: float
     library: str | None = None
     is_test: bool = False
+    #: Whether it is a search on a cluster, which runs for as long as it is given.
+    is_continuous: bool = False
 
 
 class Plan:
@@ -99,6 +103,7 @@ class Plan:
         self._red = {place for place, one in outlines.items() if one.name in red}
         self._tests = {place for place, one in outlines.items() if one.is_test}
         self._searches = {place for place, one in self._entries.items() if one.fuzz}
+        self._continuous = {place for place, one in outlines.items() if one.is_continuous}
         known = examples if examples and budget_s is not None else {}
         self._examples = {place: known[one.name] for place, one in outlines.items() if known.get(one.name)}
         self._overhead_s = OVERHEAD_S
@@ -157,7 +162,8 @@ class Plan:
         if fitting is not None:
             entry = self._entries[fitting]
             if entry.fuzz and entry.seed is None:  # or each night would begin with the same run
-                draws, failed = self._draws(), self._examples.get(fitting)
+                draws = self._draws()
+                failed = None if fitting in self._continuous else self._examples.get(fitting)
                 entry = replace(entry, seed=draws.choice(failed).seed if failed else draws.randint(0, SEED_MAX))
             return self._job(fitting, entry, left_s)
         if self._budget_s is None or self._first:
@@ -171,8 +177,8 @@ class Plan:
 
     def took(self, job: Job, seconds: float) -> None:
         """Update the estimate of a run's start-up and checking time from a finished run, unless it was simulated."""
-        # A test has no fixed length to compare with.
-        if self._expected_s[job.place] and job.entry.place != "sim" and job.place not in self._tests:
+        has_fixed_length = job.place not in self._tests | self._continuous
+        if self._expected_s[job.place] and job.entry.place != "sim" and has_fixed_length:
             self._overhead_s = 0.7 * self._overhead_s + 0.3 * max(0.0, seconds - self._expected_s[job.place])
 
     def _draws(self) -> random.Random:
@@ -191,6 +197,8 @@ class Plan:
     def _rank(self, place: int) -> tuple[bool, bool, bool]:
         """Return the sort key of an entry's first run."""
         has_finding = place in (self._examples if place in self._searches else self._red)
+        if place in self._continuous:  # it would take the time of the others
+            has_finding = False
         return not has_finding, place in self._searches, place not in self._tests
 
     def _fits(self, place: int, left_s: float) -> bool:
@@ -208,10 +216,17 @@ class Plan:
         share_s = max(left_s - scenarios_s / self._width, left_s / 2) * part
         return max(share_s, self._least_s(place)) - self._overhead_s
 
+    def _search_s(self, place: int, left_s: float) -> float:
+        """Return the time for a search on a cluster: its part of what is left, by weight."""
+        part = min(1.0, self._width * self._weight(place) / sum(map(self._weight, self._repeated)))
+        return min(SEARCH_S_MAX, max(left_s * part, self._needs_s(place))) - self._overhead_s
+
     def _job(self, place: int, entry: SuiteEntry, left_s: float) -> Job:
         if place in self._tests and self._budget_s is not None:
             first = tuple(case.name for case in self._examples.get(place, ()))
             entry = replace(entry, budget_ns=round(self._share_s(place, left_s)) * 10**9, first=first)
+        elif place in self._continuous and self._budget_s is not None:
+            entry = replace(entry, budget_ns=round(self._search_s(place, left_s)) * 10**9)
         self.skip(self._count + 1, place)
         return Job(self._count, place, _drawn(entry) if entry.fuzz else entry)
 
@@ -219,7 +234,11 @@ class Plan:
 def _drawn(one: SuiteEntry) -> SuiteEntry:
     """Return a `fuzz` entry with the run for its seed. An invalid one is left to fail when it runs."""
     try:
-        plan = seeded_runs.draw(one.load(), one.seed or 0)
+        if seeded_runs.is_searched_whole(scenario := one.load()):
+            # A known bug must not end the night's search for new ones.
+            plan = seeded_runs.search(scenario, one.seed or 0, one.budget_ns, lock_test.SearchSpec(keep_going=True))
+        else:
+            plan = seeded_runs.draw(scenario, one.seed or 0)
     except (ScenarioError, UserError):
         return one
     return GeneratedEntry(**{field.name: getattr(one, field.name) for field in fields(one)}, plan=plan)
@@ -231,4 +250,6 @@ def _outline(one: SuiteEntry) -> _Outline:
     except ScenarioError:
         return _Outline(one.file.stem, 0.0)
     usual_s = (scenario.time_limit_ns if one.fuzz else scenario.usual_ns) / 1e9
-    return _Outline(scenario.name, usual_s, scenario.library, scenario.test is not None and not one.fuzz)
+    is_test = scenario.test is not None and not one.fuzz
+    is_continuous = one.fuzz and seeded_runs.is_searched_whole(scenario)
+    return _Outline(scenario.name, usual_s, scenario.library, is_test, is_continuous)

@@ -29,7 +29,7 @@ def entry_of(failure: Failure, test: Path | None = None) -> BugEntry:
         failure.id or "",
         where=tuple(_where(failure)),
         when="" if failure.claim == BASICS else plain(failure.title),
-        more=tuple(("Also", f"{other.kind} ({other.id}): {plain(other.title)}") for other in failure.also),
+        more=(*failure.rows, *(("Also", f"{other.kind} ({other.id}): {plain(other.title)}") for other in failure.also)),
     )
     if test is not None and failure.folder is not None:
         entry = replace(entry, diagram=diagram(RunFolder(test / failure.folder), failure.violated))

@@ -19,6 +19,7 @@ from fencepost.findings import lock_tests
 from fencepost.findings.lock_tests import Trigger
 from fencepost.findings.violations import Violation
 from fencepost.libraries.checked_calls import CheckedCall
+from fencepost.locktest.results.search_figures import SearchFigures
 from fencepost.report.bug_marks import Mark
 from fencepost.report.mistakes import Mistake as Mistake
 from fencepost.run_folder import RunFolder
@@ -149,6 +150,8 @@ class Failure(msgspec.Struct, frozen=True):
     stale_token: bool = False
     severity: str = ""
     former: tuple[tuple[str, Trigger], ...] = ()
+    #: What a search adds to the entry, as labels and texts.
+    rows: tuple[tuple[str, str], ...] = ()
     #: What identifies its bug, whichever fault exposed it.
     marks: tuple[Mark, ...] = ()
     #: Whether a script provokes it, rather than chance, and did so again in a rerun.
@@ -225,6 +228,8 @@ class LockTestResult(msgspec.Struct, frozen=True):
     unusable: bool = False
     #: The kinds of fault that could not be injected, each with the reason.
     not_tested: dict[str, str] = {}
+    #: Set for a search, whose `cases` are only the periods that showed something new.
+    search: SearchFigures | None = None
 
     def __post_init__(self) -> None:
         force_setattr(self, "summary", self.summary or "; ".join([self.news, *self.caveats]))
@@ -331,6 +336,8 @@ class LockTestResult(msgspec.Struct, frozen=True):
 
     @property
     def tally(self) -> str:
+        if self.search is not None:
+            return self.search.tally
         return vocabulary.tally((case.state for case in self.cases), sum(map(len, self.left_out.values())))
 
 

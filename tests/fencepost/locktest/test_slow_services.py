@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from fencepost.exits import Exit
-from fencepost.locktest.clusters import lock_states, random_cases
+from fencepost.locktest.clusters import lock_states
 from fencepost.locktest.clusters.cases import Plan, Planned, cluster_of
 from fencepost.locktest.clusters.faults import KILLED
 from fencepost.locktest.lock_under_test import subject_of
@@ -98,16 +98,3 @@ def test_the_whole_test_of_rabbitmq_blames_only_faults_that_silence_a_node(tmp_p
     silences = {"long-split", "split", "isolate", "cut-inbound", "cut-outbound", "lagging", "pause"}
     found = faults_of(replayed("rabbitmq", tmp_path))
     assert {fault for claim, fault in found if claim == "mutual-exclusion"} == silences
-
-
-def test_a_search_keeps_a_node_away_until_the_others_serve_and_some_leases_outlast_that():
-    lock = subject_of(
-        for_test(str(Path(__file__).with_name("deployments") / "patroni/patroni_lease.py"), LockTestSpec())
-    )
-    plan, leases_s = Plan(lock, cluster_of(lock)), set()
-    for seed in (0, 6, 8, 10, 12):  # each starts with a fault that needs a failover
-        scenario = random_cases.draw(plan, seed)
-        steps, fault = scenario.workload.steps, next(one for one in scenario.nemesis if one.id == "fault")
-        assert fault.for_ns > next(one.retry_ns for one in steps if one.id == "served") >= 120e9
-        leases_s |= {dict(one.value)["lease_ms"] / 1000 for one in steps if one.id.startswith("granted-own")}
-    assert min(leases_s) < 47 < max(leases_s)

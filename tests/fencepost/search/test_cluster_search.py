@@ -1,16 +1,19 @@
-"""A search on a cluster draws node faults and lock states, and a nightly suite runs it after the test."""
+"""A search on a cluster draws periods of load and faults, and a nightly suite runs it after the test."""
 
 import functools
+import random
 
 import pytest
 import yaml
 
-from cluster.places.base import Capability
 from cluster.places.docker.compose import project as compose_project
 from fencepost.ci import workflow
 from fencepost.locktest import seeded_runs
-from fencepost.locktest.clusters import disk_faults
-from fencepost.scenario import fault_plan, load, suite_file
+from fencepost.locktest.clusters import cases, disk_faults
+from fencepost.locktest.lock_under_test import subject_of
+from fencepost.locktest.search import periods
+from fencepost.scenario import ScenarioError, fault_plan, load, suite_file
+from fencepost.scenario.lock_test import SearchSpec
 from fencepost.scenario.rules.validation import rule_violations
 from fencepost.suites.planning import Plan
 
@@ -40,37 +43,45 @@ def scenario_in(project, fields):
     return load(project / "s.yaml")
 
 
-def test_a_few_seeds_give_every_kind_of_node_fault(project):
-    scenario = scenario_in(project, "compose: compose.yaml")
-    drawn = [seeded_runs.draw(scenario, seed) for seed in range(3 * seeded_runs.CYCLE)]
-    assert drawn[1] == seeded_runs.draw(scenario, 1)
-    assert not [problem for one in (drawn[1], drawn[6]) for problem in rule_violations(one)]
-    scripted = [one for one in drawn if one.workload.steps]
-    assert {"partition", "kill", "pause", "delay", "clock"} <= {one.fault for run in scripted for one in run.nemesis}
-    assert len({(run.workload.steps, run.nemesis) for run in scripted}) == len(scripted) == 15
-    assert [one.seed for one in drawn if one.test] == [6, 13, 20]
+def plan_of(scenario):
+    subject = subject_of(seeded_runs.search(scenario, 0, None, SearchSpec()))
+    return cases.Plan(subject, subject.base)
 
 
-def test_sequences_mix_all_faults_and_do_not_wait_for_recovery(project, monkeypatch):
+def test_periods_use_every_fault_and_command_and_are_valid_scenarios(project, monkeypatch):
     monkeypatch.setattr(disk_faults, "unsupported", lambda _: None)
     commands = "{compact: c, transfer: t, remove-member: r, add-member: a}"
-    scenario = scenario_in(project, f"compose: {{file: compose.yaml, commands: {commands}}}\nleader: /leader")
-    runs = [seeded_runs.draw(scenario, seed) for seed in range(1, 60, 2) if seed % seeded_runs.CYCLE < 5]
-    moves = [one for run in runs for one in run.nemesis if one.id.startswith("fault")]
-    kinds = {"kill", "stop", "pause", "partition", "flapping", "reset", "delay", "power-cut", "disk-stall"}
-    assert {one.fault for one in moves} == {*kinds, "command", "transfer", "membership"}
-    assert any("before" in one.given() for one in moves)
-    later = [one for one in moves if one.id.startswith("fault-b")]
-    assert all(len(one.after) == 1 and one.after[0].startswith("fault") and not one.until for one in later)
-    assert all([one.id for one in run.nemesis].count("isolation-3") == 1 for run in runs)
-    if Capability.CUT_POWER in fault_plan.capabilities(scenario):
-        assert not [problem for run in runs[:4] for problem in rule_violations(run)]
+    plan = plan_of(scenario_in(project, f"compose: {{file: compose.yaml, commands: {commands}}}\nleader: /leader"))
+    usable, tried, drawn = periods.usable_kinds(plan), set(), []
+    assert {"kill", "stop", "pause", "partition", "clock", "delay", "command", "transfer", "membership"} <= {*usable}
+    for draws in map(random.Random, range(50)):
+        tried.update(kinds := periods.draw_kinds(usable, draws, tried))
+        drawn.append(periods.draw(plan, kinds, draws, periods.Bounds()))
+    assert tried == set(usable)
+    assert all(len({getattr(one.workload, name) for one in drawn}) > 1 for name in ("rate", "keys", "lease_ms"))
+    everything = periods.draw(plan, usable, random.Random(0), periods.Bounds())
+    assert not [problem for one in (everything, periods.alone(plan, 1)) for problem in rule_violations(one)]
 
 
-def test_a_declared_wall_clock_is_not_shifted(project):
-    (project / "team_client.py").write_text(ADAPTER + "    promises = {'clock': 'wall'}\n")
-    scenario = scenario_in(project, "compose: compose.yaml")
-    assert "clock" not in {one.fault for seed in range(14) for one in seeded_runs.draw(scenario, seed).nemesis}
+def test_a_fault_that_the_lock_need_not_survive_is_left_out_with_its_reason(project):
+    (project / "team_client.py").write_text(ADAPTER + "    promises = {'clock': 'wall', 'fsync': 'deferred'}\n")
+    plan = plan_of(scenario_in(project, "compose: compose.yaml"))
+    assert {"clock", "power-cut"} <= periods.ruled_out(plan).keys() - set(periods.usable_kinds(plan))
+
+
+def test_a_renewed_lease_lasts_four_times_the_longest_outage(project):
+    (project / "team_client.py").write_text(ADAPTER + "    promises = {'lease': 'renewed'}\n")
+    plan = plan_of(scenario_in(project, "compose: compose.yaml"))
+    drawn = (periods.draw(plan, ["kill"], random.Random(seed), periods.Bounds(outage_s=25)) for seed in range(12))
+    assert {one.workload.lease_ms for one in drawn} == {100_000}
+
+
+@pytest.mark.parametrize("fields", ["", "kinds: [disk-wipe]", "kinds: [command]", "kinds: [kill], every: 20s"])
+def test_a_walk_that_cannot_run_is_refused(project, fields):
+    walk = "compose: compose.yaml\nnemesis: {fault: random, pace: cluster, at: 0s, for: 10s, %s}"
+    assert scenario_in(project, walk % "kinds: [kill]").nemesis[0].is_walk
+    with pytest.raises(ScenarioError):
+        scenario_in(project, walk % fields)
 
 
 @pytest.mark.parametrize(
@@ -104,4 +115,5 @@ def test_a_compose_file_and_an_adapter_get_a_suite_that_tests_once_and_then_sear
     assert first[0].entry.load().test.only == ()
     runs = [job.entry.load() for job in (*first[1:], *second[1:])]
     assert len({run.seed for run in runs}) == len(runs)
-    assert all(run.nemesis or run.test.only for run in runs)
+    assert all(run.test.search.keep_going for run in runs)
+    assert [run.test.limit_s for run in runs[:2]] == [1394, 194]

@@ -1,0 +1,156 @@
+"""Draws the periods of a search. Each is an ordinary scenario: the workload `steady` under a walk of faults.
+
+A period has only a few kinds of fault, and its own rate, keys and lease (swarm testing). Some bugs need many kills in a
+row under full load, and others a node that has had nothing to write since a compaction.
+"""
+
+from __future__ import annotations
+
+import math
+import random
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+
+from checker.bounds import CALL_S
+from checker.claims import progress, unexpected_exceptions
+from checker.faults.exemptions import RENEWED_WITH_LEFT
+from cluster import systems
+from cluster.libraries.adapter_metadata import CLOCKS
+from cluster.places.base import DISK_FAULTS, SHAPING, Capability
+from cluster.systems.base import client_nodes
+from fencepost.locktest.cases.case_scenario import to_ns
+from fencepost.locktest.clusters.cases import Plan
+from fencepost.locktest.clusters.pace import GIVE_UP_S, RECOVERY_S
+from fencepost.locktest.clusters.power_rounds import power_spec
+from fencepost.scenario import Scenario, adapters, fault_plan
+from fencepost.scenario.lock_test import LEASES_MS
+from fencepost.scenario.syntax.value_parsers import SEED_MAX
+from nemesis import kinds
+from nemesis.spec import FaultSpec
+from nemesis.walk.moves import MOVES, Part
+from workloads.behaviours import steady
+
+#: How long faults go on before the cluster is healed and its history is checked.
+PERIOD_S = 20
+#: The calls a second that the clients may make. The highest is meant to be out of reach.
+RATES = (5000, 5000, 5000, 300, 300, 30)
+CLIENTS_PER_NODE = 6
+#: Outlasts a period, so that a kept lock meets all its faults.
+LEASE_S = 60
+#: A cluster that can get these faults is slower, because its disks or links pass through Fencepost.
+COSTLY = DISK_FAULTS | SHAPING | {Capability.CUT_CLIENTS}
+
+
+@dataclass(frozen=True, slots=True)
+class Bounds:
+    """What the service has shown so far: its longest outage, and how long a failover and a recovery may take."""
+
+    outage_s: float = 0
+    progress_s: int = GIVE_UP_S
+    recovery_s: int = RECOVERY_S
+
+
+def is_costly(kind: str) -> bool:
+    return kinds.KINDS[kind].needs in COSTLY
+
+
+def is_on_disk(kind: str) -> bool:
+    return kinds.KINDS[kind].needs in DISK_FAULTS
+
+
+def ruled_out(plan: Plan) -> dict[str, str]:
+    """Return the kinds of fault that a search leaves out, each with the reason.
+
+    A fault that the lock need not survive would excuse what the other faults do, on that cluster and for good.
+    """
+    promises = plan.subject.promises
+    reasons = {}
+    if adapters.wall_clock_limit(plan.base) is not None or CLOCKS in plan.subject.adapter.unpromised:
+        reasons[kinds.CLOCK] = "the lock does not promise to survive a clock jump"
+    if promises.fsync == "deferred" or "restart" not in promises.survives:
+        losing = kinds.POWER_CUT, kinds.DISK_SLOW, kinds.DISK_FULL, kinds.DISK_ERROR
+        reasons |= dict.fromkeys(losing, "the lock does not promise to store a write before it confirms it")
+    if plan.no_disks is not None:
+        reasons |= dict.fromkeys(filter(is_on_disk, MOVES), plan.no_disks)
+    return reasons
+
+
+def usable_kinds(plan: Plan) -> list[str]:
+    left_out = ruled_out(plan)
+    return [kind for kind in fault_plan.walkable(plan.base) if kind not in left_out]
+
+
+def draw_kinds(usable: Sequence[str], draws: random.Random, tried: Collection[str] = ()) -> tuple[str, ...]:
+    """Return the kinds of fault of one period: an outage, mostly some others, and often one not yet `tried`."""
+
+    def some(names: Sequence[str], count: int) -> list[str]:
+        return draws.choices(names, [MOVES[name].weight for name in names], k=count) if names else []
+
+    chosen = some([kind for kind in usable if MOVES[kind].part is Part.OUTAGE], 1)
+    chosen += some(usable, draws.choice((0, 1, 1, 2)))
+    chosen += some([kind for kind in usable if kind not in tried], draws.choice((0, 1)))
+    return tuple(kind for kind in usable if kind in chosen)
+
+
+def walk(named: Sequence[str], seconds: float) -> FaultSpec:
+    options = ("kinds", tuple(named)), ("pace", kinds.CLUSTER_PACE)
+    return FaultSpec(kinds.RANDOM, at_ns=0, for_ns=to_ns(seconds), options=options)
+
+
+def draw(plan: Plan, named: Sequence[str], draws: random.Random, bounds: Bounds, seconds: float = PERIOD_S) -> Scenario:
+    """Return a period with these kinds of fault, which may be none."""
+    base = plan.base
+    lease_ms = _lease_ms(plan, draws, bounds)
+    lasts = plan.subject.promises.lease != "ends" or "renew" in base.workload.asks
+    hold_ms = 1000 * LEASE_S if lasts else lease_ms * 3 // 4
+    workload = replace(
+        base.workload,
+        kind=steady.KIND,
+        clients=CLIENTS_PER_NODE * len(client_nodes(systems.create(base.system), plan.nodes)),
+        keys=draws.choice((1, 2, 4)),
+        rate=float(draws.choice(RATES)),
+        lease_ms=lease_ms,
+        hold_ms=(1000, hold_ms),
+        wait_ms=draws.choice((0, 1000)),
+        timeout_ms=round(1000 * (bounds.progress_s + CALL_S)),
+        overrun=0.0,
+        operations=None,
+        left=0,
+        steps=None,
+        wire=False,
+    )
+    period = replace(base, seed=draws.randint(0, SEED_MAX), workload=workload, nemesis=(), time_limit_ns=to_ns(seconds))
+    if not named:
+        return period
+    # `errors` judges the calls before any fault, and this cluster may have had some.
+    checks = [claim for claim in base.checks if claim != unexpected_exceptions.CLAIM]
+    if plan.judges_progress:
+        checks.append(progress.CLAIM)
+    return replace(
+        period,
+        nemesis=(walk(named, seconds),),
+        checks=tuple(dict.fromkeys(checks)),
+        # Its last step may wait for three failovers and a recovery.
+        time_limit_ns=to_ns(seconds + 3 * bounds.progress_s + bounds.recovery_s),
+        progress_ns=to_ns(bounds.progress_s),
+        recovery_ns=max(base.recovery_ns, to_ns(bounds.recovery_s)),
+    )
+
+
+def alone(plan: Plan, seed: int) -> Scenario:
+    """Return a period for a cluster of its own. Few such runs fit into a search, so each first crashes all nodes."""
+    draws = random.Random(f"{seed}/period")
+    usable = usable_kinds(plan)
+    period = draw(plan, draw_kinds(usable, draws), draws, Bounds())
+    crash = power_spec(plan.nodes) if seed % 2 and kinds.POWER_CUT in usable else FaultSpec(kinds.KILL, plan.nodes)
+    faults = replace(crash, at_ns=to_ns(2), for_ns=to_ns(1)), replace(period.nemesis[0], at_ns=to_ns(3))
+    return replace(period, seed=seed, nemesis=faults)
+
+
+def _lease_ms(plan: Plan, draws: random.Random, bounds: Bounds) -> int:
+    """Return a lease that no outage is likely to end, or sometimes a short one, so that leases expire during faults."""
+    shortest_ms = plan.subject.spec.lease_ms
+    if not plan.subject.kept_alive and draws.random() < 0.25:
+        return 2 * shortest_ms
+    lease_s = max(LEASE_S, math.ceil(bounds.outage_s / RENEWED_WITH_LEFT))
+    return max(shortest_ms, min(1000 * lease_s, LEASES_MS[-1]))
