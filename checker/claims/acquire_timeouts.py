@@ -21,6 +21,7 @@ from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "timely"
 STARVED, REJOINING = "CPU starvation", "the node had not served since a fault"
+_NUMBER = (int, float)
 
 
 def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> ClaimResult:
@@ -29,14 +30,15 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
     violations = judged = longest_ns = 0
     exempted: Counter[str] = Counter()
     for one in history.operations:
-        if one.f != "acquire" or not isinstance(one.value.get("wait_ms"), int | float) or one.completion is None:
+        if one.f != "acquire" or one.completion is None:
             continue
-        if "abandon_ms" in one.value:
+        asked = one.value
+        if "abandon_ms" in asked or not isinstance(asked.get("wait_ms"), _NUMBER):
             continue
-        began, end = one.invoke.time, one.completion.time
         if (faulty_ns := calm.disturbed_ns(one)) is None:
             exempted[DISTURBED] += 1
             continue
+        began, end = one.invoke.time, one.completion.time
         stalled_ns = time.stalled_ns(one, began, end)
         overrun_ns = end - wait_end(one) - faulty_ns
         if overrun_ns - stalled_ns <= OVERRUN_NS < overrun_ns:

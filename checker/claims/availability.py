@@ -22,12 +22,12 @@ from typing import NamedTuple
 
 from checker.bounds import FREE_NS, ISOLATED_NS, LONG_NS, REFUSALS_MIN, RELEASED_NS, SETTLE_NS
 from checker.claims import reacquire_after_heal
-from checker.claims.possible_holds import Span, by_period, possible_spans
+from checker.claims.possible_holds import Span, by_period, spans_of_key
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder, make_room
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.fault_scope import FOREVER
-from checker.faults.faults_during_calls import DISTURBED
+from checker.faults.faults_during_calls import DISTURBED, FaultWindows
 from checker.history import History, Operation
 from checker.operations import OPEN, refused, wait_end, was_leading
 from checker.options import Options
@@ -48,30 +48,23 @@ class AcquireAttempt(NamedTuple):
 
 
 def check(history: History, narrator: FindingBuilder, time: DisturbedTime, options: Options) -> ClaimResult:
-    exemptions = time.exemptions
-    calm, permits = time.faults, exemptions.promises.permits
+    permits = time.exemptions.promises.permits
     findings: list[Finding] = []
-    violations = unserved = served = disturbed = 0
-    election = any(map(was_leading, history.operations))
-    for operations in history.by_key.values():
-        served += sum(one.f == "acquire" and one.outcome == "ok" and not _waited(one) for one in operations)
-        since = {one.index: calm.since(one) for one in operations if _unserved(one) or _waited(one)}
-        calls = [AcquireAttempt(one, begins) for one in operations if (begins := since.get(one.index)) is not None]
-        if election:
-            calls = [_after_watching(one) for one in calls]
-        unserved += len(calls)
-        disturbed += len(since) - len(calls)
-        if not calls:
-            continue
-        held = list(possible_spans(operations, exemptions, options.late_s_max))
+    violations = 0
+    attempts, served, disturbed = time.once("attempts", lambda: _attempts(history, time.faults))
+    unserved = sum(map(len, attempts.values()))
+    for key, calls in attempts.items():
+        operations = history.by_key[key]
+        held = spans_of_key(operations, time, options.late_s_max)
         refusals = [one for one in calls if not _may_hold(one.by)]
-        found = list(_free(refusals, held, _isolated(operations, ISOLATED_NS), permits, time))
+        found = list(_free(refusals, held, _isolated(operations, ISOLATED_NS), permits, time)) if refusals else []
         if waits := [one for one in calls if _may_hold(one.by)]:
             found += _waited_in_vain(waits, held, time)
-        found = found or list(_repeated(refusals, held, _isolated(operations, 0), time))
+        if not found and len(refusals) >= REFUSALS_MIN:
+            found = list(_repeated(refusals, held, _isolated(operations, 0), time))
         violations += len(found)
         for asked, free, last in found:
-            if make_room(findings, operations[0].key, narrator.findings_max):
+            if make_room(findings, key, narrator.findings_max):
                 findings.append(_finding(asked, free, last, narrator, permits))
     numbers = {"in_vain": unserved, "violations": violations}
     verdict = Verdict.INVALID if violations else Verdict.VALID
@@ -81,13 +74,32 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, optio
     return reacquire_after_heal.add(result, CLAIM, history, narrator, time, options, history.by_key)
 
 
+def _attempts(history: History, calm: FaultWindows) -> tuple[dict[str, list[AcquireAttempt]], int, int]:
+    """Return each key's undisturbed attempts, the number of prompt grants, and the number of disturbed attempts."""
+    attempts: dict[str, list[AcquireAttempt]] = {}
+    served = disturbed = 0
+    election = any(map(was_leading, history.operations))
+    for call in history.operations:
+        if call.f != "acquire":
+            continue
+        if call.outcome == "ok" and not _waited(call):
+            served += 1
+        elif call.outcome == "ok" or _unserved(call):
+            if (since := calm.since(call)) is None:
+                disturbed += 1
+            else:
+                attempt = AcquireAttempt(call, since)
+                attempts.setdefault(call.key, []).append(_after_watching(attempt) if election else attempt)
+    return dict(sorted(attempts.items())), served, disturbed
+
+
 def _after_watching(attempt: AcquireAttempt) -> AcquireAttempt:
     """Return the attempt with its wait counted from one lease later, if it succeeded."""
     return attempt._replace(since=attempt.since + (attempt.by.lease_ns or 0)) if attempt.by.outcome == "ok" else attempt
 
 
 def _unserved(one: Operation) -> bool:
-    return one.f == "acquire" and (refused(one) or _unanswered(one)) and "abandon_ms" not in one.value
+    return (refused(one) or _unanswered(one)) and "abandon_ms" not in one.value
 
 
 def _waited(one: Operation) -> bool:

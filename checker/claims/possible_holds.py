@@ -23,6 +23,7 @@ from typing import NamedTuple
 
 from checker.bounds import GRACE_NS, SETTLE_NS
 from checker.error_reasons import Reason
+from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import Exemptions, latest_expiry_ns
 from checker.faults.fault_scope import CLOCKS, FOREVER
 from checker.intervals import IntervalIndex
@@ -42,6 +43,12 @@ class Span(NamedTuple):
 
 def by_period(spans: Iterable[Span]) -> IntervalIndex[Span]:
     return IntervalIndex(spans, lambda span: (span.start, span.end))
+
+
+def spans_of_key(operations: Sequence[Operation], time: DisturbedTime, late_s_max: float | None) -> Sequence[Span]:
+    """Return `possible_spans` for all operations of one key. The rules share one computation."""
+    name = "spans", operations[0].key, late_s_max
+    return time.once(name, lambda: list(possible_spans(operations, time.exemptions, late_s_max)))
 
 
 def possible_spans(operations: Sequence[Operation], exemptions: Exemptions, late_s_max: float | None) -> Iterator[Span]:

@@ -21,7 +21,7 @@ from itertools import groupby
 
 from checker.bounds import FAILURES_MIN, FREE_NS, GRACE_NS, LONG_LEASE_NS, SETTLE_NS
 from checker.claims.holder_lookup import Holders
-from checker.claims.possible_holds import Span, by_period, possible_spans
+from checker.claims.possible_holds import Span, by_period, spans_of_key
 from checker.error_reasons import EXPECTED, Reason
 from checker.explain.finding_messages import FindingBuilder
 from checker.faults.disturbed_time import DisturbedTime
@@ -113,8 +113,8 @@ class _Key:
         self._late_s_max = options.late_s_max
 
     @cached_property
-    def _spans(self) -> list[Span]:
-        return list(possible_spans(self._operations, self._exemptions, self._late_s_max))
+    def _spans(self) -> Sequence[Span]:
+        return spans_of_key(self._operations, self._time, self._late_s_max)
 
     @cached_property
     def _known_holds(self) -> IntervalIndex[Span]:
@@ -129,7 +129,8 @@ class _Key:
         `worked` has the names of the operations that succeeded at least once. Releases are checked only if it includes
         "release".
         """
-        unsuccessful = (one for one in self._operations if one.outcome != "ok")
+        in_outage = self._calm.in_outage
+        unsuccessful = (one for one in self._operations if one.outcome != "ok" and one.index not in in_outage)
         unexplained = {one.index for one in unsuccessful if not self._calm.during(one) and _failed(one)}
         if len(unexplained) < FAILURES_MIN:
             return
@@ -137,11 +138,11 @@ class _Key:
             for series in (calls, *self._by_client(calls)):
                 streak: list[Operation] = []
                 for one in series:
-                    if not _failed(one):
+                    if one.index in unexplained:
+                        streak.append(one)
+                    elif streak and not _failed(one):
                         yield from self._streak(streak, ended=True)
                         streak = []
-                    elif one.index in unexplained:
-                        streak.append(one)
                 yield from self._streak(streak, ended=False)
 
     def _releases(self) -> list[Operation]:

@@ -13,10 +13,11 @@ A rule compares undisturbed time with a bound from `checker.bounds`, and `Distur
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from operator import attrgetter
+from typing import Any, TypeVar, cast
 
 from checker.bounds import (
     BLOCKED_TRIP_NS,
@@ -33,6 +34,7 @@ from checker.history import Operation
 from checker.intervals import Interval, IntervalIndex, Postponements, between, indexed
 from checker.verdict import ClaimResult, Verdict
 
+T = TypeVar("T")
 _ENDED = attrgetter("last_time")
 
 
@@ -45,10 +47,17 @@ class DisturbedTime:
     round_trips: Mapping[int, Sequence[Interval]] = field(default_factory=dict)
     #: The suspected stalls that count, by client; those under None reached every client.
     suspected: Mapping[int | None, Sequence[Interval]] = field(default_factory=dict)
+    _kept: dict[Hashable, Any] = field(default_factory=dict, compare=False, repr=False)
+
+    def once(self, name: Hashable, compute: Callable[[], T]) -> T:
+        """Return the result of `compute`, which must not depend on stalls, and keep it for all passes of `judge`."""
+        if name not in self._kept:
+            self._kept[name] = compute()
+        return cast(T, self._kept[name])
 
     @cached_property
     def faults(self) -> FaultWindows:
-        return FaultWindows(self.exemptions.impacts)
+        return self.once("faults", lambda: FaultWindows(self.exemptions.impacts, operations=self.operations))
 
     def stalled_ns(self, call: Operation, start: int, end: int) -> int:
         """Return for how long the call's client was stalled between two times."""
@@ -73,7 +82,7 @@ class DisturbedTime:
         healed = self._server_faults.last_end(call.last_time)
         if healed is None:
             return False
-        of_key, granted_by = self._acquires
+        of_key, granted_by = self.once("acquires", self._acquires)
         reasons = (one.reason for one in between(of_key.get(call.key, []), healed, call.invoke.time, _ENDED))
         if next(reasons, None) is Reason.RAISED and all(reason is Reason.RAISED for reason in reasons):
             return True
@@ -102,7 +111,6 @@ class DisturbedTime:
     def _server_faults(self) -> Postponements:
         return Postponements((one.start, one.end) for one in self.exemptions.impacts.all if one.clients is None)
 
-    @cached_property
     def _acquires(self) -> tuple[dict[str, list[Operation]], dict[str | None, list[Operation]]]:
         """Return the acquires of each key, and the grants of each node, in the order in which they ended."""
         of_key: dict[str, list[Operation]] = {}
