@@ -215,7 +215,7 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
         stale_token=blame.stale_token,
     )
     marks = failure_marks.of_cause(cause, failure, blame, [example, *runs], telling=bool(line and line.telling))
-    failure = replace(failure, marks=marks, repeatable=failure_marks.is_repeatable(cause, example))
+    failure = replace(failure, marks=marks, repeatable=failure_marks.is_repeatable(cause, example, runs))
     if blame.request is not None:
         labels.add(blame.request.label)
         if (command := traces.label(blame.request)) != blame.request.label:

@@ -47,10 +47,11 @@ def of_search(claim: str, *, safety: bool) -> Mark:
     return Mark(Basis.WEAKNESS, "random faults", "safety" if safety else claim)
 
 
-def is_repeatable(cause: Cause, example: Run) -> bool:
-    """Return whether a rerun repeated the failure, in a case that leaves nothing to chance or to the seed."""
-    drawn = cause.fault == RANDOM or example.name.startswith(combined_cases.PREFIX)
-    return example.confirms is not None and not drawn and example.attempt.case.event != CONTENTION
+def is_repeatable(cause: Cause, example: Run, runs: Sequence[Run]) -> bool:
+    """Return whether a rerun repeated the failure, and one of its cases leaves nothing to chance or to the seed."""
+    cases = (run.attempt.case for run in runs)
+    scripted = any(case.event != CONTENTION and not case.name.startswith(combined_cases.PREFIX) for case in cases)
+    return scripted and example.confirms is not None and cause.fault != RANDOM
 
 
 def _of_cluster(cause: Cause, runs: Sequence[Run]) -> tuple[Mark, ...]:
