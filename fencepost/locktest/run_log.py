@@ -106,6 +106,8 @@ class Findings:
     not_run: list[tuple[Case, str, bool]] = field(default_factory=list)
     #: The kinds of fault that cannot be injected here, each with the reason, and whether that is a gap.
     impossible: dict[str, tuple[str, bool]] = field(default_factory=dict)
+    #: Those of them that another machine could inject.
+    unsupported: set[str] = field(default_factory=set)
 
     def add(self, attempt: Attempt, *, confirms: Cause | None = None, earlier: tuple[str, ...] = ()) -> Run:
         self.log.append(run := Run(attempt, root_causes.causes_of(attempt), confirms, earlier))

@@ -17,6 +17,7 @@ from checker.claims import mutual_exclusion
 from checker.promises import OF_SEVERAL, missing
 from cluster.libraries.fork_launcher import shared_launcher
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
+from fencepost.locktest import machine_gaps
 from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.case_executor import Executor, logged
 from fencepost.locktest.cases import basic_check_cases
@@ -35,7 +36,9 @@ class Scheduler:
         self._load, self._agenda = executor.load, findings.agenda
         self._requests = RequestPlan(subject, executor, findings)
         base = cluster_of(subject)
-        self._clusters = base and ClusterPlan(Plan(subject, base), executor, findings)
+        plan = None if base is None else Plan(subject, base)
+        machine_gaps.record(subject, plan, findings)
+        self._clusters = plan and ClusterPlan(plan, executor, findings)
         # A local server's namespaces end with it, and would take the processes of other clusters along.
         self._overlap = jobs != 1 and (subject.base.deployment is not None or not needs_namespaces(subject.base))
         #: The time that is kept for the cluster cases if they have to run after the others.

@@ -63,9 +63,7 @@ def test_commands_that_need_linux_say_so_in_one_line(python, words):
     assert "needs Linux" in line
 
 
-@pytest.mark.parametrize(
-    "command", ["test redis-py", "run demo", "run test.yaml", "suite test.yaml"]
-)
+@pytest.mark.parametrize("command", ["test redis-py", "run demo", "run test.yaml", "suite test.yaml"])
 def test_a_mac_is_pointed_to_the_container(command, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "test.yaml").write_text("{library: redis-py, test: {}}")

@@ -17,6 +17,7 @@ from nemesis.kinds import CLOCK, KILL
 from nemesis.step_signals import HEALED
 
 ROWS = RESTART, FAILOVER, CLOCK_JUMP = "server restart", "failover", "server clock jumps"
+CLOCK_CASE = "server-clock"
 #: The grant has to outlast a restart or an election.
 LEASE_S = 12.0
 RECONNECT_S = 20.0
@@ -60,7 +61,7 @@ def _all_servers(subject: LockUnderTest) -> Iterator[Case]:
         title = "the server's clock jumps forward by an hour"
         # A single server may measure a fixed lease on its wall clock, but must say so if that ends a live holder's.
         promised = subject.promises.clock == "monotonic" or (subject.promises.clock is None and subject.kept_alive)
-        yield script.case("server-clock", CLOCK_JUMP, title, nodes=base.nodes, unpromised=not promised)
+        yield script.case(CLOCK_CASE, CLOCK_JUMP, title, nodes=base.nodes, unpromised=not promised)
 
 
 def _server_down(subject: LockUnderTest) -> Case:

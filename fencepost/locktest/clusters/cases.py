@@ -161,6 +161,11 @@ class Plan:
         deposed = deposed_leaders.faults(self.subject, short=self._short)
         return [*found, restarts.ROLLING, *deposed, *operator_commands.interrupted(self.base), *failing_links.FAULTS]
 
+    def on_clocks(self) -> list[Planned]:
+        """Return the cases that shift a clock, whether or not this machine can run them."""
+        wanted = (fault for fault in (faults.SHORT if self._short else faults.FAULTS) if fault.shifts_clock)
+        return [Planned(fault, target) for fault in wanted for target in self.roles or self.nodes]
+
     def on_disks(self) -> Iterator[Planned]:
         """Yield the disk cases, whether or not this machine can run them. Most need only one target."""
         targets, by_majority = self.roles or self.nodes, self.by_majority

@@ -119,6 +119,15 @@ def outlasting_election(subject: LockUnderTest, failover_s: float | None) -> Loc
     return replace(subject, spec=replace(subject.spec, lease_ms=1000 * min(lease_s, STALL_LEASE_S_MAX)))
 
 
+def machine_problem(base: Scenario) -> str | None:
+    """Return why this machine can give no cluster of this kind faulty disks; None if it can."""
+    if base.deployment is None:
+        return fuse_mount.unsupported(hosts=base.place == "local")
+    from cluster.places.docker.compose import node_disks  # the Docker SDK is slow to import
+
+    return node_disks.machine_problem()
+
+
 def unsupported(base: Scenario) -> str | None:
     """Return why the cluster's nodes cannot get faulty disks; None if they can."""
     if (deployment := container_fields.for_scenario(base)) is not None:
@@ -129,8 +138,7 @@ def unsupported(base: Scenario) -> str | None:
         return None
     if base.place not in ("local", "docker"):
         return f"the place {base.place} cannot cut the power of nodes"
-    problem = fuse_mount.unsupported(hosts=base.place == "local")
-    return problem or f"the system {base.system} does not declare where its data is (Feature.DATA)"
+    return machine_problem(base) or f"the system {base.system} does not declare where its data is (Feature.DATA)"
 
 
 def recorded(timeline: Timeline) -> tuple[dict[str, int], int] | None:
