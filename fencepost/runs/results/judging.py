@@ -19,6 +19,7 @@ from cluster.wire import log
 from fencepost.runs.results.record import Rules
 from fencepost.scenario import Scenario
 from nemesis.faults.clients import client_name
+from workloads.behaviours import steady
 
 #: The claim that needs evidence from inside the nodes.
 AGREEMENT = "agreement"
@@ -38,6 +39,7 @@ def rules_of(scenario: Scenario, tokens_span_keys: bool, promises: checker.Promi
         settle=scenario.settle,
         promises=promises and _with_assumptions(promises, scenario),
         nodes=scenario.nodes,
+        prefilter=scenario.workload.kind == steady.KIND,  # a search checks thousands of calls between two periods
         outlive=scenario.workload.overrun > 0,
         fails_over=fails_over(scenario.system),
         plan=checker.Plan(
