@@ -75,7 +75,8 @@ class ClusterPlan:
                     self._findings.skip(case, reason, blocks=blocks)
 
     def _skip_disks(self, reason: str) -> None:
-        self._disks.untested(reason)
+        if all(reason != known for known, _ in self._findings.impossible.values()):
+            self._disks.untested(reason)
         self._findings.agenda.reserved = 0
         self._skip("they need faulty disks", lambda fault: fault.on_disk, blocks=False)
 

@@ -228,6 +228,8 @@ class LockTestResult(msgspec.Struct, frozen=True):
     unusable: bool = False
     #: The kinds of fault that could not be injected, each with the reason.
     not_tested: dict[str, str] = {}
+    #: Those of them that another machine could inject.
+    unsupported: tuple[str, ...] = ()
     #: Set for a search, whose `cases` are only the periods that showed something new.
     search: SearchFigures | None = None
 
@@ -279,7 +281,10 @@ class LockTestResult(msgspec.Struct, frozen=True):
         if self.left_out and not brief:
             yield f"{counted(sum(map(len, self.left_out.values())), 'case')} not run"
         if faults := self.untested:
-            yield "not tested: " + (f"{len(faults)} kinds of fault" if brief and faults[2:] else ", ".join(faults))
+            others = [fault for fault in faults if fault not in self.unsupported]
+            if brief and others[2:]:
+                faults = [*self.unsupported, f"{len(others)} kinds of fault"]
+            yield f"not tested: {', '.join(faults)}"
         if self.only and brief:
             yield f"only -k {', '.join(self.only)}"
         if self.problems and not (brief and self.left_out and self.exit_code == Exit.VIOLATED):
