@@ -124,13 +124,15 @@ class Attempt:
         return self.error or next(iter(floor), None) or self.unmet or idle
 
     @property
-    def misfired(self) -> bool:
-        """Whether the run missed its case, and neither the lock's nature nor a finding accounts for that."""
+    def unexplained(self) -> bool:
+        """Whether the run missed its case, and neither the lock's nature nor a violation or limit explains that."""
         if self.evidence.misfired:
             return True
         if self.gap is None or self.case.optional or self._ended_early:
             return False
-        return not isinstance(self.unmet, Absent | Unserved)  # `surprises` accounts for the second
+        if isinstance(self.unmet, Unserved):  # `--fail-on safety` tolerates the doubt, but not the untested case
+            return bool(self.doubts)
+        return not isinstance(self.unmet, Absent)
 
     def is_suspect_under(self, promises: Promises, claims: Iterable[str]) -> bool:
         """Return whether the run shows a node's exit, or is unsafe or doubtful under these promises and claims too."""

@@ -183,7 +183,7 @@ def _unexercised_rows(findings: Findings) -> Iterator[tuple[str, str]]:
             if one.case.unpromised or not one.case.waiver.claims.isdisjoint(EXCLUSION):
                 continue
             needed = not one.case.optional and (one.case.essential or len(missed) == len(attempts))
-            if needed or one.misfired:
+            if needed or one.unexplained:
                 yield row, f"'{row}' was not tested: when {one.case.title}, {one.gap}"
                 break
         if not any(one.case.essential for one in attempts):

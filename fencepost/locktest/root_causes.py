@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from checker import Finding
-from checker.claims import mutual_exclusion, node_exits
+from checker.claims import client_exits, mutual_exclusion, node_exits
 from checker.explain.finding_messages import FINDINGS_MAX
 from checker.severity import is_safety
 from fencepost.locktest.attempt import Attempt
@@ -84,6 +84,8 @@ def _follows(finding: Finding, worse: Finding) -> bool:
     """
     if not {one.index for one in finding.operations}.isdisjoint(one.index for one in worse.operations):
         return True
+    if worse.data.get("kind") == client_exits.KIND:  # the lock must go on serving the others
+        return False
     since_s = min((one.invoked_s for one in worse.operations), default=worse.data.get("exited_s", 0))
     later = not finding.operations or any((one.completed_s or since_s) >= since_s for one in finding.operations)
     same_lock = finding.key == worse.key or None in (finding.key, worse.key)

@@ -21,7 +21,7 @@ from checker.claims import node_exits
 from checker.faults.exemptions import STARVATION
 from checker.severity import is_safety, worst_first
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
-from fencepost.locktest import root_causes
+from fencepost.locktest import root_causes, surprises
 from fencepost.locktest.agenda import Agenda
 from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.cases.baseline_cases import WAIT, Situation
@@ -108,6 +108,12 @@ class Findings:
     impossible: dict[str, tuple[str, bool]] = field(default_factory=dict)
     #: Those of them that another machine could inject.
     unsupported: set[str] = field(default_factory=set)
+    #: By the name of a case: the cause that its latest run was started to confirm.
+    confirming: dict[str, Cause | None] = field(default_factory=dict)
+
+    def add_cut_short(self, attempt: Attempt) -> None:
+        """Add a run that the end of the test has cancelled. It may have confirmed its cause by then."""
+        self.add(attempt, confirms=self.confirming.get(attempt.case.name))
 
     def add(self, attempt: Attempt, *, confirms: Cause | None = None, earlier: tuple[str, ...] = ()) -> Run:
         self.log.append(run := Run(attempt, root_causes.causes_of(attempt), confirms, earlier))
@@ -209,6 +215,10 @@ class Findings:
         )
         return next(same, None) or next(alike, None)
 
+    def was_rerun(self, cause: Cause) -> bool:
+        """Return whether a run has tried to confirm this cause, and was not spoiled by a harness failure."""
+        return any(run.confirms and run.confirms.kin == cause.kin and not run.attempt.error for run in self.runs)
+
     def is_repeated(self, cause: Cause) -> bool:
         """Return whether a confirming run repeated the cause, or another violation of its claim in the same run."""
         siblings = {one for run in self.runs if cause in run.causes for one in run.causes if one.claim == cause.claim}
@@ -281,6 +291,8 @@ class Findings:
 
 def _may_pass(doubt: Finding) -> bool:
     """Return whether a repeat can lack a doubt's cause. Of the causes that put safety in doubt, only load passes."""
+    if doubt.data.get("kind") == surprises.OUTAGE:
+        return False
     return not is_safety(doubt.claim) or doubt.data.get("kind") in (STARVATION, "undecided")
 
 

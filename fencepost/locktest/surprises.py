@@ -50,6 +50,13 @@ def failed_steps(case: Case, evidence: Evidence, explained: Collection[str | Non
         roles = [(last, "the last attempt")]
         if first is not last:
             roles.insert(0, (first, "the first attempt"))
-        data = {"kind": OUTAGE if outage else FAILED_STEP}
+        # CPU starvation for most of that time is a cause that a repeat can lack.
+        starved = 2 * _starved_ns(evidence, first.invoke.time, last.last_time) > asked_ns
+        data = {"kind": OUTAGE if outage and not starved else FAILED_STEP}
         narrator = FindingBuilder(evidence.timeline)
         yield narrator.finding(availability.CLAIM, Verdict.UNKNOWN, headline, roles, key=last.key, data=data)
+
+
+def _starved_ns(evidence: Evidence, start: int, end: int) -> int:
+    stalls = (*evidence.timeline.busy, *evidence.timeline.starved)
+    return sum(max(0, min(until, end) - max(since, start)) for since, until in stalls)

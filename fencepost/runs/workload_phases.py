@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
+from checker.claims.node_exits import EXIT
 from checker.history import NEMESIS, Event
 from checker.timeline import BUSY
 from cluster import places
@@ -136,6 +137,8 @@ class RecordedPhases:
         place = self._place
         if isinstance(place, EmitsNotices):
             place.tell_to(lambda message: self._record(NEMESIS, "info", "place", value={"says": message}))
+        if processes := self._provider.processes:
+            processes.on_exit = self._client_exited
         watches = [] if self._undisturbed else [asyncio.create_task(self._watch(), name="monitor")]
         watches.append(asyncio.create_task(self._provider.watch_cpu(self._busy), name="busy"))
         if self._exits.nodes and not self._undisturbed:  # otherwise the recovery phase looks for dead nodes
@@ -166,6 +169,8 @@ class RecordedPhases:
             for watch in watches:
                 watch.cancel()
             await asyncio.wait({*watches, loss}, timeout=SLACK_S)
+            if processes:
+                processes.on_exit = lambda *_: None
             await self._finish()
             if isinstance(place, EmitsNotices):
                 place.tell_to(logger.info)
@@ -175,6 +180,9 @@ class RecordedPhases:
     def _record_fault(self, *fields: Any, **named: Any) -> Event:
         self._unconnected = self._wiretap.unconnected()
         return self._record(*fields, **named)
+
+    def _client_exited(self, client: str, account: str) -> None:
+        self._record(NEMESIS, "info", EXIT, value={"client": client, "says": account})
 
     def _signal(self, name: str) -> None:
         self._clients.notify(Event(0, 0, NEMESIS, "info", SIGNAL, value={"name": name}))
