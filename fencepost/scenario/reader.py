@@ -66,6 +66,7 @@ from fencepost.scenario.workload import (
     read_workload,
     script_time_limit_ns,
 )
+from nemesis.spec import FaultSpec
 from workloads import kinds
 from workloads.spec import WorkloadSpec
 
@@ -342,7 +343,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
             f"the fields {', '.join(WORKLOAD_FIELDS)}",
         )
     )
-    nemesis = fields.get("nemesis", read_nemesis, ())
+    nemesis: tuple[FaultSpec, ...] = fields.get("nemesis", read_nemesis, ())
     if test:
         time_limit_ns = test.usual_ns
     elif workload.steps is None and "workload" not in root.document.misspelt:

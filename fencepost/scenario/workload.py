@@ -11,6 +11,10 @@ from cluster.libraries.adapter_metadata import Adapter
 from cluster.quantities import NS_PER_MS
 from fencepost.scenario.lock_test import LEASE_MS
 from fencepost.scenario.steps import CLIENTS_MAX, completed, read_steps
+from fencepost.scenario.steps import REPEAT_FIELDS as REPEAT_FIELDS
+from fencepost.scenario.steps import STEP_FIELDS as STEP_FIELDS
+from fencepost.scenario.steps import USAGE_FIELDS as USAGE_FIELDS
+from fencepost.scenario.steps import VALUE_FIELDS as VALUE_FIELDS
 from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.value_parsers import COUNT_MAX
 from fencepost.scenario.syntax.yaml_document import Item, one_of
