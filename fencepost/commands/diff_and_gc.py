@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Annotated
@@ -15,6 +16,7 @@ from cluster.quantities import parse_duration_ns
 from fencepost.commands.app import EPILOG, JsonOption, StoreOption, make_console, print_json
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.maintenance import retention
+from fencepost.report import bug_entry
 from fencepost.store import index
 from fencepost.store.index import Run
 from fencepost.suites import comparison
@@ -37,10 +39,17 @@ def diff(
     """
     old, new = _runs(before, folder), _runs(after, folder)
     rows = comparison.compare(old, new)
-    subjects = {"before": comparison.labels(old), "after": comparison.labels(new)}
+    subjects = {
+        "before": comparison.labels(comparison.newest_builds(old)),
+        "after": comparison.labels(comparison.newest_builds(new)),
+    }
+    notes = [*comparison.ambiguities(old), *comparison.ambiguities(new)]
     console = make_console(as_json)
     for side, labels in subjects.items():
         console.print(Text(escape_controls(f"{side:<8}{'; '.join(labels)}")), soft_wrap=True)
+    for note in notes:
+        bug_entry.show(bug_entry.wrapped("note    ", note), console)
+    bug_entry.show(["", *(line for row in rows for line in _bug_lines(row))], console)
     table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False, header_style="dim")
     for column in ("scenario", "change", f"violated in {before}", f"in {after}"):
         table.add_column(Text(column), overflow="fold")
@@ -50,10 +59,23 @@ def diff(
         table.add_row(Text(row.scenario), change, row.before.describe(), row.after.describe())
     console.print(table, soft_wrap=True)
     if as_json:
-        print_json({"rows": [row.to_dict() for row in rows], **subjects})
+        print_json({"rows": [row.to_dict() for row in rows], **subjects, "notes": notes})
     if any(row.change is Change.WORSE for row in rows):
         raise Finished(Exit.VIOLATED)
     raise Finished(Exit.UNKNOWN if all(row.change is Change.MISSING for row in rows) else Exit.VALID)
+
+
+def _bug_lines(row: comparison.Row) -> Iterator[str]:
+    for bug in row.new:
+        stored = (entry for entry in bug_entry.read(bug.run.path) if bug.name in (entry.id, entry.claim))
+        entry = next(stored, bug_entry.BugEntry(bug.claim, bug.sentence))
+        replay = bug_entry.replay_command(bug.name if bug.cases else str(bug.run.repro), bug.run.path.parents[1])
+        yield from entry.shown_with(("In", row.scenario), replay=replay).lines("NEW  ")
+    for label, bugs in (("Known: ", row.known), ("Fixed: ", row.fixed), ("Not seen again: ", row.unseen)):
+        for bug in bugs:
+            yield from bug_entry.wrapped(label, f"{bug.sentence} ({bug.name}, in {row.scenario})")
+    if any(row.bugs.values()):
+        yield ""
 
 
 def _runs(of: str, store: Path) -> list[Run]:

@@ -10,12 +10,12 @@ import contextlib
 import os
 import sqlite3
 from collections.abc import Container, Iterator, Mapping, Sequence
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
 from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
-from cluster.code_identity import Subject
+from cluster.code_identity import Subject, combined
 from fencepost.atomic_files import document
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import ScenarioError, read
@@ -23,7 +23,7 @@ from fencepost.scenario import ScenarioError, read
 NAME = "index.sqlite"
 _RESULTS, _SCENARIO = RunFolder(Path()).results.name, RunFolder(Path()).scenario.name
 #: Incremented whenever the columns change.
-VERSION = 5
+VERSION = 6
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +50,17 @@ class Run:
     revision: str | None = None
     commit_id: str | None = None
     server: str | None = None
+    adapter: str | None = None
+    #: A digest of all the code that took part. It differs if the code has changed under one version.
+    build: str | None = None
+    #: The directory of the test, if the run is a suite's copy of one of its failures.
+    copy_of: str | None = None
+    #: Not a column, because a store can be moved.
+    store: Path | None = field(default=None, compare=False)
+
+    @property
+    def path(self) -> Path | None:
+        return None if self.store is None else self.store / self.folder
 
     @property
     def label(self) -> str | None:
@@ -65,7 +76,7 @@ class Run:
         return self.verdict == "invalid" and self.expected is not True
 
 
-_NAMES = [field.name for field in fields(Run)]
+_NAMES = [column.name for column in fields(Run) if column.compare]
 _COLUMNS = ", ".join(_NAMES)
 #: SQLite has no booleans.
 _EXPECTED = _NAMES.index("expected")
@@ -91,13 +102,13 @@ def _listed(store: Path, file: Path | None) -> list[Run]:
             _prepare(connection)
             _update(connection, store)
             rows = connection.execute(f"SELECT {_COLUMNS} FROM runs")
-            return [_run(row) for row in rows]
+            return [_run(row, store) for row in rows]
     finally:
         connection.close()
 
 
-def _run(row: Sequence[Any]) -> Run:
-    values = [*row]
+def _run(row: Sequence[Any], store: Path) -> Run:
+    values = [*row, store]
     values[_EXPECTED] = None if row[_EXPECTED] is None else bool(row[_EXPECTED])
     return Run(*values)
 
@@ -161,10 +172,19 @@ def _read(store: Path, name: str) -> Run:
         revision=_of(names, "revision", str),
         commit_id=_of(names, "commit", str),
         server=server,
+        adapter=_of(_of(recorded, "library", dict) or {}, "adapter", str),
+        build=_build(_of(recorded, "components", list) or []),
+        copy_of=_of(_of(run, "test_failure", dict) or {}, "test", str),
         expected=_of(run, "expected", bool),
         recovery_s=_recovery(results, "seconds"),
         recovery_s_max=_recovery(results, "seconds_max"),
     )
+
+
+def _build(components: Sequence[object]) -> str | None:
+    """Return a digest of the components' code, which is the same for a folder and for each wheel built from it."""
+    digests = {one.code_sha256 or one.sha256 or one.release for one in filter(None, map(Subject.parse, components))}
+    return combined(("", ascii(digest)) for digest in sorted(digests)) if digests else None
 
 
 def _legacy_subject(folder: RunFolder) -> Subject | None:

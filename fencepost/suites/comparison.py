@@ -1,7 +1,8 @@
-"""Compares the violation rates of two versions or stores, scenario by scenario.
+"""Compares the bugs of two versions or stores, scenario by scenario.
 
-A difference counts if it is significant by Fisher's exact test at 5%. A violation where there was none always counts,
-because no version should have any.
+A version number often stays while the code changes. The bugs of an abandoned build must not pass for the release's, so
+only the newest build of each version counts. A bug that the earlier side never showed is always a regression. For known
+bugs, a difference in their rate counts if it is significant by Fisher's exact test at 5%.
 """
 
 from __future__ import annotations
@@ -14,8 +15,11 @@ from enum import StrEnum
 from math import comb, sqrt
 from typing import Any
 
+from cluster.plurals import counted
 from fencepost.exits import Exit
 from fencepost.store.index import Run
+from fencepost.suites import run_bugs
+from fencepost.suites.run_bugs import Bug
 
 #: The significance level.
 LEVEL = 0.05
@@ -61,30 +65,95 @@ class Row:
     scenario: str
     before: Rate
     after: Rate
+    new: tuple[Bug, ...] = ()
+    known: tuple[Bug, ...] = ()
+    fixed: tuple[Bug, ...] = ()
+    #: The earlier bugs that did not show again, although nothing shows that they are fixed.
+    unseen: tuple[Bug, ...] = ()
+
+    @property
+    def bugs(self) -> dict[str, tuple[Bug, ...]]:
+        return {"new": self.new, "known": self.known, "fixed": self.fixed, "unseen": self.unseen}
 
     @property
     def change(self) -> Change:
         before, after = self.before, self.after
         if not before.runs or not after.runs:
             return Change.MISSING
-        if after.violated and not before.violated:
+        if self.new or (after.violated and not before.violated):
             return Change.WORSE
         if _p_value(before, after) <= LEVEL:
             return Change.WORSE if after.violated / after.runs > before.violated / before.runs else Change.BETTER
+        if self.fixed:
+            return Change.BETTER
         if before.violated and not after.violated:
             return Change.TOO_FEW
         return Change.SAME
 
     def to_dict(self) -> dict[str, Any]:
-        return {**asdict(self), "change": str(self.change)}
+        return {
+            "scenario": self.scenario,
+            "before": asdict(self.before),
+            "after": asdict(self.after),
+            "change": str(self.change),
+            "bugs": {state: [bug.to_dict() for bug in bugs] for state, bugs in self.bugs.items()},
+        }
 
 
 def compare(before: Iterable[Run], after: Iterable[Run]) -> list[Row]:
-    """Return the violation rates before and after for each scenario, changed ones first."""
-    both = [rates(before), rates(after)]
-    rows = [Row(name, *(of.get(name, Rate(0, 0)) for of in both)) for name in sorted({*both[0], *both[1]})]
+    """Return the bugs and violation rates of the newest builds for each scenario, changed ones first."""
+    old = _by_scenario(newest_builds(before))
+    new = _by_scenario(newest_builds(after))
+    rows = [_row(name, old.get(name, []), new.get(name, [])) for name in {*old, *new}]
     order = list(Change)
     return sorted(rows, key=lambda row: (order.index(row.change), row.scenario))
+
+
+def _row(scenario: str, before: Sequence[Run], after: Sequence[Run]) -> Row:
+    if not before or not after:
+        return Row(scenario, _rate(before), _rate(after))
+    earlier = run_bugs.of_runs(before)
+    later = run_bugs.of_runs(after)
+    new = run_bugs.distinct(bug for bug in later if not any(old.covers(bug) for old in earlier))
+    known = run_bugs.distinct(bug for bug in later if any(old.covers(bug) for old in earlier))
+    gone = run_bugs.distinct(old for old in earlier if not any(map(old.matches, later)))
+    fixed = tuple(bug for bug in gone if run_bugs.is_fixed(bug, after))
+    unseen = tuple(bug for bug in gone if bug not in fixed)
+    return Row(scenario, _rate(before), _rate(after), new, known, fixed, unseen)
+
+
+def newest_builds(runs: Iterable[Run]) -> list[Run]:
+    """Return the runs of the build that each scenario tested last under each version, newest first."""
+    return [run for group in _by_version(runs) for run in group if run.build == group[0].build]
+
+
+def ambiguities(runs: Iterable[Run]) -> list[str]:
+    """Return a sentence for each version that names several builds."""
+    groups = _by_version(runs)
+    notes = []
+    for group in groups:
+        newest = group[0]
+        if older := [run for run in group if run.build != newest.build]:
+            builds = len({run.build for run in group})
+            others = [label for label in labels(older) if label != newest.label] or ["other code"]
+            notes.append(
+                f"{newest.version} names {builds} builds in {newest.scenario}. The newest is compared,"
+                f" without {counted(len(older), 'earlier run')} of {'; '.join(others)}"
+            )
+    for version in dict.fromkeys(group[0].version for group in groups):
+        revisions = {group[0].revision or "as published" for group in groups if group[0].version == version}
+        if len(revisions) > 1:
+            notes.append(f"{version} names other builds in different scenarios: {'; '.join(sorted(revisions))}")
+    return notes
+
+
+def _by_version(runs: Iterable[Run]) -> list[list[Run]]:
+    """Group the finished runs that should have tested the same code, each group newest first."""
+    groups: defaultdict[object, list[Run]] = defaultdict(list)
+    for run in sorted(runs, key=lambda run: run.time, reverse=True):
+        if run.verdict is not None and run.copy_of is None:
+            groups[run.scenario, run.version, run.server, run.adapter, run.place].append(run)
+    return list(groups.values())
 
 
 def runs_of_version(runs: Sequence[Run], wanted: str) -> list[Run]:
@@ -108,12 +177,19 @@ def labels(runs: Iterable[Run]) -> list[str]:
 
 def rates(runs: Iterable[Run]) -> dict[str, Rate]:
     """Return the violation rate of each scenario, ignoring runs without a verdict."""
-    counts: defaultdict[str, list[int]] = defaultdict(lambda: [0, 0])
+    return {name: _rate(own) for name, own in _by_scenario(newest_builds(runs)).items()}
+
+
+def _by_scenario(runs: Iterable[Run]) -> dict[str, list[Run]]:
+    found: dict[str, list[Run]] = {}
     for run in runs:
         if run.verdict in ("valid", "invalid") and run.exit_code != Exit.COVERAGE:
-            counts[run.scenario][0] += run.violated
-            counts[run.scenario][1] += 1
-    return {name: Rate(*count) for name, count in counts.items()}
+            found.setdefault(run.scenario, []).append(run)
+    return found
+
+
+def _rate(runs: Sequence[Run]) -> Rate:
+    return Rate(sum(run.violated for run in runs), len(runs))
 
 
 def _p_value(before: Rate, after: Rate) -> float:

@@ -1,0 +1,105 @@
+"""Reads the bugs of stored runs, so that two builds can be compared bug by bug.
+
+A test isolates the cause of each failure. In a scenario's run the active faults are partly chance, so its bugs are told
+apart only by the checks that they fail.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+from fencepost import vocabulary
+from fencepost.atomic_files import document
+from fencepost.exits import UserError
+from fencepost.locktest.results import result
+from fencepost.locktest.results.result import LockTestResult, State
+from fencepost.report import bug_marks
+from fencepost.report.bug_marks import Basis, Mark, gravity
+from fencepost.run_folder import RunFolder
+from fencepost.store.index import Run
+from fencepost.stored_results import results_of
+
+
+@dataclass(frozen=True, slots=True)
+class Bug:
+    """A bug that showed in the directory `run`. `name` is its ID, or the claim that a scenario's run violated.
+
+    `names` also has the IDs of its other symptoms, and `former` those that earlier releases gave it.
+    """
+
+    name: str
+    claim: str
+    sentence: str
+    run: RunFolder
+    names: frozenset[str]
+    former: frozenset[str] = frozenset()
+    cases: tuple[str, ...] = ()
+    marks: tuple[Mark, ...] = ()
+
+    def matches(self, other: Bug) -> bool:
+        """Return whether both are the same mistake at the same place, or else share an ID and no evidence differs."""
+        if bug_marks.same_bug(self.marks, other.marks):
+            return True
+        same_id = not self.names.isdisjoint(other.names | other.former)
+        return same_id and not bug_marks.differ(self.marks, other.marks, Basis.MISTAKE)
+
+    def covers(self, other: Bug) -> bool:
+        """Return whether `other` is this bug again, and no more severe."""
+        return self.matches(other) and gravity(other.claim) <= gravity(self.claim)
+
+    def to_dict(self) -> dict[str, str]:
+        return {"id": self.name, "claim": self.claim, "message": self.sentence, "run": str(self.run.path)}
+
+
+def of_runs(runs: Iterable[Run]) -> list[Bug]:
+    """Return every sighting of a bug in the runs."""
+    return [bug for run in runs if run.violated for bug in _of_run(run)]
+
+
+def distinct(bugs: Iterable[Bug]) -> tuple[Bug, ...]:
+    kept: list[Bug] = []
+    for bug in bugs:
+        if not any(known.covers(bug) for known in kept):
+            kept.append(bug)
+    return tuple(kept)
+
+
+def is_fixed(bug: Bug, runs: Iterable[Run]) -> bool:
+    """Return whether a test among the runs shows that the bug is gone.
+
+    All the bug's cases must pass. In a whole test that passed, one suffices, since a fix can remove the requests that
+    the others aim at. A failure of a cluster can be a race, which one pass does not rule out.
+    """
+    if not bug.cases or any(name.startswith("cluster.") for name in bug.cases):
+        return False
+    for test in filter(None, map(_test_of, runs)):
+        passed = {case.name for case in test.cases if case.state in (State.HELD, State.NOT_PROMISED)}
+        whole = test.passed and not (test.only or test.left_out or test.failures)
+        if passed.issuperset(bug.cases) or (whole and passed.intersection(bug.cases)):
+            return True
+    return False
+
+
+def _test_of(run: Run) -> LockTestResult | None:
+    try:
+        return None if run.path is None else result.read(run.path)
+    except UserError:  # its results.json still has the violated claims
+        return None
+
+
+def _of_run(run: Run) -> Iterator[Bug]:
+    if run.path is None:
+        return
+    folder = RunFolder(run.path)
+    test = _test_of(run)
+    if test is None:
+        for claim in results_of(document(folder.results)).violated:
+            yield Bug(claim, claim, vocabulary.capitalized(vocabulary.bug(claim)), folder, frozenset([claim]))
+        return
+    for failure in test.failures:
+        violations = [test.identify(part, folder) for part in failure.parts]
+        ids = [part.id or found.signature.id for part, found in zip(failure.parts, violations, strict=True)]
+        former = frozenset(name for found in violations for name in found.former_ids)
+        marks = tuple(mark for part in failure.parts for mark in part.marks)
+        yield Bug(ids[0], failure.violated, failure.sentence, folder, frozenset(ids), former, failure.cases, marks)
