@@ -11,6 +11,8 @@ from checker.claims.coverage import FAULT_KINDS
 from checker.history import HistoryError, read_events
 from checker.timeline import Timeline
 from checker.verdict import Verdict
+from fencepost import vocabulary
+from fencepost.audit.scope import has_cluster
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun
@@ -19,11 +21,11 @@ from fencepost.stored_results import results_of
 from nemesis import kinds
 
 _FAULT_NAMES = {
-    "partitions": "network partitions",
+    "partitions": "network partitions between servers",
     "kills": "server kills",
     "pauses": "server pauses",
     "stops": "graceful server restarts",
-    "links": "slow or lossy links",
+    "links": "slow or lossy links between servers",
     "clocks": "server clock faults",
     "starvations": "resource starvation",
     "disks": "disk faults",
@@ -33,6 +35,10 @@ _FAULT_NAMES = {
     "commands": "operators' commands",
     "clients": "client faults",
 }
+#: The groups of faults that need several servers.
+_OF_CLUSTERS = ("partitions", "links", "transfers", "members")
+#: Kinds that do the same to a client, and differ only in whether they are aimed at it or at its server.
+_ALIKE = ({"lose-reply", "drop-reply"}, {"client-partition", "client-disconnect"})
 
 
 def untested(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> list[str]:
@@ -47,15 +53,23 @@ def untested(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> list[st
         for name, claim in one.claims.items()
         if claim.verdict in (Verdict.VALID, Verdict.INVALID)
     }
-    injected = {name for one in results for name, count in one.coverage.items() if count}
+    took_effect = {kind for entry in entries for kind in _injected_kinds(entry)}
+    took_effect.update(*[alike for alike in _ALIKE if alike & took_effect])
+    injected = {group for group, names in FAULT_KINDS.items() if took_effect.intersection(names)}
     claims = {claim for scenario in scenarios for claim in _claims(scenario)}
     faults = {one for scenario in scenarios for one in _faults(scenario)}
-    missed = {kind for group, kind in faults if group in injected}.difference(*map(_injected_kinds, entries))
+    missed = {kind for group, kind in faults if group in injected} - took_effect
     return [
         *(f"the check {name}" for name in sorted(claims - decided)),
         *sorted(_FAULT_NAMES.get(group, group) for group in {group for group, _ in faults} - injected),
         *(f"the fault {kind}" for kind in sorted(missed)),
     ]
+
+
+def in_words(gap: str) -> str:
+    """Return one of the statement's gaps for a reader who does not know the names of the checks."""
+    claim = gap.removeprefix("the check ")
+    return gap if vocabulary.check(claim) == claim else f"{gap} ({vocabulary.check(claim)})"
 
 
 def _claims(scenario: Scenario) -> list[str]:
@@ -68,7 +82,10 @@ def _claims(scenario: Scenario) -> list[str]:
 def _faults(scenario: Scenario) -> Iterator[tuple[str, str]]:
     """Yield the group and the kind of each fault that the scenario's place can inject."""
     possible = {None, *fault_plan.capabilities(scenario)}
+    several = has_cluster(scenario) if scenario.test else scenario.nodes > 1
     for group, names in FAULT_KINDS.items():
+        if group in _OF_CLUSTERS and not several:
+            continue
         for name in names:
             # Any server has a wall clock, even if its lease clock cannot be skewed.
             if any(kinds.needs(name, options) in possible for options in ({}, {"clock": "wall"})):

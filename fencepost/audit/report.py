@@ -3,17 +3,24 @@
 from __future__ import annotations
 
 import platform
-from collections.abc import Mapping, Sequence
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
-import jinja2
-
+from checker.severity import harm_of
 from cluster.code_identity import Subject
-from fencepost import version
+from fencepost import version, vocabulary
+from fencepost.audit import gaps
 from fencepost.audit.checksums import SUMS
-from fencepost.audit.result import Result
+from fencepost.audit.result import AuditedRun, Result
+from fencepost.command_hints import NAME
+from fencepost.report import bug_entry, templates
+from fencepost.report.bug_entry import BugEntry
+from fencepost.stored_results import results_of
 from fencepost.suites.comparison import Change, Row
+from fencepost.suites.lock_test_failures import test_of
 from fencepost.suites.summary import Summary
 
 #: https://github.com/in-toto/attestation/blob/main/spec/predicates/test-result.md
@@ -37,6 +44,8 @@ class Audit:
     untested: Sequence[str]
     #: Whether a violation of availability is only a warning.
     only_safety: bool = False
+    #: The stored files that still name the user's home directory.
+    private: Sequence[Path] = ()
 
     @property
     def worse(self) -> list[str]:
@@ -44,27 +53,63 @@ class Audit:
 
     @property
     def headline(self) -> str:
-        regression = f"got worse in {len(self.worse)} of {len(self.rows)} scenarios" if self.worse else None
-        return self.result.headline(self.subject.release, regression)
+        return self.result.headline(self.subject.release, self._regression)
+
+    @property
+    def title(self) -> str:
+        return self.result.headline(self.subject.release, self._regression, brief=True)
+
+    @property
+    def _regression(self) -> str | None:
+        return f"got worse in {len(self.worse)} of {len(self.rows)} scenarios" if self.worse else None
+
+    def bugs(self) -> list[tuple[BugEntry, AuditedRun]]:
+        """Return each bug of the audited code once, with a run that shows it."""
+        found: dict[str, tuple[BugEntry, AuditedRun]] = {}
+        for run in self.result.runs:
+            for entry in () if run.planted else _bugs(run):
+                found.setdefault(entry.id or entry.sentence, (entry, run))
+        return sorted(found.values(), key=lambda pair: not pair[0].safety)
+
+    def limits(self) -> list[str]:
+        """Return a line for each cause of violations that the lock does not promise to prevent."""
+        test = self.result.test
+        lines = [
+            vocabulary.plain(f"{limit.reason}: {harm_of(limit.claims[0])}. {vocabulary.capitalized(limit.declared)}")
+            for limit in (test.limits if test else ())
+        ]
+        named = {limit.reason for limit in (test.limits if test else ())}
+        for run in self.result.runs:
+            if run.scope is not None or run.planted:
+                continue
+            for claim, checked in results_of(run.entry.results).claims.items():
+                reasons = [reason for reason in checked.exempted if reason not in named]
+                named.update(reasons)
+                lines += [f"{reason}: exempt from the check '{vocabulary.check(claim)}'" for reason in reasons]
+        return lines
+
+    def doubts(self) -> list[str]:
+        """Return what else weakens the tests' results, such as cases that lacked CPU."""
+        test = self.result.test
+        return [line for line in (test.caveats if test else ()) if not line.startswith(("known limit", "not tested"))]
+
+    def not_tested(self) -> list[str]:
+        in_no_run = ", ".join(map(gaps.in_words, self.untested))
+        return [line for line in (in_no_run, *self.result.gaps) if line]
 
     @property
     def facts(self) -> Mapping[str, str | None]:
         return {
-            "found": self.summary.headline,
-            "result": self.result.value + ", failing on safety only" * self.only_safety,
             "sha256": self.subject.sha256,
-            "what ran": "; ".join(self.ran) or "nothing",
             "compared with": self.baseline or "nothing",
             "suite, seed": f"{self.summary.name}, {self.seed}",
             "runs": str(len(self.summary.entries)),
-            "scope": "; ".join(self.result.extent),
             "Fencepost": version.own(),
             "machine": platform.platform(),
         }
 
     def page(self) -> str:
-        environment = jinja2.Environment(loader=jinja2.PackageLoader("fencepost", "templates"), autoescape=True)
-        return environment.get_template("audit.html").render(audit=self)
+        return templates().get_template("audit.html").render(audit=self)
 
     def statement(self, sums_digest: str) -> dict[str, Any]:
         """Return the in-toto statement. `sums_digest`, the checksum list's digest, ties it to the evidence files."""
@@ -86,6 +131,18 @@ class Audit:
                 "runs": [run.to_dict() for run in self.result.runs],
             },
         }
+
+
+def _bugs(run: AuditedRun) -> Iterator[BugEntry]:
+    """Yield a run's stored entries, each with the command that replays it from the audit's parent directory."""
+    if (folder := run.entry.folder) is None:
+        return
+    test = test_of(run.entry)
+    cases = {failure.id: failure.folder for failure in (test.parts if test else ())}
+    published = Path(*folder.resolve().parts[-4:])
+    for entry in bug_entry.read(folder):
+        file = published / (cases.get(entry.id) or "") / "repro.yaml"
+        yield entry.shown_with(replay=shlex.join([NAME, "repro", str(file)]))
 
 
 def statement_subjects(subject: Subject, *, tied: bool) -> list[dict[str, Any]]:

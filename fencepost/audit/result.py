@@ -8,6 +8,7 @@ from typing import Any
 
 from cluster.plurals import counted
 from fencepost.audit.scope import Scope
+from fencepost.locktest.results.result import LockTestResult
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
@@ -96,6 +97,11 @@ class Result:
         return [run.scope for run in self._real if run.scope is not None]
 
     @property
+    def test(self) -> LockTestResult | None:
+        """All the audit's tests as one, or None if it has none."""
+        return lock_test_failures.combined(run.entry for run in self._real)
+
+    @property
     def extent(self) -> list[str]:
         """Lines that say how much ran."""
         others = sum(run.scope is None and run.entry.folder is not None for run in self._real)
@@ -107,7 +113,8 @@ class Result:
         """Lines that name the faults which a test did not try."""
         return list(dict.fromkeys(line for scope in self.scopes for line in scope.gaps))
 
-    def headline(self, subject: str, regression: str | None = None) -> str:
+    def headline(self, subject: str, regression: str | None = None, *, brief: bool = False) -> str:
+        """Return the result in one line. A `brief` one is for a page that states the tests' caveats beside it."""
         violating = [run.entry for run in self.runs if run.entry.status is Status.VIOLATION]
         if any(entry.known is None for entry in violating):
             outcome = regression or "failed"
@@ -119,8 +126,10 @@ class Result:
             outcome = f"showed {counted(len(self.open_bugs), 'known open bug')}"
         else:
             outcome = "passed"
-        if (test := lock_test_failures.combined(run.entry for run in self._real)) is not None:
-            filtered = sum(bool(scope.only) for scope in self.scopes)
+        filtered = sum(bool(scope.only) for scope in self.scopes)
+        if brief and filtered:
+            outcome += f" ({counted(filtered, 'test')} filtered)"
+        elif not brief and (test := self.test) is not None:
             extent = f"{counted(len(test.cases), 'case')} ran" + f", {counted(filtered, 'test')} filtered" * bool(
                 filtered
             )

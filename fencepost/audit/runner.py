@@ -13,7 +13,7 @@ from rich.console import Console
 from checker.history import HistoryError
 from cluster.code_identity import Subject
 from fencepost.atomic_files import write_json, write_text
-from fencepost.audit import checksums, gaps, signing
+from fencepost.audit import checksums, gaps, home_paths, signing
 from fencepost.audit.report import Audit
 from fencepost.audit.result import AuditedRun, Result
 from fencepost.exits import UserError
@@ -79,16 +79,18 @@ def run(
         Summary(suite.title(paths), tuple(entries), tuple(result.distrust)),
         result,
         comparison.compare(before, after) if before else [],
-        None if baseline is None else f"{baseline} ({'; '.join(comparison.labels(before))})",
+        None if baseline is None else _describe(baseline, before),
         seed,
         sorted({f"{one.label} at {one.place}" for one in after if one.label}),
         gaps.untested([scenario for one, scenario in scenarios if not one.planted], real),
         only_safety,
     )
+    write_text(out / checksums.PAGE, audit.page())
+    audit = replace(audit, private=home_paths.remove(out))
     for one in after:
         _certify(RunFolder(store / one.folder))
-    write_text(out / checksums.PAGE, audit.page())
     write_json(out / checksums.STATEMENT, audit.statement(checksums.write_sums(out)))
+    home_paths.remove(out, checksums.STATEMENT)
     if key is not None:
         signing.sign(out, key)
     return audit
@@ -100,6 +102,11 @@ def _baseline(path: Path) -> list[index.Run]:
         found = "has no runs" if path.exists() else "does not exist"
         raise UserError(f"--baseline: {path} {found}; expected an earlier audit or a store")
     return runs
+
+
+def _describe(baseline: Path, runs: Sequence[index.Run]) -> str:
+    compared = comparison.labels(comparison.newest_builds(runs))
+    return f"{baseline} ({'; '.join([*compared, *comparison.ambiguities(runs)])})"
 
 
 def _scenarios(planned: Sequence[SuiteEntry]) -> list[tuple[SuiteEntry, Scenario]]:

@@ -39,6 +39,8 @@ class Scope:
     total: int
     #: Whether a case that passed lacked CPU.
     starved: bool
+    #: The faults with a case that reached a verdict.
+    exercised: tuple[str, ...] = ()
 
     @staticmethod
     def of(entry: Entry) -> Scope | None:
@@ -50,8 +52,9 @@ class Scope:
         tried = {case.fault for case in cases}
         # The table of guarantees has a row for a fault of the cluster only if one of its cases ran.
         faults = dict.fromkeys(
-            [*test.guarantees, *test.left_out, *(fault.row for fault in FAULTS if _has_cluster(scenario))]
+            [*test.guarantees, *test.left_out, *(fault.row for fault in FAULTS if has_cluster(scenario))]
         )
+        decided = {case.fault for case in cases if case.state in (State.HELD, State.NOT_PROMISED, State.BROKEN)}
         return Scope(
             entry.name,
             scenario.test.only if scenario.test else (),
@@ -63,6 +66,7 @@ class Scope:
             sum(map(len, test.left_out.values())),
             len(test.cases),
             any(case.starved for case in cases),
+            tuple(fault for fault in faults if fault in decided and fault not in test.unexercised),
         )
 
     @property
@@ -94,7 +98,7 @@ class Scope:
         }
 
 
-def _has_cluster(scenario: Scenario) -> bool:
+def has_cluster(scenario: Scenario) -> bool:
     """Return whether the test may have had a cluster. Its stored scenario does not give the number of nodes."""
     if scenario.deployment is not None:
         return len(scenario.deployment.services) != 1

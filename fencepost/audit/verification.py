@@ -246,7 +246,7 @@ def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verifi
             stated = case.guarantees.get(claim, State.NOT_EXERCISED)
             verdict = checked.claims[claim].verdict if claim in checked.claims else None
             if verdict == "invalid" and stated is State.NOT_PROMISED:
-                found.facts.append(("note", f"{name}: {case.title}: violates {claim}, which is listed as not promised"))
+                found.facts.append(("note", f"{name}: {case.title}: known limit, {claim} is listed as not promised"))
             elif (stated is State.HELD and verdict != "valid") or (
                 stated is not State.UNKNOWN and (stated is State.BROKEN) != (verdict == "invalid")
             ):

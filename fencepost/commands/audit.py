@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
 
@@ -14,6 +15,7 @@ from fencepost.commands.app import EPILOG, FromOption, make_console
 from fencepost.commands.fail_on import ANY, SAFETY
 from fencepost.commands.fail_on import parse as parse_fail_on
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.report import bug_entry
 from fencepost.scenario import release_artefacts
 from fencepost.suites import tables
 from fencepost.terminal_escaping import indented
@@ -72,12 +74,18 @@ def audit_run(
         previous=previous,
     )
     console.print(tables.summary_table(audit.summary), soft_wrap=True)
+    for number, (entry, run) in enumerate(audit.bugs(), 1):
+        report = ("Report", str(out / checksums.RUNS / str(run.folder) / "report.html"))
+        bug_entry.show(replace(entry, replay="").shown_with(report).lines(f"{number}. "), console)
+    private = {file.name: file for file in audit.private}  # each case of a test has the same files
     lines = [
         *(("open bug", name) for name in audit.result.open_bugs),
         *(("scope", line) for line in audit.result.extent),
-        *(("not tested", line) for line in (", ".join(audit.untested), *audit.result.gaps) if line),
+        *(("known limit", line) for line in audit.limits()),
+        *(("not tested", line) for line in audit.not_tested()),
+        *(("warning", f"{file} names your home directory") for file in private.values()),
         ("result", audit.result.value),
-        ("what ran", audit.facts["what ran"]),
+        ("what ran", "; ".join(audit.ran) or "nothing"),
         ("audit", f"{audit.headline}: {out / checksums.PAGE}"),
     ]
     for label, text in lines:

@@ -15,10 +15,13 @@ def caveats(results: AnyResults) -> tuple[str, ...]:
     """
     checked = results_of(results)
     claims, lines = checked.claims, list(checked.warnings)
+    # A test names its few limits by their cause. Its counts by check and fault would repeat them, and read as failures.
+    named = any(line.startswith("known limit") for line in lines)
     lines += [
         f"{name}: known limit in {counted(count, 'case')} ({reason})"
         for name, claim in claims.items()
         for reason, count in claim.exempted.items()
+        if not (named and reason.startswith("not promised: "))
     ]
     if idle := [name for name, claim in claims.items() if claim.verdict is Verdict.NOT_JUDGED]:
         lines.append(f"checks skipped: {', '.join(idle)}")

@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from fencepost.audit import checksums
+from fencepost.audit import checksums, home_paths
 from tests.fencepost.typed import fencepost
 
 CALM = """
@@ -47,6 +47,30 @@ def test_a_planted_bug_got_worse_and_is_named(audits):
     assert ran.startswith("lockd (every-node-grants)")
     assert ran.endswith("at sim")
     assert ran in page
+
+
+def test_an_audit_in_the_home_directory_does_not_name_it(audits, tmp_path, monkeypatch):
+    (home := tmp_path / "zoë smith").mkdir()
+    monkeypatch.setenv("HOME", str(home))
+    scenario = shutil.copy(audits / "load.yaml", home)
+    baseline = shutil.copytree(audits / "good", home / "earlier")
+    fencepost("audit", scenario, "--subject", scenario, "--out", home / "audit", "--baseline", baseline)
+    published = shutil.move(home / "audit", tmp_path / "published")
+    assert [file for file in published.rglob("*") if file.is_file() and b"smith" in file.read_bytes()] == []
+    assert fencepost("audit", "verify", published).returncode == 0
+
+
+def test_only_paths_in_the_home_directory_change_and_never_the_tested_code(tmp_path, monkeypatch):
+    (home := tmp_path / "al").joinpath("project").mkdir(parents=True)
+    monkeypatch.setenv("HOME", str(home))
+    (run := tmp_path / "run").joinpath("code").mkdir(parents=True)
+    (run / "versions.json").write_text(json.dumps([f"in\n{home}/x", f"{home}ice", f"/backup{home}", str(home)]))
+    (run / "repro.yaml").write_text(f"[{home}/project/compose.yaml, {home}/in-a-container]")
+    (run / "code/adapter.py").write_text(f"# {home}")
+    assert home_paths.remove(run) == [run / "code/adapter.py"]
+    assert json.loads((run / "versions.json").read_text()) == ["in\n~/x", f"{home}ice", f"/backup{home}", "~"]
+    assert (run / "repro.yaml").read_text() == f"[~/project/compose.yaml, {home}/in-a-container]"
+    assert (run / "code/adapter.py").read_text() == f"# {home}"
 
 
 def test_an_audit_is_whole_until_a_byte_changes(audits):

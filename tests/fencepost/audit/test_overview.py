@@ -1,0 +1,66 @@
+"""The first screen of an audit agrees with the cases that ran."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from cluster.code_identity import Subject
+from fencepost.audit import gaps
+from fencepost.audit.report import Audit
+from fencepost.audit.result import AuditedRun, Result
+from fencepost.locktest.results.merged_outcome import merged
+from fencepost.locktest.results.result import CaseResult, Failure, KnownLimit, LockTestResult, State
+from fencepost.report import bug_entry
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
+from fencepost.scenario import load
+from fencepost.suites.summary import Summary
+
+EXCLUSION = "mutual-exclusion"
+
+
+def audit_of(run: Path, *failures: Failure) -> Audit:
+    """Return the audit of a test in which one known limit showed under three faults."""
+    run.mkdir(parents=True, exist_ok=True)
+    (run / "scenario.yaml").write_text("library: redis-py\ntest: {}\n")
+    rows = {fault: {EXCLUSION: State.NOT_PROMISED} for fault in ("request lost", "reply delayed", "client paused")}
+    cases = [CaseResult(fault, fault, "", State.NOT_PROMISED, guarantees=states) for fault, states in rows.items()]
+    cases.append(CaseResult("quiet", "no fault", "", State.HELD, guarantees={EXCLUSION: State.HELD}))
+    limits = [KnownLimit("holder paused or cut off", "lease: renewed", "", True, (EXCLUSION,), tuple(rows))]
+    test = LockTestResult("lock", "", "valid", 0, 1.0, str(run), rows, [*failures], [], [], {}, cases, limits=limits)
+    (run / "test.json").write_bytes(msgspec.json.encode(test))
+    results = json.loads(json.dumps(merged(test, []).to_dict())) | {"run": {"folder": str(run)}}
+    entry = Entry(run, "night", Status.VIOLATION if failures else Status.PASSED, results=results)
+    result = Result([AuditedRun.of(entry, "", planted=False)])
+    return Audit(Subject("wheel", "lease"), Summary("night", (entry,)), result, [], None, 0, [], [])
+
+
+def test_a_known_limit_is_listed_once_however_many_faults_showed_it(tmp_path):
+    audit = audit_of(tmp_path)
+    (limit,) = audit.limits()
+    assert limit in audit.page()
+    assert EXCLUSION not in audit.page() + str(audit.statement("")["predicate"]["caveats"])
+
+
+def test_a_bug_is_shown_as_it_was_stored_with_the_replay_of_its_case(tmp_path):
+    run = tmp_path / "audit/runs/night/now"
+    audit = audit_of(run, Failure(EXCLUSION, None, "", "", ("late",), "cases/late.2", id="f1"))
+    bug_entry.write(run, [bug_entry.BugEntry(EXCLUSION, "Two <holders>", "f1", ("lease.py:58",), fix="compare first")])
+    for text in ("Two &lt;holders&gt;", "lease.py:58", "compare first", "audit/runs/night/now/cases/late.2/repro.yaml"):
+        assert text in audit.page()
+
+
+@pytest.mark.parametrize(("library", "clustered"), [("redis-py", False), ("etcd3gw", True)])
+def test_a_fault_is_untested_only_if_it_applies_and_nothing_alike_took_effect(
+    library, clustered, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(gaps, "_injected_kinds", lambda _: {"drop-reply", "client-disconnect", "kill"})
+    (tmp_path / "test.yaml").write_text(f"library: {library}\ntest: {{}}\n")
+    untested = gaps.untested([load(tmp_path / "test.yaml")], [Entry(tmp_path, "night", Status.PASSED)])
+    assert not {"the fault lose-reply", "the fault client-partition", "server kills"} & set(untested)
+    assert {"the fault client-pause", "server pauses"} <= set(untested)
+    assert any("partitions" in gap for gap in untested) is clustered
