@@ -56,5 +56,5 @@ nav:
       - internals/mechanisms.md
       - internals/lockd.md
       - internals/simulation.md
-      - internals/triggers.md
+      - internals/releases.md
       - figures.md

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import Any
 
@@ -28,8 +28,12 @@ _KEY_FIELDS = ("key", "value", "lease", "version", "create_revision", "mod_revis
 _UNAUTHENTICATED = 16
 
 
-def request(path: str, *, token: str = "", **body: object) -> bytes:
+def request(path: str, **body: str) -> bytes:
     """Return an HTTP request for etcd's JSON gateway."""
+    return _post(path, body)
+
+
+def _post(path: str, body: Mapping[str, object], token: str = "") -> bytes:
     content = json.dumps(body).encode()
     login = f"Authorization: {token}\r\n" if token else ""
     return f"POST {path} HTTP/1.0\r\n{login}Content-Length: {len(content)}\r\n\r\n".encode() + content
@@ -95,7 +99,7 @@ class Etcd(Server):
         """
         query = {"key": _NUL, "range_end": _NUL, "serializable": True, "revision": position, "limit": DIGEST_KEYS_MAX}
         token = await self._token(address, timeout)
-        says = await self._call(address, timeout, request("/v3/kv/range", token=token, **query))
+        says = await self._call(address, timeout, _post("/v3/kv/range", query, token))
         keys = [[key.get(field) for field in _KEY_FIELDS] for key in says.get("kvs", ())]
         state = json.dumps([says.get("count"), keys]).encode()
         return ReplicaState.of(position or int(says["header"]["revision"]), state, says["header"]["cluster_id"])

@@ -245,6 +245,8 @@ def _explain_calls(
         _add_last_holder(scene)
     if "exited_s" in data:
         scene.add_step(round(data["exited_s"] * 1e9), f"{data['node']} is found dead", ".")
+    if "read_s" in data:
+        scene.add_step(round(data["read_s"] * 1e9), f"{' and '.join(data['nodes'])} report different states", ".")
     start, end = _frame(scene, both)
     faults = _nearest(plot_data.faults(view.timeline), start, end, end if both is None else both[0])
     reigns = [reign for reign in leaders(view.timeline, last) if reign.time <= end and reign.end >= start]

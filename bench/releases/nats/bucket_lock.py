@@ -85,10 +85,11 @@ class BucketLock:
             "allow_rollup_hdrs": True,
             "deny_delete": True,
         }
-        for _ in range(100):
+        for _ in range(250):
             try:
                 return self.request("$JS.API.STREAM.CREATE.KV_locks", bucket)
-            except OSError:
+            except OSError as problem:
+                print(problem, flush=True)
                 time.sleep(0.3)
         sys.exit("no bucket")
 
