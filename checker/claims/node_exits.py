@@ -25,6 +25,8 @@ EXIT = "exit"
 
 #: No program gives up by these signals. A shell or a container reports one as the exit code 128 + its number.
 _CRASH = re.compile(r"\bSIG(SEGV|ILL|FPE)\b|\bexited with code (139|132|136)\b")
+#: What tells one way to end from another, without the node's name or process ID.
+_ENDING = re.compile(r"\bSIG[A-Z0-9]+|exited with code \d+|lack of memory")
 #: How much of the log a headline quotes.
 LAST_LINES, LINE_CHARACTERS = 3, 160
 
@@ -101,4 +103,6 @@ def _finding(event: Event, timeline: Timeline) -> Finding:
     if lines:
         headline += "; it last logged: " + " | ".join(line.strip()[:LINE_CHARACTERS] for line in lines[-LAST_LINES:])
     data = {"kind": "restart" if restarted else "exit", "node": node, "exited_s": event.time / NANOSECONDS}
+    ending = _CRASH.search(log) or _ENDING.search(how)
+    data["ending"] = ending[0] if ending else "exited"
     return Finding(CLAIM, Verdict.INVALID, headline + f"\n{log}" * (len(lines) > LAST_LINES), data=data)

@@ -68,6 +68,8 @@ def entries(findings: Findings, folder: Path, root: Path) -> tuple[list[Failure]
     found += (_of_check(check, findings, folder, root) for check in checks)
     for entry in found:
         entry.failure = replace(entry.failure, former=(*_former(entry, found), *_wider(entry, findings)))
+    for entry in found:
+        entry.failure = _narrowed(entry.failure, entry.cause)
     bugs: list[list[_Entry]] = []
     for entry in sorted((one for one, confirmed in zip(found, sure, strict=True) if confirmed), key=_rank):
         near = (bug for bug in bugs if not any(_differ(one.failure, entry.failure) for one in bug))
@@ -95,7 +97,8 @@ def _rank(entry: _Entry) -> tuple[object, ...]:
     cause = entry.cause
     vague = cause.origin == CONTENTION, cause.late is None, cause.origin != NO_FAULT
     unrepeated = not any(run.confirms for run in entry.runs)
-    return worst_first(cause.claim), not entry.runs, not entry.faultless, vague, unrepeated, cause.origin, cause.fault
+    names = cause.origin, cause.fault, cause.circumstance, cause.ending
+    return worst_first(cause.claim), not entry.runs, not entry.faultless, vague, unrepeated, names
 
 
 def _marks(bug: Sequence[_Entry]) -> list[bug_marks.Mark]:
@@ -256,6 +259,17 @@ def _trigger(cause: Cause, requests: str, *, faultless: bool) -> Trigger:
     if not faultless:
         return Trigger(cause.origin, request=cause.won_by, fault=cause.fault)
     return Trigger(NO_FAULT if cause.origin == NO_FAULT else f"{NO_FAULT}: {cause.origin}", "", cause.won_by, "")
+
+
+def _narrowed(failure: Failure, cause: Cause) -> Failure:
+    """Return the failure with a cluster cause's details in its trigger. Earlier releases had the trigger without."""
+    details = [detail for detail in (cause.circumstance, cause.ending) if detail]
+    if not details or (broad := failure.trigger) is None:
+        return failure
+    narrow = replace(broad, situation=", ".join([broad.situation, *details]))
+    if cause.ending == root_causes.CLIENT_EXIT:  # they reported only the exits of nodes
+        return replace(failure, trigger=narrow, former=())
+    return replace(failure, trigger=narrow, former=((cause.claim, broad), *failure.former))
 
 
 def _former(entry: _Entry, found: Sequence[_Entry]) -> tuple[tuple[str, Trigger], ...]:

@@ -17,8 +17,10 @@ from fencepost.locktest.cases.case_scenario import Cause, Suspect, Symptom
 from fencepost.locktest.cases.client_fault_cases import CLOCK_JUMP, DISCONNECTED
 from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.report.blame import Blame
+from nemesis.kinds import CLIENT_KILL
 from workloads.script_thread_mapping import STEP
 
+CLIENT_EXIT = "a client exited"
 #: The cases of these rows are variations of one event.
 _ALIKE = {PAUSED: DISCONNECTED, DISCONNECTED: DISCONNECTED, CLOCK_JUMP: CLOCK_JUMP}
 
@@ -132,6 +134,14 @@ def precedes_faults(attempt: Attempt, finding: Finding) -> bool:
     return bool(finding.operations) and all(one.end is not None and one.end < first for one in finding.operations)
 
 
+def _precedes_node_faults(attempt: Attempt, finding: Finding) -> bool:
+    """Like `precedes_faults`, for a cluster case, which kills clients while it prepares its locks."""
+    faults = (one for one in attempt.evidence.timeline.with_attempts().faults if one.kind != CLIENT_KILL)
+    first_s = min((one.start_s for one in faults), default=0)
+    ends_s = [one.completed_s for one in finding.operations] or [finding.data.get("exited_s")]
+    return all(end_s is not None and end_s < first_s for end_s in ends_s)
+
+
 def may_be_race(attempt: Attempt) -> bool:
     """Return whether a run's clients contended freely, or two concurrent acquires both succeeded."""
     shapes = (blame_of(attempt, one).shape for one in attempt.violations)
@@ -146,7 +156,12 @@ def is_faultless(attempt: Attempt) -> bool:
 def _cause(attempt: Attempt, finding: Finding) -> Cause:
     case = attempt.case
     if case.cause_of is not None:
-        return case.cause_of(finding.claim, finding.key)
+        cause = case.cause_of(finding.claim, finding.key)
+        if finding.claim == node_exits.CLAIM:
+            cause = cause._replace(ending=finding.data.get("ending", CLIENT_EXIT))
+        if cause.circumstance and _precedes_node_faults(attempt, finding):
+            return cause._replace(circumstance="before the fault")
+        return cause
     blame, faultless = blame_of(attempt, finding), is_faultless(attempt)
     event = NO_FAULT if missed_fault(attempt) else case.event or _ALIKE.get(case.row, case.name)
     if case.event == CONTENTION:  # any request may have raced, so none is blamed

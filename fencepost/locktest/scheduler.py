@@ -103,7 +103,7 @@ class Scheduler:
                 if not (tasks := [*self._running, *filter(None, [self._basics])]):
                     return
                 booting = self._clusters and self._clusters.pool.booting >= max(1, len(self._running))
-                last = "the basic checks" * (not self._running)
+                last = "" if self._running else "the basic checks"
                 self._agenda.waiting_for = "a cluster to start" if booting else last
                 await self._load.wait(tasks)
             self._running = {task: job for task, job in self._running.items() if not task.done()}
@@ -112,11 +112,13 @@ class Scheduler:
     def _choose(self) -> list[Job]:
         """Return the jobs that wait, and that can finish in time."""
         requests, running, spare_s = self._requests, list(self._running.values()), self._agenda.spare_s
-        known = None
-        while known != (known := (len(requests.jobs), requests.works)):
+        while True:
+            before = len(requests.jobs), requests.works
             planned = [*requests.jobs.values(), *(self._clusters.jobs() if self._clusters and requests.works else ())]
             waiting = next_cases(planned, self._done, running, self._findings, spare_s)
             requests.advance({job.name for job in (*waiting, *running) if job.question != STARVED})
+            if (len(requests.jobs), requests.works) == before:  # nothing new was planned
+                break
         # A run that was too short showed too little, so its case is left out unless the repeat fits.
         self._agenda.open |= {job.name: job.case for job in waiting if job.outdated and not job.confirms}
         self._forecast(planned, waiting)
@@ -139,7 +141,8 @@ class Scheduler:
             start_s, rate = 0.0, max(1, rate)
             for job in (one for one in waiting if one.on_cluster is on_cluster):
                 ends_s.append(start_s + job.seconds)
-                agenda.beyond_limit += [job.case] * (ends_s[-1] > agenda.spare_s and job.name in agenda.open)
+                if ends_s[-1] > agenda.spare_s and job.name in agenda.open:
+                    agenda.beyond_limit.append(job.case)
                 start_s += job.seconds / rate
             ends_s += left_s
         agenda.needed_s = max(ends_s)

@@ -13,7 +13,7 @@ from checker.claims import node_exits
 from checker.claims.catalog import CATALOG, EXCLUSION
 from checker.faults.known_limits import LEFTOVER
 from checker.operations import UNLIMITED
-from checker.severity import is_safety
+from checker.severity import is_safety, proves_itself
 from cluster.libraries.runtime.election import WAIT_S_MIN
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.requirements import Evidence, Requirement
@@ -56,6 +56,9 @@ class Cause(NamedTuple):
     `origin` identifies the case or the lock's state, `late` is None, and `faultless` is true if the violation needed
     neither a fault nor an unusual way to use the lock. `fault` names the fault of a cluster case. `won_by` is the
     request with which a client got a held lock in free contention, where every race has the same `origin`.
+
+    In a cluster case, `circumstance` says whether the fault had begun and which role it hit, and `ending` how a node
+    died.
     """
 
     claim: str
@@ -64,6 +67,8 @@ class Cause(NamedTuple):
     faultless: bool = False
     fault: str = ""
     won_by: str = ""
+    circumstance: str = ""
+    ending: str = ""
 
     @property
     def safety(self) -> bool:
@@ -72,12 +77,12 @@ class Cause(NamedTuple):
     @property
     def proves_itself(self) -> bool:
         """Whether one occurrence is proof. A slow machine may explain a late answer, but not a node's exit."""
-        return self.safety or self.claim == node_exits.CLAIM
+        return proves_itself(self.claim)
 
     @property
     def kin(self) -> Cause:
         """The cause without its fault. Many faults expose one bug of a cluster, and one suffices to confirm it."""
-        return self._replace(fault="", faultless=False) if self.fault else self
+        return self._replace(fault="", faultless=False, circumstance="") if self.fault else self
 
 
 class Symptom(NamedTuple):

@@ -247,7 +247,7 @@ class Plan:
             scenario = replace(scenario, checks=tuple(one for one in scenario.checks if one != ERRORS))
         # Losing a follower shows nothing about a failover.
         essential = planned.target in self.roles[:1] and self.must_fail_over(fault)
-        case = self._case(fault, title, script, scenario)
+        case = self._case(planned, fault, title, script, scenario)
         return ClusterCase(replace(case, requires=tuple(requires), essential=essential), script, roles)
 
     def must_fail_over(self, fault: ClusterFault) -> bool:
@@ -260,8 +260,12 @@ class Plan:
             return promises.clock == "wall"
         return fault.row == disk_faults.POWER_FAILURE and promises.fsync == "deferred"
 
-    def _case(self, fault: ClusterFault, title: str, script: ClusterScript, scenario: Scenario) -> Case:
-        cause_of = partial(_cause, fault, script)
+    def _case(
+        self, planned: Planned, fault: ClusterFault, title: str, script: ClusterScript, scenario: Scenario
+    ) -> Case:
+        # Without known roles, the target's name is chance. A rerun tries each node, but stands for the planned role.
+        circumstance = f"fault at the {planned.target}" if planned.target in self.roles else "after the fault began"
+        cause_of = partial(_cause, fault, script, "" if fault is faults.NONE else circumstance)
         return Case(
             fault.row,
             title,
@@ -300,7 +304,7 @@ class Plan:
             script.add_round(fault, aim, placements)
         state = "locks are in use" if placement is None else placement.state.title
         name = f"{PREFIX}.{fault.name}.{'all' if placement is None else placement.state.name}.alone"
-        return self._case(fault, f"{state}, and {fault.title.format(who)}", script, script.scenario(name))
+        return self._case(planned, fault, f"{state}, and {fault.title.format(who)}", script, script.scenario(name))
 
     def orders(self, node: str, roles: Roles, fresh: Roles) -> list[list[str]]:
         """Return two orders in which to repeat a fault that hit `node`, on a cluster that starts with `fresh` roles.
@@ -334,14 +338,16 @@ class Plan:
         yield held[0].excludes(lock_states.ASK_AFTER, "after the fault, the competing client")
 
 
-def _cause(fault: ClusterFault, script: ClusterScript, claim: str, key: str | None) -> Cause:
+def _cause(fault: ClusterFault, script: ClusterScript, circumstance: str, claim: str, key: str | None) -> Cause:
     """Return the cause of a violation: the fault, and the lock's state. Tokens and clocks affect all states alike."""
     placement = script.placement(key)
     gone = placement is not None and placement.state is lock_states.GONE  # it has a fault of its own
     origin = "cluster" if placement is None or claim == fencing.CLAIM else placement.state.title
     # That fault may explain a lock that stays taken, but hardly a second holder that comes with a jump.
     origin = faults.FORWARD.row if fault.shifts_clock and (not gone or claim in EXCLUSION) else origin
-    return Cause(claim, origin, faultless=fault is faults.NONE and not gone, fault=fault.name)
+    return Cause(
+        claim, origin, faultless=fault is faults.NONE and not gone, fault=fault.name, circumstance=circumstance
+    )
 
 
 def _still_lagging(evidence: Evidence) -> str | None:

@@ -12,6 +12,7 @@ import itertools
 import math
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from checker.claims import acquire_timeouts
 from checker.claims.catalog import EXCLUSION
@@ -35,10 +36,27 @@ from fencepost.scenario import fault_plan
 from nemesis.faults.clients import client_name
 
 
+class _Cost(NamedTuple):
+    """What speaks against starting a job now, the weightiest first."""
+
+    unsized: bool
+    boots: bool
+    other_clock: bool
+    #: A new cluster should have faulty disks once the failover has been measured, and not before.
+    untimely_disk: bool = False
+    #: -1 if the job looks for the leader and will probably hit it, 1 if it will probably not.
+    misses_leader: int = 0
+    anywhere: bool = False
+    other_disk: bool = False
+
+
 class ClusterPlan:
     def __init__(self, plan: Plan, executor: Executor, findings: Findings) -> None:
-        self._plan, self._executor, self._findings = plan, executor, findings
-        self._pace, self.pool = Pace(), Pool(plan, executor.folder)
+        self._plan = plan
+        self._executor = executor
+        self._findings = findings
+        self._pace = Pace()
+        self.pool = Pool(plan, executor.folder)
         self._disks = disk_follow_ups.DiskFollowUps(plan, findings.notes)
         self._cases: dict[str, tuple[Planned, Case]] = {}
         #: The latest run of each case, as it was built, and what it showed about the loss of its target.
@@ -50,7 +68,8 @@ class ClusterPlan:
         #: Why a cluster did not start.
         self._refusal: str | None = None
         #: How many clusters would start beside the shared server, which may have their addresses, and without it.
-        self.limits, self._beside_server = {True: math.inf, False: math.inf}, True
+        self.limits = {True: math.inf, False: math.inf}
+        self._beside_server = True
         self._shaping: set[ClusterFault] = set()
         self._add(filter(plan.selects, plan.planned()))
         if any(map(plan.selects, plan.on_disks())) and plan.no_disks is not None:
@@ -59,7 +78,8 @@ class ClusterPlan:
     def _add(self, added: Iterable[Planned]) -> None:
         for planned in added:
             self._cases[planned.name] = planned, (case := self._plan.shared(planned, {}).case)
-            self._shaping |= {planned.fault} if fault_plan.needs(case.scenario) & SHAPING else set()
+            if fault_plan.needs(case.scenario) & SHAPING:
+                self._shaping.add(planned.fault)
             self._findings.selected += 1
             self._findings.agenda.add(case)
         self._findings.agenda.reserved = self._disks.most(self._pending())
@@ -102,21 +122,32 @@ class ClusterPlan:
 
     def admit(self, waiting: Sequence[Job], running: int, *, beside_server: bool) -> Job | None:
         """Return which of the most valuable jobs is the cheapest to start now; None if there is no room for it."""
-        pool, self._beside_server = self.pool, beside_server
+        pool = self.pool
+        self._beside_server = beside_server
         measured = any(failover for *_, failover in self._latest.values())
 
-        def cost(job: Job) -> tuple[int, ...]:
+        def cost(job: Job) -> _Cost:
             fault = (planned := self._cases[job.name][0]).fault
             # It would have to be repeated once the failover is known.
             unsized = fault.deposes and not (measured or fault.min_s or job.value is Value.URGENT)
             # Few clusters can shape links. Left to the end, those cases would wait for a new one while the rest idle.
             anywhere = not (measured and fault in self._shaping)
             if (cluster := pool.find(fault)) is None:  # faulty disks would distort the first measurements
-                return unsized, True, fault.shifts_clock, fault.on_disk != measured, anywhere
+                untimely = fault.on_disk != measured
+                return _Cost(
+                    unsized, boots=True, other_clock=fault.shifts_clock, untimely_disk=untimely, anywhere=anywhere
+                )
             seeks = fault.deposes and job.value is Value.USUAL and fault.name not in self._hit and not self._plan.roles
             likely = cluster.lost_at(planned.target) == min(map(cluster.lost_at, self._plan.nodes))
-            aim = seeks and (-1 if likely else 1)
-            return unsized, False, fault.shifts_clock != cluster.skewed, aim, anywhere, fault.on_disk != cluster.on_disk
+            aim = -1 if likely else 1
+            return _Cost(
+                unsized,
+                boots=False,
+                other_clock=fault.shifts_clock != cluster.skewed,
+                misses_leader=aim if seeks else 0,
+                anywhere=anywhere,
+                other_disk=fault.on_disk != cluster.on_disk,
+            )
 
         waiting = [one for one in waiting if one.name in self._cases]
         if not waiting or running >= self.limits[beside_server]:
@@ -166,7 +197,8 @@ class ClusterPlan:
         try:
             return await pool.take(fault, [spec for case in alike for spec in case.scenario.nemesis], lacks)
         except PlaceError as problem:
-            again, self._refusal = self._refusal is not None, str(problem).partition("\n")[0]
+            again = self._refusal is not None
+            self._refusal = str(problem).partition("\n")[0]
             if crowded or len(pool):
                 self.limits[beside] = max(not beside, min(len(pool), self.limits[beside] - 1))
                 await pool.discard(*[pool.idle.pop() for _ in pool.idle[1:]])
@@ -181,13 +213,17 @@ class ClusterPlan:
 
     async def _attempt(self, planned: Planned, cluster: Cluster) -> tuple[ClusterCase, Run]:
         fault, pace, roles = planned.fault, self._pace, await cluster.worker.roles()
-        self._fresh_roles, pace.boot_s = self._fresh_roles or roles, self.pool.boot_s
+        self._fresh_roles = self._fresh_roles or roles
+        pace.boot_s = self.pool.boot_s
         built = self._plan.shared(planned, roles, pace, fresh=not cluster.used)
-        attempt = self._disks.judged(built, await self._executor.run(built.case, cluster.worker.record))
+        case = self._disks.inheriting(planned, built.case)
+        attempt = self._disks.judged(built, await self._executor.run(case, cluster.worker.record))
         earlier, round = tuple(cluster.used), built.script.rounds[0]
-        cluster.used += [planned.name] * (fault is not faults.NONE)
+        if fault is not faults.NONE:
+            cluster.used.append(planned.name)
         cluster.skewed |= fault.shifts_clock
-        cluster.lost += [round.aim.node] * fault.deposes
+        if fault.deposes:
+            cluster.lost.append(round.aim.node)
         failover = failovers.observe(round, attempt.evidence)
         if fault is faults.RESTART_ALL:
             pace.restart_s = failovers.outage_s(round, attempt.evidence)
@@ -195,7 +231,8 @@ class ClusterPlan:
         if failover and math.isinf(failover.seconds) and planned.target and self._plan.must_fail_over(fault):
             # Whatever its role, the other nodes depend on the target.
             attempt = replace(attempt, case=replace(attempt.case, essential=True))
-        self._hit |= {fault.name} if failover and failover.interrupted else set()
+        if failover and failover.interrupted:
+            self._hit.add(fault.name)
         pace.saw(fault, attempt.seconds, failover)
         self._latest[planned.name] = built, attempt, failover
         return built, self._findings.add(attempt, earlier=earlier)

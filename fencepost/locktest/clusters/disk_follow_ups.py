@@ -9,8 +9,9 @@ from dataclasses import replace
 from checker import Finding
 from checker.claims import mutual_exclusion
 from cluster.plurals import counted
+from fencepost.locktest import root_causes
 from fencepost.locktest.attempt import Attempt
-from fencepost.locktest.cases.case_scenario import OF_CLIENTS, Waiver
+from fencepost.locktest.cases.case_scenario import OF_CLIENTS, Case, Cause, Symptom, Waiver
 from fencepost.locktest.clusters import disk_faults
 from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned
 from fencepost.locktest.clusters.faults import ClusterFault
@@ -44,6 +45,8 @@ class DiskFollowUps:
         self._covered: defaultdict[ClusterFault, set[str]] = defaultdict(set)
         #: The recording cases whose calls have not been given theirs yet.
         self._recordings: dict[Planned, tuple[dict[str, int], int]] = {}
+        #: What went wrong in each recording case, also under the cases that follow from it.
+        self._symptoms: dict[Planned, tuple[tuple[Symptom, Cause], ...]] = {}
 
     def untested(self, reason: str) -> None:
         self._note(f"disks were not tested (no power failure, no stall): {reason}")
@@ -86,6 +89,11 @@ class DiskFollowUps:
             return
         if (recorded := disk_faults.recorded(attempt.evidence.timeline)) is not None:
             self._recordings[planned] = recorded
+            self._symptoms[planned] = tuple(root_causes.symptoms_of(attempt, run.causes))
+
+    def inheriting(self, planned: Planned, case: Case) -> Case:
+        """Return the case with the failures of the plain cut that it follows from, for which no call is to blame."""
+        return replace(case, inherited=() if planned.fault in self._plan.recording else self._symptoms.get(planned, ()))
 
     def most(self, pending: list[Planned]) -> int:
         """Return how many more cases there can be, unless the test is thorough."""
@@ -116,6 +124,7 @@ class DiskFollowUps:
                 self._note(f"the power was not cut before {untried}; --thorough tries them all")
                 del cases[-extra:]
             self._covered[planned.fault].update(str(case.fault.outage.call) for case in cases if case.fault.outage)
+            self._symptoms |= dict.fromkeys(cases, self._symptoms[planned])
             found += {case.name: case for case in cases}.values()
         return found
 
