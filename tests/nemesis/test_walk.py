@@ -1,0 +1,112 @@
+"""The walk's decisions, in virtual time, on a model cluster that serves once a majority has been up for a while."""
+
+import asyncio
+import itertools
+from dataclasses import replace
+
+import pytest
+
+from checker.history import NEMESIS, Event
+from cluster.places.sim.loop import VirtualLoop
+from fencepost.runs import event_loop
+from nemesis.injector import Fault
+from nemesis.spec import FaultSpec, validate
+from nemesis.walk.moves import MOVES
+from nemesis.walk.service_watch import ServiceWatch
+from nemesis.walk.walk import Terrain, Walk
+
+PATIENCE_S = 100
+
+
+class Cluster:
+    """Stands for the nemesis and the clients. With `shrinks`, a quorum is a majority of the nodes that last served."""
+
+    def __init__(self, size=3, failover_s=1, *, shrinks=False, survives=10**6, exits=False):
+        self.nodes = [f"n{number}" for number in range(1, size + 1)]
+        self.failover_s, self.shrinks, self.survives, self.exits = failover_s, shrinks, survives, exits
+        self.active, self.specs, self.groups = {}, [], [set(self.nodes)]
+        self.changed_s = self.served_s = self.silence_s = self.now_s = 0
+
+    async def inject(self, planned):
+        spec = planned.spec
+        self.specs.append(spec)
+        targets = spec.target if isinstance(spec.target, tuple) else ()
+        self.active[planned.id], self.changed_s = targets, self.now_s
+        return Fault(planned.id, spec.fault, targets, {"shape": spec.shape}, spec, "")
+
+    async def heal(self, fault):
+        del self.active[fault.id]
+        self.changed_s = self.now_s
+
+    async def serve(self, watch):
+        positions = itertools.count(1)
+        while True:
+            await asyncio.sleep(0.1)
+            self.now_s += 0.1
+            self.silence_s = max(self.silence_s, self.now_s - self.served_s)
+            up = set(self.nodes).difference(*self.active.values())
+            voters = self.groups[-1 if self.shrinks else 0]
+            if len(self.specs) > self.survives:
+                if self.exits:
+                    watch.see(Event(next(positions), 0, NEMESIS, "info", "exit", None, {"node": "n1"}))
+            elif 2 * len(up & voters) > len(voters) and self.now_s - self.changed_s >= self.failover_s:
+                self.served_s = self.now_s
+                if up != self.groups[-1]:
+                    self.groups.append(up)
+                for node, type in itertools.product(sorted(up), ("invoke", "ok")):
+                    watch.see(Event(next(positions), 0, self.nodes.index(node), type, "acquire", "k"))
+
+    def walked(self, kinds=("kill",), seconds=120, seed=0):
+        async def run():
+            watch = ServiceWatch(self.nodes, len(self.nodes))
+            clients = asyncio.create_task(self.serve(watch))
+            spec = FaultSpec("random", for_ns=seconds * 10**9, options=(("kinds", tuple(kinds)),))
+            terrain = Terrain(self.nodes, PATIENCE_S, PATIENCE_S, commands=("compact",))
+            await Walk(spec, seed, terrain, self, watch, lambda: None).run()
+            clients.cancel()
+
+        event_loop.run(run(), VirtualLoop)
+        assert not self.active
+        return self
+
+
+def test_the_service_sets_the_pace():
+    fast, slow = (Cluster(failover_s=seconds).walked(seconds=400) for seconds in (0.2, 30))
+    assert len(fast.specs) > 10 * len(slow.specs)
+    assert any(len(group) == 2 for group in slow.groups)
+
+
+def test_the_seed_decides_the_faults():
+    first, again, other = (Cluster().walked(seed=seed).specs for seed in (1, 1, 2))
+    assert first == again != other
+    assert {len(spec.target) for spec in first} == {1, 2, 3}
+
+
+def test_each_majority_serves_in_turn_without_a_recovery_between_them():
+    groups = Cluster().walked().groups
+    turns = (groups[start : start + 3] for start in range(len(groups)))
+    assert any(len({frozenset(group) for group in turn if len(group) == 2}) == 3 for turn in turns)
+
+
+def test_one_of_five_nodes_may_stay_out_for_many_steps():
+    runs = [Cluster(5).walked(seed=seed) for seed in range(6)]
+    assert any(len(set().union(*run.groups[1:12])) == 4 for run in runs)
+
+
+def test_a_quorum_that_shrinks_is_not_waited_for():
+    assert max(Cluster(shrinks=True).walked(seed=seed).silence_s for seed in range(5)) < PATIENCE_S / 4
+
+
+@pytest.mark.parametrize("exits", [False, True])
+def test_a_dead_cluster_ends_the_walk_once_its_silence_or_its_exit_is_on_record(exits):
+    cluster = Cluster(survives=4, exits=exits).walked(seconds=1000)
+    assert len(cluster.specs) <= 6
+    assert (cluster.silence_s < PATIENCE_S) == exits
+
+
+@pytest.mark.parametrize("size", [3, 5])
+def test_every_kind_is_drawn_with_valid_targets_and_options(size):
+    cluster = Cluster(size, failover_s=0).walked(MOVES, seconds=900)
+    assert {spec.fault for spec in cluster.specs} == set(MOVES)
+    timed = {replace(spec, at_ns=0, for_ns=10**9) for spec in cluster.specs}
+    assert not [problem for spec in timed for problem in validate(spec, cluster.nodes, 10**11)]
