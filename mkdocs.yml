@@ -20,6 +20,7 @@ nav:
       - guides/pytest.md
       - guides/programs.md
       - guides/clusters.md
+      - guides/search.md
       - guides/ssh.md
       - guides/violations.md
       - guides/mistakes.md

@@ -147,7 +147,7 @@ class FinalPhase:
         # No fault is aimed at the key with which a client only opened its connection.
         keys = [key for key in keys if not str(self._last_acquire[key].value.get("step")).startswith(WARM_UP)] or keys
         if self._spec.kind == steady.KIND:  # it has used thousands of keys, and abandoned those with a lost grant
-            keys = list(self._spec.key_names()[: self._spec.keys])
+            keys = [self._spec.key_name(1)]
         if self._processes is None:
             await clients.run(first)
             keys = [key for key in keys if self._last_acquire[key].outcome == "ok"]

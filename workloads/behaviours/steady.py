@@ -10,6 +10,9 @@ So here a key is dropped at its first error. The clients have two roles:
 
 A rival holds nothing while it waits, and a writer never waits for another client, so a blocking lock cannot deadlock.
 
+A lost leader leaves all open calls hanging until their timeouts, and no request would meet the new one in its first
+moments. So half of each node's clients stay in reserve, and call one by one while the node is silent.
+
 Unlike other generators, this one changes in place, because its clients share their keys and make hundreds of calls a
 second. No combinator may wrap it.
 """
@@ -18,7 +21,7 @@ from __future__ import annotations
 
 import itertools
 import random
-from collections import deque
+from collections import defaultdict, deque
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -34,6 +37,8 @@ FAULTS_CHANGE, FAULTS_OVER = "faults.change", "faults.over"
 
 #: Without this rest after an error, the clients of a dead node would take the CPU from the others.
 BACKOFF_NS = 100 * NS_PER_MS
+#: A call that has been open for this long may stay so until its timeout.
+STUCK_NS = 500 * NS_PER_MS
 #: The locks that one writer keeps. Each may take a connection from a small pool.
 KEPT_MAX = 3
 #: The share of the grants that are kept although no fault was near.
@@ -74,6 +79,21 @@ class _Client:
     challenges: list[str] = field(default_factory=list)
     calling: bool = False
     calls: int = 0
+    node: str | None = None
+
+
+@dataclass(slots=True)
+class _Node:
+    clients: set[int] = field(default_factory=set)
+    #: When each open call began, by client, and when the last one succeeded.
+    calls_ns: dict[int, int] = field(default_factory=dict)
+    served_ns: int = 0
+
+    def is_crowded(self, now: int) -> bool:
+        """Return whether its idle clients must stay in reserve."""
+        recent = sum(now - began < STUCK_NS for began in self.calls_ns.values())
+        serving = now - self.served_ns < STUCK_NS
+        return recent >= (len(self.clients) / 2 if serving else 1)
 
 
 class Steady:
@@ -89,6 +109,7 @@ class Steady:
         self._contended = [next(self._fresh) for _ in range(spec.keys)]
         self._kept: deque[str] = deque()
         self._released: deque[str] = deque(maxlen=RELEASED_MAX)
+        self._nodes: defaultdict[str, _Node] = defaultdict(_Node)
         rivals = max(1, spec.clients // 3)
         self._clients = [_Client(is_rival=thread < rivals) for thread in range(spec.clients)]
 
@@ -98,7 +119,10 @@ class Steady:
         if self._ending and self._is_done(ctx.time):
             return None, self
         wake_ns = ctx.time + BACKOFF_NS
+        crowded = {name for name, node in self._nodes.items() if node.is_crowded(ctx.time)}
         for thread in ctx.free:
+            if self._clients[thread].node in crowded:
+                continue
             step = self._next(thread, ctx.time)
             if isinstance(step, Op):
                 self._clients[thread].calling = True
@@ -153,8 +177,18 @@ class Steady:
                 self._changes += 1
             elif signal == FAULTS_OVER:
                 self._end_ns = min(self._end_ns, ctx.time)
-        elif event.type != "invoke":
-            self._completed(self._clients[thread], event)
+            return self
+        client = self._clients[thread]
+        client.node = client.node or str(event.node)
+        node = self._nodes[client.node]
+        if event.type == "invoke":
+            node.clients.add(thread)
+            node.calls_ns[thread] = event.time
+        else:
+            node.calls_ns.pop(thread, None)
+            if event.type == "ok":
+                node.served_ns = event.time
+            self._completed(client, event)
         return self
 
     def _completed(self, client: _Client, event: Event) -> None:

@@ -34,7 +34,7 @@ from workloads.behaviours import steady
 PERIOD_S = 20
 #: The calls a second that the clients may make. The highest is meant to be out of reach.
 RATES = (5000, 5000, 5000, 300, 300, 30)
-CLIENTS_PER_NODE = 6
+CLIENTS_PER_NODE = 8
 #: Outlasts a period, so that a kept lock meets all its faults.
 LEASE_S = 60
 #: A cluster that can get these faults is slower, because its disks or links pass through Fencepost.

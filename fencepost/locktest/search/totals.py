@@ -54,7 +54,7 @@ class Totals:
         self.periods += 1
         self.seconds += attempt.seconds
         self.calls += len(succeeded)
-        self.leader_changes += len(timeline.leader_changes())
+        self.leader_changes += sum(old.node != new.node for old, new in timeline.leader_changes())
         self.faults.update(effective)
         self.verdicts[str(attempt.outcome.verdict)] += 1
         for fault in timeline.logged:
@@ -100,7 +100,7 @@ class Totals:
             if self.faults[kind]:
                 continue
             if (skipped := self._last_skip.get(kind)) is None:
-                yield kind, "the search ended before it came to this fault", False
+                yield kind, "a longer search is needed", False
             else:
                 # Independent servers have no links to shape, but every server has data.
                 applies = not skipped.inapplicable or is_on_disk(kind)
