@@ -69,6 +69,7 @@ def summarize(
         cases=cases,
         reruns=list(runs.values()),
         unconfirmed=unconfirmed,
+        unsupported=tuple(sorted(findings.unsupported)),
         not_tested={row: reason for row, (reason, _) in findings.impossible.items()},
         unusable=findings.unusable is not None,
         only=subject.spec.only,
@@ -172,7 +173,7 @@ def _table(subject: LockUnderTest, cases: Sequence[CaseResult], missing: dict[st
 
 
 def _unexercised_rows(findings: Findings) -> Iterator[tuple[str, str]]:
-    """Yield each untested row, and why: none of its cases happened, an essential one did not, or a fault failed."""
+    """Yield each untested row, and why: no case happened, an essential one did not, or a miss is unexplained."""
     left_out = _left_out(findings)
     rows: dict[str, list[Attempt]] = {row: [] for row in left_out}
     for run in findings.standing:
@@ -248,4 +249,5 @@ def _notes(subject: LockUnderTest, findings: Findings) -> Iterator[str]:
         yield f"undecided about safety under load, but not in a repeat without it: {', '.join(dict.fromkeys(settled))}"
     for run in findings.runs:
         if run.earlier and run.causes and not any(map(findings.confirmation, run.causes)):
-            yield f"{run.name} has not recurred on a fresh cluster, and may need these first: {', '.join(run.earlier)}"
+            outcome = "has not recurred" if any(map(findings.was_rerun, run.causes)) else "was not rerun"
+            yield f"{run.name} {outcome} on a fresh cluster, and may need these first: {', '.join(run.earlier)}"

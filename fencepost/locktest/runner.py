@@ -174,7 +174,7 @@ class _Test:
             self._ended += self._searcher.conclude(hurried=interrupts.hurried)
             return
         for attempt in self._executor.cut_short() if self._executor and not interrupts.hurried else ():
-            findings.add(attempt)
+            findings.add_cut_short(attempt)
 
     async def _show_failures(self, console: Console, work: asyncio.Task[None]) -> None:
         """Print forecasts and each new bug. With `exit_first`, cancel `work` at one that is not tolerated."""

@@ -174,6 +174,7 @@ class Scheduler:
                 start(job)
 
     async def _run(self, job: Job) -> None:
+        self._findings.confirming[job.case.name] = job.confirms
         try:
             done = await (self._clusters if job.on_cluster and self._clusters else self._requests).run(job)
         except Exception as problem:

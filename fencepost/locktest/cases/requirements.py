@@ -146,13 +146,20 @@ def granted_in_fault(step: str, who: str) -> Requirement:
     return unmet
 
 
-def refused(step: str, who: str) -> Requirement:
-    """Require that an acquire was refused, which shows that the lock was full and that the call did not raise."""
+def refused(step: str, who: str, *, outlasted: bool = False) -> Requirement:
+    """Require that an acquire was refused, which shows that the lock was full and that the call did not raise.
+
+    With `outlasted`, the case chose a lease to outlast the step. If that ended, the case is at fault and not the lock.
+    """
 
     def unmet(evidence: Evidence) -> str | None:
-        reason, calls = _of_last_call(step, who, "was not refused", operations.refused)(evidence), evidence.calls(step)
+        reason = _of_last_call(step, who, "was not refused", operations.refused)(evidence)
+        calls = evidence.calls(step)
         free = reason and calls and calls[-1].outcome == "ok" and _why_free(calls[-1], evidence.history)
-        return Absent(f"{who} found it free: {free}") if free else reason
+        if not free:
+            return reason
+        reason = f"{who} found it free: {free}"
+        return reason if outlasted else Absent(reason)
 
     return unmet
 
@@ -188,7 +195,8 @@ def blocked(step: str, who: str) -> Requirement:
 
 def kept_waiting(step: str, excuse: str) -> Requirement:
     """Require that an acquire without a limit waited until it got the lock. `excuse` is the reason if it did not."""
-    waited, served = blocked(step, "it"), granted(step, "it")
+    waited = blocked(step, "it")
+    served = granted(step, "it")
 
     def unmet(evidence: Evidence) -> str | None:
         reason = served(evidence) or waited(evidence)

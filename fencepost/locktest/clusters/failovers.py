@@ -31,9 +31,11 @@ def observe(round: Round, evidence: Evidence) -> Failover | None:
     served, again, settled = (evidence.calls(step) for step in (round.served, round.served_again, round.settled))
     if round.awaits_leader:
         elected = _elected(round, evidence, start, healing)
-        interrupted, first = True, max(elected, _answered(again or served))
+        interrupted = True
+        first = max(elected, _answered(again or served))
     else:
-        interrupted, first = _interrupted(served, settled) or len(again) > 1, _answered(served)
+        interrupted = _interrupted(served, settled) or len(again) > 1
+        first = _answered(served)
     # After a fixed wait, the time of an answer says nothing about the service.
     asks = () if round.doubt_s else (evidence.calls(key.id(lock_states.ASK_DURING)) for key in round.keys)
     last = max([first, *(time for time in map(_answered, asks) if time <= healing)])
@@ -43,7 +45,8 @@ def observe(round: Round, evidence: Evidence) -> Failover | None:
 
 def outage_s(round: Round, evidence: Evidence) -> float:
     """Return the seconds from the start of the round's fault until a client was served; 0 if none was."""
-    span, served = _span(round, evidence), _answered(evidence.calls(round.served))
+    span = _span(round, evidence)
+    served = _answered(evidence.calls(round.served))
     return 0 if span is None or served >= FOREVER else (served - span[0]) / NANOSECONDS
 
 

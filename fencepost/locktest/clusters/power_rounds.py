@@ -52,13 +52,18 @@ class PowerRound(Round):
     """A round of a fault with an `outage`. Each placement is a held lock."""
 
     def write(self, placements: Sequence[Placement], delay_s: float) -> None:
-        aim, script, outage = self.aim, self.script, self.fault.outage
+        aim = self.aim
+        script = self.script
+        outage = self.fault.outage
         assert outage is not None
         self._partners, self._rest, self._lost_nodes = aim.sides()
         self.keys = [Key(self, placement, copy) for copy, placement in enumerate(placements, 1)]
         self._spare = spare = Key(self, None, 1)
-        self._writer, self._own = self._lane_at(self._partners[0]), self.lane(0)
-        spare.holder, spare.rival, spare.witness = self._writer, self._own, self._lane_at(self._rest[0])
+        self._writer = self._lane_at(self._partners[0])
+        self._own = self.lane(0)
+        spare.holder = self._writer
+        spare.rival = self._own
+        spare.witness = self._lane_at(self._rest[0])
         for key in self.keys:  # the key's own three callers are on the target and the two nodes after it
             key.holder, key.rival = self._lane_at(self._partners[0]), key.holder
             key.witness = key.rival
@@ -82,7 +87,9 @@ class PowerRound(Round):
 
     def _serve(self, outage: Outage) -> tuple[str, ...]:
         """Add the steps up to the isolation of the partners, and return the signals that the new majority exists."""
-        power, early, late = self._id("power"), self.keys[:1], self.keys[1:]
+        power = self._id("power")
+        early = self.keys[:1]
+        late = self.keys[1:]
         lag = () if outage.majority else (self._cut("lag", self._rest, self.warm, until=self._isolation),)
         victims = (self.aim.node, *self._rest) if outage.majority else (self.aim.node,)
         if outage.command is not None:
@@ -100,7 +107,8 @@ class PowerRound(Round):
     def _command(self, name: str, after: tuple[str, ...]) -> tuple[str, ...]:
         """Add a command and the writes beside it, and return the signals that the power cut waits for."""
         assert self.fault.outage is not None
-        power, watched = self._id("power"), self.fault.outage.call is not None
+        power = self._id("power")
+        watched = self.fault.outage.call is not None
         # The cut may end the command.
         spec = operator_commands.spec(name, self.aim.node, outcome="any" if watched else "success")
         command = self._add("command", spec, (power + STARTED,) if watched else after)

@@ -26,7 +26,8 @@ from nemesis.step_signals import HEALED
 #: The row that these faults add to the table of guarantees.
 GRACEFUL = "graceful restart"
 #: The writes begin this long before a stop, and hold their lock this long, so that they are too few for a snapshot.
-WRITING_S, HOLD_S = 0.3, 0.03
+WRITING_S = 0.3
+HOLD_S = 0.03
 
 
 class StopRound(QuietRound):
@@ -61,10 +62,13 @@ class RollingRound(Round):
         yield from super().requirements()
 
     def _outlast(self, spare: Key) -> str:
-        script, nodes = self.script, self.aim.nodes
-        lanes, self._returns = [self._lane_at(node) for node in nodes], list[str]()
+        script = self.script
+        nodes = self.aim.nodes
+        lanes = [self._lane_at(node) for node in nodes]
+        self._returns = list[str]()
         for number, id in enumerate(self.fault_ids, 1):
-            own, other = lanes[number - 1], lanes[number % len(nodes)]
+            own = lanes[number - 1]
+            other = lanes[number % len(nodes)]
             served = spare.served_by(f"without{number}", other, (id,))
             back = spare.served_by(f"back{number}", own, (served, id + HEALED))
             if self.fault.upgrades and number < len(nodes):  # two releases may apply an expiry differently
@@ -77,7 +81,8 @@ class RollingRound(Round):
         turns = zip(self.fault_ids, self.fault.specs(self.aim), self._returns, strict=True)
         for number, (id, spec, back) in enumerate(turns, 1):
             self._add(id.removesuffix(self.suffix), spec, after, delay_s, until=self._id(f"without{number}"))
-            after, delay_s = (back,), 0
+            after = (back,)
+            delay_s = 0
 
 
 def _exited_in_time(evidence: Evidence) -> str | None:

@@ -159,7 +159,8 @@ class ClusterScript:
             wire=False,
         )
         recoveries = sum(8 if one.fault.target_answers or one.fault.outage else 3 for one in self.rounds)
-        base, progress_s = self.base, self.timing.progress_s
+        base = self.base
+        progress_s = self.timing.progress_s
         if progress_s:
             base = replace(base, checks=(*base.checks, progress.CLAIM), progress_ns=to_ns(progress_s))
         return replace(
@@ -181,7 +182,9 @@ class Round:
     sequential = False
 
     def __init__(self, script: ClusterScript, fault: ClusterFault, aim: Aim, previous: tuple[str, ...]) -> None:
-        self.script, self.fault, self.aim = script, fault, aim
+        self.script = script
+        self.fault = fault
+        self.aim = aim
         self.suffix = f"-{len(script.rounds) + 1}" if script.rounds else ""
         self.keys: list[Key] = []
         self._previous = previous
@@ -247,7 +250,8 @@ class Round:
 
     def lane(self, offset: int, *, process: bool = False) -> Lane:
         """Return a new lane `offset` seats after the target's. With `process`, it is a process of its own."""
-        seats, threads = len(self.script.seats), "thread" in self.script.subject.adapter.usages()
+        seats = len(self.script.seats)
+        threads = "thread" in self.script.subject.adapter.usages()
         if threads and process:
             return Lane(seats)
         self._lanes[seat := (self.seat + offset) % seats] += 1
@@ -271,7 +275,8 @@ class Round:
         return (*self.healed, *(id for id in last.values() if id is not None))
 
     def write(self, placements: Sequence[Placement], delay_s: float) -> None:
-        script, fault = self.script, self.fault
+        script = self.script
+        fault = self.fault
         self.keys = [Key(self, one, placements[:place].count(one)) for place, one in enumerate(placements, 1)]
         spare = Key(self, None, 1)
         self.warm = tuple(key.warm_up(self._previous) for key in (*self.keys, spare))
@@ -301,8 +306,10 @@ class Round:
         self.replaced = (self.fault_ids[-1] + REPLACED,) if self.awaits_leader else self.struck
         self.healed = (self.over, *(id + HEALED for id in (*early, *self.fault_ids)))
         healed = self.healed
-        self.healed += (f"aftermath{self.suffix}",) * bool(fault.aftermath_s)
-        self.healed += (self._id("isolation") + HEALED,) * fault.target_answers
+        if fault.aftermath_s:
+            self.healed += (self._id("aftermath"),)
+        if fault.target_answers:
+            self.healed += (self._id("isolation") + HEALED,)
         for key in self.keys:
             assert key.placement is not None
             key.placement.state.script(key)
@@ -310,7 +317,8 @@ class Round:
         prepared = tuple(self.prepared) or self.warm
         if not self.fault_ids:
             spare.turns("begin", spare.rival, prepared)
-        last, inside = self._outlast(spare), self.lane(0)
+        last = self._outlast(spare)
+        inside = self.lane(0)
         overdue_s = script.timing.failover_s + script.expiry_s
         spare.turns("overdue", inside, (self.settled,), at_s=overdue_s, until=(self.over,))
         if fault.aftermath_s:
@@ -320,7 +328,8 @@ class Round:
             last = spare.turns("aftermath", lane, (last,), at_s=fault.aftermath_s, retry_s=retry_s)
         if fault.target_answers:
             last = self._depend_on_target(spare, inside, (*healed, last))
-            healed, inside = self.healed, self._lane_at(self.aim.sides().dropped[0])
+            healed = self.healed
+            inside = self._lane_at(self.aim.sides().dropped[0])
         spare.served_by("recovered", inside, (*healed, last))
         self._strike(prepared, delay_s)
 
@@ -367,7 +376,8 @@ class Round:
 
     def _outlast(self, spare: Key) -> str:
         """Add the steps that decide how long the fault lasts, and return the one whose start ends it."""
-        script, lane = self.script, spare.rival
+        script = self.script
+        lane = spare.rival
         patience_s = script.recovery_s if self.fault.for_s else script.timing.patience_s
         served = spare.served_by("served", lane, self.struck, patience_s)
         if self.awaits_leader:
@@ -375,7 +385,8 @@ class Round:
             served = spare.served_by("served-again", lane, self.replaced, patience_s)
         elif self.doubt_s:
             spare.turns("served-again", lane, self.replaced, at_s=self.doubt_s, retry_s=patience_s - self.doubt_s)
-        waited = spare.turns("lease-passed", lane, (served,), at_s=self.outlasts_lease * (script.expiry_s + MARGIN_S))
+        lease_s = script.expiry_s + MARGIN_S if self.outlasts_lease else 0
+        waited = spare.turns("lease-passed", lane, (served,), at_s=lease_s)
         if self.fault.min_s:
             waited = spare.turns("long", lane, self.struck, at_s=self.fault.min_s)
         return spare.turns("over", lane, (waited, *self.awaited))
@@ -387,10 +398,12 @@ class Round:
             script.faults.append(
                 replace(spec, id=id, after=after, at_ns=to_ns(delay_s), until=self._endings, for_ns=lasts_ns)
             )
-            after, delay_s = (id,), 0
+            after = (id,)
+            delay_s = 0
 
     def _aimed(self, clients: int) -> Aim:
-        numbers, seats = range(clients), self.script.seats
+        numbers = range(clients)
+        seats = self.script.seats
         return self.aim._replace(
             clients=tuple((client_name(number), seats[number % len(seats)]) for number in numbers),
             inside=tuple(client_name(number) for number in numbers if number % len(seats) == self.seat),
@@ -407,8 +420,10 @@ class Key:
     """One key of a round, with its three callers. Most methods add a step or a fault, and return its id."""
 
     def __init__(self, round: Round, placement: Placement | None, copy: int) -> None:
-        self.round, self.placement = round, placement
-        self.subject, self.recovery_s = round.script.subject, round.script.recovery_s
+        self.round = round
+        self.placement = placement
+        self.subject = round.script.subject
+        self.recovery_s = round.script.recovery_s
         self._past_fault_s = round.script.fault_s + self.recovery_s
         self.name = round.script.new_key(placement)
         #: A delay that differs between keys, so that their pollers meet an expiry at different moments.
@@ -430,7 +445,9 @@ class Key:
         """Require that the step `ask` found the lock held. A fault may rightly end one that must be kept alive."""
         if self.subject.blocks:
             return requirements.blocked(self.id("rival"), "the competing client")
-        return (requirements.answered if self.subject.kept_alive else requirements.refused)(self.id(ask), who)
+        if self.subject.kept_alive:
+            return requirements.answered(self.id(ask), who)
+        return requirements.refused(self.id(ask), who, outlasted=True)
 
     def warm_up(self, after: tuple[str, ...]) -> str:
         """Add a turn for each caller, and take all but one permit of a semaphore."""
@@ -499,7 +516,8 @@ class Key:
 
     def ask_in_fault(self, name: str, lane: Lane) -> str:
         """Add such a step that starts once only the other nodes can answer, and gives up when the fault ends."""
-        round, until = self.round, (ANSWER, self.round.over)
+        round = self.round
+        until = (ANSWER, self.round.over)
         return self.turns(name, lane, round.replaced, at_s=round.doubt_s, retry_s=round.script.fault_s, until=until)
 
     def await_in_fault(self, step: str, lane: Lane) -> None:
