@@ -56,7 +56,7 @@ class AuditedRun:
     def result(self) -> str:
         if self.entry.status is not Status.PASSED:
             return FAILED if self.entry.known is None else WARNED
-        weak = self.open_bug or (self.scope is not None and self.scope.starved)
+        weak = self.open_bug or (self.scope is not None and (self.scope.starved or bool(self.scope.unsupported)))
         return PASSED if self.planted or (self.tied and not weak) else WARNED
 
     def to_dict(self) -> dict[str, Any]:

@@ -41,6 +41,8 @@ class Scope:
     starved: bool
     #: The faults with a case that reached a verdict.
     exercised: tuple[str, ...] = ()
+    #: The kinds of fault that the machine could not inject.
+    unsupported: tuple[str, ...] = ()
 
     @staticmethod
     def of(entry: Entry) -> Scope | None:
@@ -67,6 +69,7 @@ class Scope:
             len(test.cases),
             any(case.starved for case in cases),
             tuple(fault for fault in faults if fault in decided and fault not in test.unexercised),
+            test.unsupported,
         )
 
     @property
@@ -82,6 +85,8 @@ class Scope:
     def gaps(self) -> Iterator[str]:
         if self.untried:
             yield f"{self.name}: no case ran for: {', '.join(self.untried)}"
+        if self.unsupported:
+            yield f"{self.name}: the machine could not inject: {', '.join(self.unsupported)}"
         if self.unexercised:
             yield f"{self.name}: no case was exercised for: {', '.join(self.unexercised)}"
 

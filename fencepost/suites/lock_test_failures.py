@@ -75,6 +75,8 @@ def combined(entries: Iterable[Entry]) -> LockTestResult | None:
         problems=[one for test in tests for one in test.problems],
         left_out={row: [name for test in tests for name in test.left_out.get(row, ())] for row in rows},
         limits=list({one.reason: one for test in tests for one in test.limits}.values()),
+        not_tested={row: reason for test in tests for row, reason in test.not_tested.items()},
+        unsupported=tuple(sorted({row for test in tests for row in test.unsupported})),
         only=tuple(pattern for test in tests for pattern in test.only),
         summary="",
     )

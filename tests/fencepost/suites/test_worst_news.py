@@ -39,6 +39,7 @@ def stored(folder, status, *cases, failures=(), **more):
         (Status.PASSED, [], {}, "PASSED"),
         (Status.UNKNOWN, [DOUBTED], {}, "FAILED"),
         (Status.PASSED, [STARVED], {}, "WARNED"),
+        (Status.PASSED, [], {"not_tested": {"power failure": "no FUSE"}, "unsupported": ("power failure",)}, "WARNED"),
         (Status.PASSED, [], {"limits": [LIMIT], "left_out": {"failover": ["cluster.kill"]}}, "PASSED"),
     ],
 )
