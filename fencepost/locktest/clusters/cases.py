@@ -9,7 +9,7 @@ from functools import cached_property, partial
 from checker.claims import availability, fencing
 from checker.claims.catalog import EXCLUSION
 from checker.claims.unexpected_exceptions import CLAIM as ERRORS
-from checker.promises import EVERYTHING
+from checker.promises import EVERYTHING, Quorum
 from cluster import systems
 from cluster.container_spec import Role
 from cluster.places.base import Capability
@@ -148,6 +148,12 @@ class Plan:
         return self.by_majority and set(self.subject.promises.survives) == set(EVERYTHING)
 
     @property
+    def quorum(self) -> Quorum | None:
+        """The service's kind of quorum; None if it has yet to be measured. No shipped server's quorum shrinks."""
+        unknown = self.by_majority and self.base.deployment is not None
+        return self.subject.promises.quorum or self.base.quorum or (None if unknown else "fixed")
+
+    @property
     def judges_progress(self) -> bool:
         """Whether a stuck majority is a violation. On a shipped server, the library may be what is stuck."""
         return self.resilient and self.base.deployment is not None and availability.CLAIM in self.base.checks
@@ -206,6 +212,8 @@ class Plan:
 
     def _fault(self, planned: Planned, pace: Pace | None) -> ClusterFault:
         fault = planned.fault
+        if fault.target_answers and self.quorum == "shrinks":
+            return replace(fault, target_answers=False)
         if fault is faults.KILLED and self.by_majority and Role.BALANCER in self._tiers:
             # The other nodes answer until the balancer has taken the target back, which nothing here can observe.
             return replace(fault, aftermath_s=(pace or Pace()).timing(fault).restart_s)

@@ -4,6 +4,7 @@
 - If the leader is unknown, each node gets one turn. A leader moves away from a fault, so a cluster's next target is the
   node that it has gone longest without losing. The result names the faults that seem to have missed the leader.
 - If a further cluster does not start, as with fixed addresses, the test goes on with fewer.
+- Before the first case that swaps one majority for another, `quorum_probe` measures whether the service can serve then.
 """
 
 from __future__ import annotations
@@ -23,7 +24,8 @@ from cluster.plurals import counted
 from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.case_executor import Executor
 from fencepost.locktest.cases.case_scenario import Case
-from fencepost.locktest.clusters import disk_follow_ups, failovers, faults
+from fencepost.locktest.cases.requirements import Evidence
+from fencepost.locktest.clusters import disk_follow_ups, failovers, faults, quorum_probe
 from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned, Roles
 from fencepost.locktest.clusters.confirmations import confirmations
 from fencepost.locktest.clusters.faults import ClusterFault
@@ -71,7 +73,9 @@ class ClusterPlan:
         self.limits = {True: math.inf, False: math.inf}
         self._beside_server = True
         self._shaping: set[ClusterFault] = set()
+        self._probing = False
         self._add(filter(plan.selects, plan.planned()))
+        self._skip_swaps()
         if any(map(plan.selects, plan.on_disks())) and plan.no_disks is not None:
             self._skip_disks(plan.no_disks)
 
@@ -99,6 +103,19 @@ class ClusterPlan:
             self._disks.untested(reason)
         self._findings.agenda.reserved = 0
         self._skip("they need faulty disks", lambda fault: fault.on_disk, blocks=False)
+
+    def _is_swap(self, fault: ClusterFault) -> bool:
+        return quorum_probe.is_swap(fault, self._plan.aim(None, {}))
+
+    def _skip_swaps(self) -> None:
+        if self._plan.quorum == "shrinks":
+            self._findings.notes.append(quorum_probe.NOTE)
+            self._skip("they need a fixed quorum", self._is_swap, blocks=False)
+            self._findings.agenda.reserved = self._disks.most(self._pending())
+
+    def _needs_probe(self, job: Job) -> bool:
+        fault = self._cases[job.name][0].fault
+        return self._plan.quorum is None and (fault.target_answers or self._is_swap(fault))
 
     def jobs(self) -> list[Job]:
         return [self._job(planned, case) for planned, case in self._cases.values()]
@@ -149,7 +166,7 @@ class ClusterPlan:
                 other_disk=fault.on_disk != cluster.on_disk,
             )
 
-        waiting = [one for one in waiting if one.name in self._cases]
+        waiting = [one for one in waiting if one.name in self._cases and not (self._probing and self._needs_probe(one))]
         if not waiting or running >= self.limits[beside_server]:
             return None
         job = min((one for one in waiting if one.value is waiting[0].value), key=cost)
@@ -163,11 +180,14 @@ class ClusterPlan:
         return job if self._executor.load.has_room_for_cluster(running, booting, quiet=job.quiet) else None
 
     async def run(self, job: Job) -> Done | None:
-        """Return the finished job; None if it found no cluster. Raises PlaceError if no cluster starts at all."""
+        """Return the finished job; None if it has yet to run. Raises PlaceError if no cluster starts at all."""
         pool, findings, planned = self.pool, self._findings, self._cases[job.name][0]
         if job.confirms is not None:
             attempt = await self._executor.run(job.case, pool.record_alone)
             return Done(job, findings.add(attempt, confirms=job.confirms), job.case)
+        if self._needs_probe(job):
+            await self._probe_quorum(planned.fault)
+            return None
         if (cluster := await self._cluster(planned.fault)) is None:
             return None
         try:
@@ -183,6 +203,28 @@ class ClusterPlan:
         self._add(self._disks.cases(self._pending()))
         reruns = confirmations(self._plan, planned, built, run, self._fresh_roles, self._pace)
         return Done(job, run, job.case, list(reruns))
+
+    async def _probe_quorum(self, fault: ClusterFault) -> None:
+        """Measure the quorum on a cluster that would suit `fault`, and discard that, as it has lost its majority."""
+        plan, cluster = self._plan, None
+
+        async def run(case: Case) -> Evidence:
+            assert cluster is not None
+            attempt = await self._executor.run(case, cluster.worker.record)
+            if attempt.violated:
+                self._findings.add(attempt, earlier=tuple(cluster.used))
+            return attempt.evidence
+
+        self._probing = True
+        try:
+            if (cluster := await self._cluster(fault)) is not None:
+                aim = plan.aim(None, await cluster.worker.roles())
+                plan.base = replace(plan.base, quorum=await quorum_probe.measure(plan.subject, plan.base, aim, run))
+                self._skip_swaps()
+        finally:
+            self._probing = False
+            if cluster is not None:
+                await self.pool.discard(cluster)
 
     async def _cluster(self, fault: ClusterFault) -> Cluster | None:
         pool, beside = self.pool, self._beside_server
