@@ -31,7 +31,7 @@ def make_room(findings: list[Finding], key: str | None, findings_max: int = FIND
 
 
 def shortened(findings: Sequence[Finding]) -> tuple[Finding, ...]:
-    """Return the first few findings of each verdict, and the one that began last. That shows how long they went on."""
+    """Return the first few findings of each verdict, then the one that began last. That shows how long they went on."""
     kept: dict[Verdict, list[Finding]] = {}
     last: dict[Verdict, Finding] = {}
     for finding in findings:
@@ -39,8 +39,9 @@ def shortened(findings: Sequence[Finding]) -> tuple[Finding, ...]:
         if make_room(alike, finding.key):
             alike.append(finding)
         last[finding.verdict] = max(last.get(finding.verdict, finding), finding, key=_began)
-    chosen = {id(finding) for alike in (*kept.values(), last.values()) for finding in alike}
-    return tuple(finding for finding in findings if id(finding) in chosen)
+    chosen = {id(finding) for alike in kept.values() for finding in alike}
+    first = [finding for finding in findings if id(finding) in chosen]
+    return (*first, *(finding for finding in last.values() if id(finding) not in chosen))
 
 
 def _began(finding: Finding) -> int:

@@ -6,6 +6,7 @@ A cause is what a signature names, so accepting one failure never accepts anothe
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from itertools import groupby, islice
 
 from checker import Finding
 from checker.claims import client_exits, mutual_exclusion, node_exits
@@ -29,7 +30,7 @@ def causes_of(attempt: Attempt) -> dict[Cause, Finding]:
     """Return the causes of a run's violations that its case does not waive, the worst first, each with a finding."""
     causes: dict[Cause, Finding] = {}
     # A node's exit explains why the service does not answer, not the reverse.
-    findings = sorted(attempt.violations, key=lambda one: (not is_safety(one.claim), one.claim != node_exits.CLAIM))
+    findings = sorted(_first_few(attempt), key=lambda one: (not is_safety(one.claim), one.claim != node_exits.CLAIM))
     recurring = _recurring(attempt)
     for place, finding in enumerate(findings):
         if not any(_follows(finding, one) for one in findings[:place]):
@@ -40,6 +41,12 @@ def causes_of(attempt: Attempt) -> dict[Cause, Finding]:
         if attempt.case.cause_of is not None and len(listed) >= FINDINGS_MAX:
             causes.setdefault(attempt.case.cause_of(finding.claim, None), finding)
     return causes
+
+
+def _first_few(attempt: Attempt) -> Iterator[Finding]:
+    """Yield the first violations of each claim. A later one may follow from a violation that is not listed."""
+    for _, violations in groupby(attempt.violations, lambda finding: finding.claim):
+        yield from islice(violations, FINDINGS_MAX)
 
 
 def symptoms_of(attempt: Attempt, causes: Mapping[Cause, Finding]) -> Iterator[tuple[Symptom, Cause]]:

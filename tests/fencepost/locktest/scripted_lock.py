@@ -37,7 +37,7 @@ SLOW = (
 LABELS = {"acquire": "SET", "release": "DEL"}
 
 
-def attempt(case, text, path, **outcome):
+def attempt(case, text, path, promises=None, **outcome):
     """Return a run of `case` with the history `text`, in which each call sends one request, and faults take effect."""
     folder, events = RunFolder(path), script.events(text)
     path.mkdir(parents=True)
@@ -51,7 +51,7 @@ def attempt(case, text, path, **outcome):
     wire.close()
     history = History.of(events)
     results = checker.check(
-        history, [one for one in CLAIMS if one in case.scenario.checks], Options(promises=Promises())
+        history, [one for one in CLAIMS if one in case.scenario.checks], Options(promises=promises or Promises())
     )
     results = checker.Results(results.claims, results.operations, {"faults": len(case.scenario.nemesis)}, 0)
     case = replace(case, requires=())  # the history is not that of the case's steps

@@ -16,6 +16,7 @@ from unittest import mock
 import pytest
 
 from bench import clusters as black_box
+from checker import Promises
 from checker.history import History
 from checker.promises import EVERYTHING
 from cluster.errors import PlaceError
@@ -33,6 +34,7 @@ from fencepost.scenario import fault_plan
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.checker import script
+from tests.checker.claims import timed_lines
 from tests.fencepost.locktest.scripted_lock import FINE, TWO_HOLDERS, attempt, schedule, subject
 
 
@@ -71,7 +73,8 @@ def run(tmp_path, monkeypatch):
             await asyncio.sleep(0.1 * (jobs > 1))
             happened.append(case.name.removeprefix("cluster."))
             text = next((text for name, text in histories.items() if fnmatchcase(happened[-1], name)), SPARED)
-            return attempt(case, text(happened[-1]) if callable(text) else text, tmp_path / str(next(numbers)))
+            text = text(happened[-1]) if callable(text) else text
+            return attempt(case, text, tmp_path / str(next(numbers)), Promises(clock=subject.promises.clock))
 
         subject, findings = (
             subject_of(for_test("pottery", LockTestSpec(thorough=thorough, only=only))),
@@ -121,7 +124,8 @@ async def test_a_later_case_still_provides_the_short_run(run):
 
 @pytest.mark.parametrize(("clock", "failures"), [("monotonic", 2), ("wall", 1)])
 async def test_two_holders_after_a_clock_jump_are_another_failure_unless_declared(run, clock, failures):
-    jumped = "\n".join([kill("inject", "clock"), kill("injected", "clock"), TWO_HOLDERS])
+    (_, jump), _ = timed_lines.fault("clock", "n1", 0, 1, clock="wall", jump=faults.JUMP_NS)
+    jumped = f"{jump}\n{TWO_HOLDERS}"
     _, findings = await run(
         ("cluster.kill.n1", "cluster.clock-forward.n1"), {"clock*": jumped, "*": TWO_HOLDERS}, clock=clock
     )
