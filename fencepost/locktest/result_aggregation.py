@@ -227,9 +227,13 @@ def _gaps(
 def _not_run(findings: Findings, *, blocking: bool) -> Iterator[str]:
     reasons = Counter(reason for _, reason, blocks in findings.not_run if blocks is blocking)
     yield from (f"{counted(count, 'case')} did not run: {reason}" for reason, count in reasons.items())
+    rows: dict[str, list[str]] = {}
     for row, (reason, blocks) in findings.impossible.items():
         if blocks is blocking:
-            yield f"'{row}' was not tested: {reason}"
+            rows.setdefault(reason, []).append(row)
+    for reason, (first, *others) in rows.items():
+        subject = f"{', '.join([first, *others])} were" if others else f"'{first}' was"
+        yield f"{subject} not tested: {reason}"
 
 
 def _notes(subject: LockUnderTest, findings: Findings) -> Iterator[str]:
