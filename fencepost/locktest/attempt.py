@@ -97,7 +97,12 @@ class Attempt:
         broken = {finding.key for finding in self.violations if finding.claim != acquire_timeouts.CLAIM}
         if self._ended_early or None in broken:
             return [doubt for doubt in found if is_safety(doubt.claim)]
-        return [doubt for doubt in found if is_safety(doubt.claim) or doubt.key not in broken]
+        cited = {call.index for finding in self.violations for call in finding.operations}
+
+        def is_news(doubt: Finding) -> bool:
+            return doubt.key not in broken and cited.isdisjoint(call.index for call in doubt.operations[-1:])
+
+        return [doubt for doubt in found if is_safety(doubt.claim) or is_news(doubt)]
 
     @property
     def error(self) -> str | None:

@@ -96,7 +96,8 @@ class RequestPlan:
                 self._read_trace(self._situations[name], run)
             for case in (one for one in later if one.name not in self.jobs):
                 findings.agenda.close(case.name)  # `_add` lists those again that apply
-            if run.attempt.gap is None:
+            unsupported = run.attempt.waived and run.attempt.missed
+            if run.attempt.gap is None and not unsupported:
                 self._add_all(later)
             elif run.causes:
                 for case in (one for one in later if subject.spec.selects(one.name)):

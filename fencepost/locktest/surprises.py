@@ -5,9 +5,10 @@ The checker reads only the history, so it cannot know that a step had to succeed
 1. the checker has a finding or a known limit on its lock, which says more;
 2. the case does not check `available`, because the lock does not promise it or the case misuses the lock;
 3. it was refused after the run had already left its script, as when a holder was never killed; or
-4. its case tries something that an adapter need not offer. That explains no outage of a cluster.
+4. its case tries something that an adapter need not offer, or it blocked and the lock does not promise `timely`.
 
-Any other is a doubt. A repeat can settle it, unless the step kept asking for as long as a recovery may take.
+Any other is a doubt. If the step asked a cluster for as long as a recovery may take, that is an *outage*: rules 3 and 4
+do not explain it, and no repeat settles it.
 """
 
 from __future__ import annotations
@@ -16,7 +17,8 @@ from collections.abc import Collection, Iterator
 
 from checker import Finding, Verdict
 from checker.bounds import SETTLE_NS
-from checker.claims import availability
+from checker.claims import acquire_timeouts, availability
+from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder
 from checker.operations import refused
 from checker.timeline import NANOSECONDS
@@ -43,7 +45,8 @@ def failed_steps(case: Case, evidence: Evidence, explained: Collection[str | Non
         asked_ns = last.last_time - first.invoke.time
         on_cluster = case.cause_of is not None
         outage = on_cluster and asked_ns + SETTLE_NS >= case.scenario.recovery_ns
-        expected = case.optional or (refused(last) and not on_script)
+        may_block = last.reason is Reason.NO_ANSWER and acquire_timeouts.CLAIM not in case.scenario.checks
+        expected = case.optional or may_block or (refused(last) and not on_script)
         if expected and not outage:
             continue
         headline = f"{reason} (it asked for {asked_ns / NANOSECONDS:.1f} s)"

@@ -19,6 +19,7 @@ from typing import Any, NamedTuple
 
 from checker.bounds import LATE_S, STUCK_S
 from checker.claims import availability
+from checker.claims.catalog import EXCLUSION
 from cluster.libraries.runtime.file_operations import STORES
 from fencepost.locktest.cases import contention_cases, request_cases, requirements
 from fencepost.locktest.cases.baseline_cases import CALL, KILLED, NO_FAULT, PAUSED, QUEUE_S, USAGE, WAIT, Situation
@@ -294,13 +295,15 @@ def _outlast(script: Script) -> None:
 
 
 def mixed_leases(subject: LockUnderTest) -> Case:
-    """Return the control of `_other_lease`. A lock may have one lease per client or key, so that is no violation."""
+    """Return the control of `_other_lease`. A lock may have one lease per client or key, which is a known limit."""
     script = Script(subject)
     script.acquire_and_release("earlier", VICTIM)
     script.take_over(lease_s=2 * _long_s(subject))
     _outlast(script)
-    case = script.case("mixed-leases", NO_FAULT, "one client asks for a longer lease than the others", optional=True)
-    return case.without(set(case.scenario.checks) - {availability.CLAIM})
+    waiver = Waiver(frozenset(EXCLUSION), "a longer lease for one acquire", after=("takeover",), usual=True)
+    title = "one client asks for a longer lease than the others"
+    case = script.case("mixed-leases", NO_FAULT, title, waiver=waiver, optional=True)
+    return case.without(set(case.scenario.checks) - {availability.CLAIM, *EXCLUSION})
 
 
 def _other_lease(subject: LockUnderTest, one: Combination) -> Script:

@@ -135,6 +135,11 @@ def granted(step: str, who: str) -> Requirement:
     return _of_last_call(step, who, "did not acquire the lock", lambda call: call.outcome == "ok")
 
 
+def granted_if_asked(step: str, who: str) -> Requirement:
+    """Require that an acquire succeeded if the run reached it."""
+    return lambda evidence: granted(step, who)(evidence) if evidence.calls(step) else None
+
+
 def granted_in_fault(step: str, who: str) -> Requirement:
     """Require that an acquire succeeded before any fault was healed."""
 

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from checker.faults.fault_scope import FOREVER, nanoseconds
 from checker.operations import Operation
 from checker.timeline import NANOSECONDS
-from fencepost.locktest.cases.requirements import Evidence, granted, is_answered
+from fencepost.locktest.cases.requirements import Evidence, granted_if_asked, is_answered
 from fencepost.locktest.clusters import lock_states
 from fencepost.locktest.clusters.pace import Failover
 from fencepost.locktest.clusters.rounds import Placement, Round
@@ -78,7 +78,7 @@ def majority_served(round: Round, evidence: Evidence) -> str | None:
     """Require a grant from the other nodes. One caller may hang on the old leader, so either of two will do."""
     if _answered(evidence.calls(round.served_again)) < FOREVER:
         return None
-    return granted(round.served, f"without {round.aim.node}, a client of the majority")(evidence)
+    return granted_if_asked(round.served, f"without {round.aim.node}, a client of the majority")(evidence)
 
 
 def _outlasted(round: Round, evidence: Evidence, failover_s: float) -> str | None:

@@ -496,7 +496,7 @@ class Key:
         if not within_s:
             seats = self.round.script.seats
             who = f"in the step {step}, a client of {seats[lane.client % len(seats)]}"
-            self.round.must_serve.append(requirements.granted(step, who))
+            self.round.must_serve.append(requirements.granted_if_asked(step, who))
         return step
 
     def set_up(self, after: Sequence[str] = ()) -> str:

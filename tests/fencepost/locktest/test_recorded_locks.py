@@ -100,7 +100,7 @@ def test_only_a_leftover_from_another_host_blocks_filelock(tmp_path):
 
 def test_a_lock_with_one_lease_per_client_is_not_blamed_for_ignoring_another(tmp_path):
     result = replayed("PerClientLease", tmp_path)
-    assert (result.failures, [one.state for one in result.cases if "-lease" in one.name]) == ([], ["not exercised"])
+    assert (result.failures, [one.state for one in result.cases if "-lease" in one.name]) == ([], ["not promised"])
 
 
 def test_a_sleep_in_the_event_loop_is_noted_with_its_line(tmp_path):
