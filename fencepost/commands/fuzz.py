@@ -33,6 +33,7 @@ from fencepost.commands.app import (
 from fencepost.commands.simulation_options import EngineOption, JobsOption, engine_named, seconds, with_mutant
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.locktest import seeded_runs
+from fencepost.report import bug_entry
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
 from fencepost.scenario import Scenario
@@ -173,6 +174,7 @@ def fuzz(
             )
     except worker_pools.EngineError as problem:
         raise UserError(str(problem)) from None
+    _show_bugs(reporter.folders, folder, console)
     _show_gaps(tally, console)
     reporter.line(tally)
     if corpus is not None and mutant is None:
@@ -201,12 +203,24 @@ def _libraries(search: Search, jobs: int | None, console: Console, folder: Path,
         console.print(line, markup=False, highlight=False, soft_wrap=True)
 
     tally = search.run(jobs or search.jobs, folder, told)
+    _show_bugs(folders, folder, console)
     _show_gaps(tally, console)
     if as_json:
         print_json({**tally.to_dict(), "folders": folders})
     else:
         print(search.describe())
     return tally.exit
+
+
+def _show_bugs(runs: list[str], store: Path, console: Console) -> None:
+    """Print the stored entries of the runs, each once. Without a known mistake, the faults tell entries apart."""
+    bugs: dict[object, bug_entry.BugEntry] = {}
+    for run in runs:
+        for entry in bug_entry.read(Path(run)):
+            replay = bug_entry.replay_command(entry.id or run, store)
+            bugs.setdefault((entry.fix or (entry.claim, entry.when), entry.where[:1]), entry.shown_with(replay=replay))
+    for number, entry in enumerate(bugs.values(), 1):
+        bug_entry.show(["", *entry.lines(f"{number}. "), ""], console)
 
 
 def _show_gaps(tally: Tally, console: Console) -> None:

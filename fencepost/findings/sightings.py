@@ -33,8 +33,9 @@ from nemesis.kinds import RANDOM
 #: The result of `fencepost test`, whose module imports this package.
 TEST_FILE = "test.json"
 COMMIT_DIGITS = 12
-#: Selects the basic checks of a test, and starts the names of their cases.
-BASIC_CHECKS = "try"
+#: Selects only the basic checks of a test. Their own name, "try", is part of every "retry" too.
+BASIC_CHECKS = "basic-checks"
+_BASIC_CASES = "try."
 #: Runs with these statuses are evidence of whether a bug still exists.
 _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.COVERAGE})
 
@@ -122,9 +123,9 @@ class Sighting:
         """Return whether this is a test that did not exercise the case of a finding's `example`."""
         if not (test := self._test):
             return False
-        name = str(document(example.record).get("name", BASIC_CHECKS))
-        if name.partition(".")[0] == BASIC_CHECKS:  # their numbers vary
-            return not any(case["name"].partition(".")[0] == BASIC_CHECKS for case in test["cases"])
+        name = str(document(example.record).get("name", _BASIC_CASES))
+        if name.startswith(_BASIC_CASES):  # their numbers vary
+            return not any(case["name"].startswith(_BASIC_CASES) for case in test["cases"])
         if states := [case["state"] for case in test["cases"] if case["name"] == name]:
             return "not exercised" in states and finding.repeatable
         if not finding.repeatable:

@@ -16,6 +16,7 @@ from dataclasses import replace
 from checker.claims import mutual_exclusion
 from checker.promises import OF_SEVERAL, missing
 from cluster.libraries.fork_launcher import shared_launcher
+from fencepost.findings.sightings import BASIC_CHECKS
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest import machine_gaps
 from fencepost.locktest.attempt import Attempt
@@ -82,7 +83,7 @@ class Scheduler:
         return replace(subject, promises=promises, base=replace(subject.base, checks=tuple(checks)))
 
     async def _dispatch(self, group: asyncio.TaskGroup, stop_server: Callable[[], Awaitable[object]] | None) -> None:
-        unchecked = self._subject.spec.selects("try") and not self._findings.basics
+        unchecked = any(map(self._subject.spec.selects, ("try", BASIC_CHECKS))) and not self._findings.basics
         while True:
             waiting, contradicted = self._choose(), self._observed() is not self._subject
             if again := contradicted or self._findings.forks_differ:
@@ -199,9 +200,15 @@ class Scheduler:
             self._findings.log.append(BasicRound(answers))
             if all(one.mark in (CheckStatus.FINE, CheckStatus.NOTE) for one in answers):
                 return
-        # The cases start over after a contradicted promise, which must not wait for an explanation.
-        failed = [one for one in self._findings.basics if one.confirmed and one.answer.calls and not one.answer.promise]
-        for check in failed:
+            await self._repeat_failed_checks()
+
+    async def _repeat_failed_checks(self) -> None:
+        """Run each failed check's calls as a case. That precedes the second round, so no failure lacks its cause."""
+        for check in self._findings.basics:
+            if not check.answer.calls or check.answer.tried in self._findings.repeated_checks:
+                continue
+            if check.answer.promise:  # all cases are about to start over, which must not wait
+                continue
             async with shared_launcher(fork=False, trace=True):
                 case = basic_check_cases.case(self._subject, check.name, check.answer)
                 self._findings.repeated_checks[check.answer.tried] = await self._executor.run(case)

@@ -1,0 +1,102 @@
+"""Recorded locks give one entry for each bug, and every report shows that entry."""
+
+import html
+from dataclasses import replace
+from unittest import mock
+
+import pytest
+import yaml
+
+from fencepost.findings import storage
+from fencepost.findings.lock_tests import FailureRecord
+from fencepost.report.bug_entry import BugEntry
+from fencepost.run_folder import RunFolder
+from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.suites.reports import Reports
+from tests.fencepost.findings.recorded_nights import runs_of
+from tests.fencepost.locktest import replay
+from tests.fencepost.suites.calm import CALM
+from tests.fencepost.suites.made_up_runs import night
+from tests.fencepost.typed import fencepost
+
+
+@pytest.fixture(scope="module")
+def any_owner(tmp_path_factory):
+    """The failures of a release that checks no owner: after a pause, and in a basic check."""
+    return runs_of("any-owner", tmp_path_factory.mktemp("store"), only=("try",))
+
+
+@pytest.mark.parametrize("first", [0, 1])
+def test_a_longer_night_finds_nothing_new(first, any_owner, tmp_path):
+    assert night(tmp_path, any_owner[first], only_new=True)[0].exit == 1
+    summary, found = night(tmp_path, any_owner[1 - first], only_new=True)
+    assert (summary.exit, len(found.known), len(found.known[0].signatures)) == (0, 1, 2)
+
+
+def test_a_run_outside_a_test_shows_the_same_bug(any_owner, tmp_path):
+    night(tmp_path, *any_owner)
+    run = {name: value for name, value in any_owner[0].run.items() if name != FailureRecord.KEY}
+    summary, found = night(tmp_path, replace(any_owner[0], results={**any_owner[0].results, "run": run}), only_new=True)
+    assert (summary.exit, len(found.known), len(found.known[0].signatures)) == (0, 1, 3)
+
+
+def test_every_report_has_the_line_the_cause_and_the_fix(any_owner, tmp_path):
+    summary, found = night(tmp_path, *any_owner)
+    (finding,) = storage.load(tmp_path / "findings")
+    entry = finding.entry
+    assert " in release " in entry.where[0]
+    assert entry.docs == "mistakes#release-without-an-owner-check"
+    files = [tmp_path / name for name in ("j.xml", "s.json", "m.md")]
+    for path, write in Reports(*files, None).writers(summary, found):
+        write(path)
+    files += (tmp_path / "findings" / finding.id / name for name in ("issue.md", "finding.md"))
+    explained = fencepost("explain", finding.id, "--store", tmp_path).stdout
+    for text in (explained, *(html.unescape(file.read_text()) for file in files)):
+        assert all(part in text for part in (entry.sentence, entry.where[0], entry.cause, entry.fix)), text
+    assert files[0].read_text().count("<failure") == 1
+
+
+def test_a_failed_basic_check_has_a_run_of_only_its_calls(any_owner, tmp_path):
+    (finding,) = night(tmp_path, any_owner[1])[1].known
+    assert finding.steps
+    assert any(row.at_fault for row in finding.entry.diagram.rows)
+    (run,) = (run for run in replay.load("any-owner")["runs"] if run["case"].startswith("try."))
+    assert len(run["script"]) == 7, "a replay fails unless today's case has the same steps"
+
+
+def test_without_that_run_it_still_has_its_calls(tmp_path):
+    recording = replay.load("any-owner")
+    recording["runs"] = [run for run in recording["runs"] if not run["case"].startswith("try.")]
+    with mock.patch.object(replay, "load", return_value=recording):
+        _, check = runs_of("any-owner", tmp_path, only=("try",))
+    (finding,) = night(tmp_path, check)[1].known
+    stored = RunFolder(tmp_path / "findings" / finding.id)
+    assert stored.issue.read_text().count("client 0 releases") == 2
+    assert fencepost("explain", finding.id, "--store", tmp_path).stdout.count("client 0 releases") == 2
+    assert not LockTestSpec(**yaml.safe_load(stored.repro.read_text())["test"]).selects("combined.acquire.retry")
+
+
+def test_an_unnoticed_loss_is_one_bug_at_the_holder_s_check(tmp_path):
+    failures = replay.replayed("no-deadline", tmp_path).failures
+    found = [(one.mistake.name, one.source.frames[0].function, len(one.parts)) for one in failures]
+    assert found == [("client clocks", "acquire", 1), ("no local deadline", "valid", 2)]
+
+
+def test_an_ignored_timeout_is_one_bug_wherever_the_fault_was_injected(tmp_path):
+    (bug,) = (one for one in replay.replayed("soft-state-files", tmp_path).failures if one.claim == "timely")
+    assert {part.trigger.call for part in bug.parts} >= {"acquire", "release"}
+
+
+def test_a_replay_by_id_shows_the_entry_once_and_the_verdict_last(tmp_path):
+    (tmp_path / "load.yaml").write_text(f"mutant: every-node-grants\n{CALM}")
+    fencepost("suite", "load.yaml", cwd=tmp_path)
+    (finding,) = storage.load(tmp_path / "store/findings")
+    done = fencepost("repro", finding.id, "--times", "2", cwd=tmp_path)
+    assert (done.returncode, " ".join(done.stdout.split()).count(finding.entry.sentence)) == (1, 1)
+    assert done.stdout.splitlines()[-1].startswith("INVALID: reproduced in 2 of 2")
+
+
+def test_a_user_s_text_stays_text_in_markdown():
+    text = "`<script>\n# [x](y)\x1b[2J"
+    page = BugEntry("told", text, where=(text, text), cause=text, replay=text).markdown()
+    assert not any(markup in page for markup in ("<script", "\n#", "[x]", "\x1b"))
