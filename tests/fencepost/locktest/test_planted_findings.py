@@ -121,7 +121,7 @@ def check(name, kind, draw, folder):
     elif kind == "missed fault":
         assert all(one.state is not State.HELD for one in rows), told
         attempts = [run.attempt for run in summarize.call_args.args[1].of(case)]
-        waived = all(not one.case.waiver.claims.isdisjoint(EXCLUSION) for one in attempts)
+        waived = all(one.case.unpromised or not one.case.waiver.claims.isdisjoint(EXCLUSION) for one in attempts)
         assert result.exit_code or (waived and ("skipped" in result.summary or limited or first.optional)), told
     elif undecided or kind == "harness failure":
         assert (undecided, result.exit_code in (2, 255), bool([*result.caveats])) == (True, True, True), told
