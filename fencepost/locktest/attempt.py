@@ -185,7 +185,7 @@ class Attempt:
         if self.state is not State.ERROR and (findings := self.violations or self.doubts or self.waived):
             return headline(findings[0])
         if self.gap or not self.excused:
-            return self.gap or ""
+            return str(self.gap or "")  # msgspec encodes no subclass of str, such as `Absent`
         if self.overlaps:
             return f"two clients held the lock; known limit: {', '.join(self.overlaps)}"
         _, worst = self.excused[0]

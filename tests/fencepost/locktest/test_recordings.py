@@ -2,6 +2,7 @@
 
 from types import SimpleNamespace
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
@@ -79,6 +80,7 @@ def test_a_case_whose_event_did_not_happen_is_not_held(name, row, tmp_path):
     result = replayed(name, tmp_path)
     assert {(one.state, bool(one.reason)) for one in result.cases if one.fault == row} == {("not exercised", True)}
     assert (result.exit_code, result.unexercised) == (0, [row])
+    assert msgspec.convert(msgspec.to_builtins(result), type(result)).cases == result.cases
 
 
 def test_cases_that_disturb_one_another_are_judged_alone(tmp_path):
