@@ -78,6 +78,7 @@ class FinalPhase:
 
     def __init__(self, scenario: Scenario, record: Callable[..., Event], processes: LibraryClients | None) -> None:
         self._spec = scenario.workload
+        self._nodes = scenario.nodes
         self._promises = adapters.promises(scenario) or Promises()
         self._record = record
         self._failing_s = _failing_s(scenario)
@@ -148,6 +149,7 @@ class FinalPhase:
         keys = [key for key in keys if not str(self._last_acquire[key].value.get("step")).startswith(WARM_UP)] or keys
         if self._spec.kind == steady.KIND:  # it has used thousands of keys, and abandoned those with a lost grant
             keys = [self._spec.key_name(1)]
+            threads = threads[: self._nodes]
         if self._processes is None:
             await clients.run(first)
             keys = [key for key in keys if self._last_acquire[key].outcome == "ok"]

@@ -6,7 +6,7 @@ So here a key is dropped at its first error. The clients have two roles:
 - *Writers* take a fresh key in each turn, and release it after their next acquire. A grant that was made just before
   or after a fault is the likeliest to be lost, so they keep such a one for `hold`, and renew it.
 - *Rivals*, the first third of the clients, contend for `keys` keys. They also challenge the kept locks, and return to
-  keys that were released. In the end each of them challenges every kept lock.
+  keys that were released. In the end every kept lock is challenged through every node.
 
 A rival holds nothing while it waits, and a writer never waits for another client, so a blocking lock cannot deadlock.
 
@@ -253,8 +253,11 @@ class Steady:
         self._end_ns = now
         for client in self._clients:
             client.latest = None
-            if client.is_rival:
-                client.challenges = self._draws.sample(self._kept, len(self._kept))
+        for node in self._nodes:
+            rivals = [client for client in self._clients if client.is_rival and client.node == node]
+            keys = self._draws.sample(self._kept, len(self._kept))
+            for place, rival in enumerate(rivals):
+                rival.challenges = keys[place :: len(rivals)]
 
     def _is_done(self, now: int) -> bool:
         """Release the kept locks once the challenges are over, and return whether that has happened."""
