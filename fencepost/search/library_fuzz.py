@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import time
 from collections import deque
@@ -52,8 +53,9 @@ class Search:
         self._overheads_s = deque([OVERHEAD_S], maxlen=self.jobs)
 
     def next(self, spent_s: float) -> Job | None:
+        left_s = math.inf if self._for_s is None else self._for_s - spent_s
         found = bool(self.tally.found or self.tally.failed)
-        if (found and not self._keep_going) or (self._for_s is not None and spent_s >= self._for_s):
+        if (found and not self._keep_going) or left_s <= 0:
             return None
         if self._repeats:
             self._number += 1
@@ -63,12 +65,12 @@ class Search:
             return None
         plan = seeded_runs.draw(scenario, seed)
         if self._for_s is not None:
-            left_ns = round(self._for_s - spent_s - max(self._overheads_s)) * NANOSECONDS
+            left_ns = round(left_s - max(self._overheads_s)) * NANOSECONDS
             plan = _shortened(plan, left_ns)
             if self._number and _planned_ns(plan) > left_ns:
                 return None
         self._number += 1
-        return Job(self._number, seed, GeneratedEntry(scenario.path or Path(scenario.name), plan=plan))
+        return Job(self._number, seed, GeneratedEntry(scenario.path or Path(scenario.name), plan=plan), left_s)
 
     def run(self, jobs: int, store: Path, on_result: Callable[[JobResult, Path | None], object]) -> Tally:
         """Run `jobs` scenarios in parallel, passing each result and its run directory to `on_result`."""

@@ -8,6 +8,7 @@ expectation, which may be a violation.
 from __future__ import annotations
 
 import logging
+import math
 import random
 import time
 from collections.abc import Callable, Sequence
@@ -62,8 +63,13 @@ def title(paths: Sequence[Path]) -> str:
     return suite_file.load(path).name if path.is_file() and suite_file.is_suite(path) else path.resolve().stem
 
 
-def run_entry(one: SuiteEntry, run_one: Callable[[SuiteEntry], Outcome]) -> tuple[Entry, bool]:
-    """Run one entry, and return its result and whether the user interrupted. Errors become the entry's status."""
+def run_entry(
+    one: SuiteEntry, run_one: Callable[[SuiteEntry], Outcome], left_s: float = math.inf
+) -> tuple[Entry, bool]:
+    """Run one entry, and return its result and whether the user interrupted. Errors become the entry's status.
+
+    A run that CPU starvation left without a verdict is repeated, if both attempts fit into `left_s` seconds.
+    """
     file, began = one.file, time.monotonic()
 
     def ended(status: Status, message: str) -> Entry:
@@ -71,7 +77,7 @@ def run_entry(one: SuiteEntry, run_one: Callable[[SuiteEntry], Outcome]) -> tupl
 
     try:
         outcome = run_one(one)
-        if _starved(outcome):
+        if _starved(outcome) and 2 * (time.monotonic() - began) < left_s:
             first, outcome = outcome, run_one(one)
             if outcome.results is not None:
                 note = f"this is a second attempt: CPU starvation left {first.folder.path} without a verdict"

@@ -108,5 +108,5 @@ def _work(pipe: Connection, job: Job, store: Path) -> None:
     nowhere = os.open(os.devnull, os.O_RDWR)
     for stream in (0, 1, 2):
         os.dup2(nowhere, stream)
-    entry, _ = run_entry(job.entry, lambda one: run_or_test.run(one.load(), store, Console(quiet=True)))
+    entry, _ = run_entry(job.entry, lambda one: run_or_test.run(one.load(), store, Console(quiet=True)), job.left_s)
     pipe.send(entry)

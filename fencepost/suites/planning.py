@@ -43,6 +43,8 @@ class Job:
     number: int
     place: int
     entry: SuiteEntry
+    #: The seconds within which a second attempt would have to end.
+    left_s: float = float("inf")
 
     def shares_servers(self) -> bool:
         """Return whether the run uses running servers, where a concurrent run would take the same locks."""

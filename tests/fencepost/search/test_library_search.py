@@ -4,18 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
 from bench import libraries as bench
+from checker.faults.exemptions import STARVATION
+from checker.verdict import ClaimResult, Finding, Results, Verdict
 from fencepost.findings_page.facts import FIELD
 from fencepost.locktest import random_workloads
-from fencepost.runs.results.outcome import Status
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import dump, load
 from fencepost.scenario.rules.validation import rule_violations
 from fencepost.search import library_fuzz
 from fencepost.search.fuzz import JobResult
+from fencepost.suites import entry_runner
 from fencepost.suites.planning import Job
 
 ADAPTERS = ("redis-extend-retry-control", "redis-acquire-retry", "kazoo-timeout", "pottery-one-server-down")
@@ -86,6 +91,19 @@ def test_a_search_with_too_little_time_makes_one_short_run() -> None:
     search = library_fuzz.Search([load(FIELD / "redis-acquire-retry.yaml")], range(9), keep_going=True, for_s=5)
     assert 30 < search.next(0).entry.load().time_limit_ns / 1e9 < 45
     assert search.next(0) is None
+
+
+@pytest.mark.parametrize(("for_s", "attempts"), [(110, 1), (600, 2), (None, 2)])
+def test_a_starved_run_is_repeated_only_if_there_is_time(
+    for_s: int | None, attempts: int, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    job = library_fuzz.Search([load(FIELD / "redis-acquire-retry.yaml")], [0], keep_going=True, for_s=for_s).next(0)
+    doubt = Finding("available", Verdict.UNKNOWN, "starved", data={"kind": STARVATION})
+    results = Results({"available": ClaimResult(Verdict.UNKNOWN, (doubt,))}, {}, {}, 0)
+    run = mock.Mock(return_value=Outcome(job.entry.load(), RunFolder(tmp_path), results))
+    monkeypatch.setattr(entry_runner, "time", mock.Mock(monotonic=lambda: 80 * run.call_count))
+    entry_runner.run_entry(job.entry, run, job.left_s)
+    assert run.call_count == attempts
 
 
 def test_every_adapter_can_be_searched_and_readers_come_where_it_has_some(tmp_path: Path) -> None:
