@@ -23,6 +23,7 @@ from nemesis.cluster_monitor import INTERVAL_S, LONE_INTERVAL_S
 from nemesis.faults.clients import client_name
 from nemesis.kinds import CLIENT_CLOCK
 from workloads import script_thread_mapping
+from workloads.behaviours import steady
 
 logger = logging.getLogger(__name__)
 
@@ -84,7 +85,8 @@ class LibraryProvider(ClientProvider):
         self.call_timeout_s = None  # a process's own limit excludes the time for which it is paused
         faults = {one.fault for one in fault_plan.faults(scenario)}
         self.processes.shifts_clocks = CLIENT_CLOCK in faults
-        self.processes.serial = bool(scenario.workload.steps) and script_thread_mapping.count(scenario.workload) == 1
+        takes_turns = bool(scenario.workload.steps) or scenario.workload.kind == steady.KIND
+        self.processes.serial = takes_turns and script_thread_mapping.count(scenario.workload) == 1
         restarts = any(traits(one).may_end_process for one in faults)
         if len(scenario.node_names()) == 1 or not (restarts or fault_plan.has_leader(scenario)):
             self.monitor_interval_s = LONE_INTERVAL_S

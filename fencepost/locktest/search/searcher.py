@@ -24,6 +24,7 @@ from checker.severity import is_safety
 from cluster.errors import PlaceError
 from cluster.plurals import counted
 from fencepost.exits import Exit, UserError
+from fencepost.locktest import machine_gaps
 from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.case_executor import Executor
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
@@ -102,6 +103,8 @@ class Searcher:
         tasks: set[asyncio.Task[None]] = set()
         self._findings.agenda.complete = True
         self._findings.selected += 1
+        if self.spec.kinds is None:
+            machine_gaps.record(self.plan.subject, self.plan, self._findings)
         async with asyncio.TaskGroup() as group:
             while True:
                 if self._has_room() and (cluster := self._next_cluster()) is not None:
