@@ -135,10 +135,10 @@ def test_the_shell_steps_run_in_a_fresh_container(tmp_path, provider, user):
         for step in installing:
             shell(step)
         suite = suite.replace(" --for 10m ", " --for 20s ")
-        assert "  new  " in shell(suite, 1)
+        assert "\nNEW " in shell(suite, 1)
         assert 'type="violation"' in shell("cat results.xml")
         shell(f"tar cf /tmp/cache.tar {cached}; git clean -qfdx; tar xf /tmp/cache.tar")
-        assert "  ongoing  " in shell(suite)
+        assert "\nKnown: " in shell(suite)
     finally:
         container.remove(force=True)
 

@@ -102,7 +102,7 @@ def test_what_is_new_comes_first_and_leads_to_its_story(page, address):
     page.select_option("select[name=claim]", "mutual-exclusion")
     page.wait_for_url("**claim=mutual-exclusion**")
     page.click("text=Two clients held lock k1 at once")
-    assert "partition" in page.locator(".crumb").inner_text()
+    assert "partition" in page.locator(".failure").inner_text()
     # Not `wait_for_function`, which the pages' security policy forbids.
     until(lambda: page.locator("img").evaluate("image => image.naturalWidth") > 0, "the picture")
     assert page.locator(".steps li").count() > 1
