@@ -50,7 +50,6 @@ class Executor:
     def __init__(self, subject: LockUnderTest, folder: RunFolder, server: Service, jobs: int | None = None) -> None:
         self._subject = subject
         self.folder = folder
-        self._servers = tuple(str(server.place.address(node)) for node in server.place.nodes)
         self._server = server
         # Clients of a cluster may discover names and addresses, which only its own place knows.
         discovers = subject.base.deployment is not None or subject.base.nodes > 1 or redirects_clients(server.system)
@@ -107,12 +106,16 @@ class Executor:
 
     def cut_short(self) -> Iterator[Attempt]:
         """Yield the cancelled runs that had recorded a safety violation. Part of a history shows nothing else."""
+        return (attempt for attempt in self.cancelled() if attempt.violated)
+
+    def cancelled(self) -> Iterator[Attempt]:
+        """Yield the cancelled runs that had begun, judged only for safety."""
         for path, (case, scenario) in self._running.items():
             if (folder := RunFolder(path)).history.exists():
                 stored, history = StoredRun(folder), checker.read(folder.history)
                 claims, options = stored.planned_rules.claims, stored.planned_rules.options
                 results = stored.judge(history, Rules(tuple(filter(is_safety, claims)), options))
-                if results.violated:
+                if history.events:
                     outcome = Outcome(scenario, folder, results, enough="the test ended")
                     write_json(folder.results, outcome.to_dict())
                     yield Attempt(case, outcome, history, history.events[-1].time / 1e9)
@@ -182,7 +185,9 @@ class Executor:
             (folder.path / "nodes" / node / "data").mkdir(parents=True)
         if self._owner is not None:
             return scenario
-        return replace(scenario, place="existing", servers=self._servers, network=None, server_version=None)
+        place = self._server.place
+        servers = tuple(str(place.address(node)) for node in place.nodes)
+        return replace(scenario, place="existing", servers=servers, network=None, server_version=None)
 
 
 def logged(problem: Exception, case: str) -> str:

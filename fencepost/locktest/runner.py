@@ -219,6 +219,9 @@ class _Test:
             contextlib.AsyncExitStack() as stack,
         ):
             worker.source.set(partial(dask_batches.started, self._dask, self._folder) if self._dask else source)
+            if subject.spec.search is not None:
+                await self._search()
+                return
             starting = started(replace(subject.base, workload=workload), self._folder)
             self._server = server = await stack.enter_async_context(starting)
             case_directories.record_subject(subject.base, self._folder, server)
@@ -226,12 +229,17 @@ class _Test:
             executor.load.dask = self._dask
             if subject.may_block and await executor.blocks():
                 subject = self._subject = replace(subject, cannot_try=True)
-            if subject.spec.search is None:
-                await Scheduler(subject, executor, findings, self._jobs).run(stack.aclose)
-                return
-            await stack.aclose()
-            self._searcher = Searcher(subject, executor, findings, self._began)
-            await self._searcher.run()
+            await Scheduler(subject, executor, findings, self._jobs).run(stack.aclose)
+
+    async def _search(self) -> None:
+        subject = self._subject
+        # It only identifies the code under test: no period runs on a shared server.
+        unstarted = Service(subject.base, self._folder)
+        case_directories.record_subject(subject.base, self._folder, unstarted)
+        executor = Executor(subject, self._folder, unstarted, self._jobs)
+        executor.load.dask = self._dask
+        self._searcher = Searcher(subject, executor, self._findings, self._began)
+        await self._searcher.run()
 
     def _summarize(self, findings: Findings) -> LockTestResult:
         base = self._subject.base

@@ -138,7 +138,8 @@ def diagram(
     if not (cited := finding.operations):
         return None
     seen, key = _Recording(view, wire), finding.key
-    calls = [call for call in seen.calls if call.invoke.key == key]
+    indexes = {one.index for one in cited}  # a finding about tokens may span keys, and then has none
+    calls = [call for call in seen.calls if call.invoke.key == key or call.invoke.index in indexes]
     first = min(one.index for one in cited)
     granted = [call.invoke.time for call in calls if call.invoke.index <= first and _outcome(call) == "ok"]
     start = (
@@ -164,7 +165,6 @@ def diagram(
             Row(rows[half].time, rows[0].lane, f"({len(rows) - ROWS_MAX} lines omitted: see wire.jsonl)", general=True)
         ]
     # The overlap begins when the last of the cited holders gets the lock, or gets it again by a late renewal.
-    indexes = {one.index for one in cited}
     starts = [one.start for one in grants if one.index in indexes]
     allowed = view.options.promises.permits if view.options.promises else 1
     since = max(starts) if finding.claim in EXCLUSION and starts else math.inf

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import math
+import re
 import textwrap
 from collections.abc import Iterator
 
@@ -14,7 +15,7 @@ from checker.verdict import name_fault
 from cluster.plurals import counted
 from fencepost.atomic_files import write_text
 from fencepost.console.progress import about
-from fencepost.locktest.attempt import Attempt
+from fencepost.locktest.attempt import Attempt, headline
 from fencepost.locktest.results.result import Failure, LockTestResult
 from fencepost.locktest.search.reduction import Kinds, Reduction, listed
 from fencepost.locktest.search.search_log import bug_of, first_shown_s
@@ -47,6 +48,10 @@ def detailed(result: LockTestResult, searcher: Searcher, scenario: Scenario) -> 
             *labelled("Before", [f"{time_s - shown_s:+.1f} s  {what}" for time_s, what in events]),
             *labelled("Logs", list(_log_lines(attempt, shown_s))),
         ]
+        if events:
+            last_s, last = events[-1]
+            failure = replace(failure, title=f"{shown_s - last_s:.1f} s after the {last}, under {failure.title}")
+        failure = replace(failure, message=_with_nodes(failure, attempt))
         return replace(failure, rows=tuple(rows), also=tuple(map(with_details, failure.also)))
 
     figures = searcher.totals.figures()
@@ -64,6 +69,16 @@ def detailed(result: LockTestResult, searcher: Searcher, scenario: Scenario) -> 
         notes=notes,
         search=figures,
     )
+
+
+def _with_nodes(failure: Failure, attempt: Attempt) -> str:
+    """Return the failure's message with the nodes that were called, instead of the generated keys."""
+    finding = next((one for one in attempt.violations if headline(one) == failure.message), None)
+    if finding is None or not failure.safety:
+        return failure.message
+    nodes = dict.fromkeys(call.node for call in finding.operations if call.f == "acquire" and call.node)
+    message = re.sub(r"^keys '.*?' and '.*?': ", "", failure.message)
+    return f"{message} (through {' and '.join(nodes)})" if nodes else message
 
 
 def _replay(scenario: Scenario, kinds: Kinds, usual_s: float) -> Scenario:
@@ -94,8 +109,8 @@ def _events(timeline: Timeline) -> Iterator[tuple[float, str]]:
         yield fault.start_s, name
         if fault.end_s is not None:
             yield fault.end_s, f"end of the {fault.kind} of {', '.join(fault.targets)}"
-    for leader in timeline.leaders:
-        yield leader.time_s, f"{leader.node} leads{leader.in_term}"
+    for _, leader in timeline.leader_changes():
+        yield leader.time_s, f"election of {leader.node}{leader.in_term}"
 
 
 def _log_lines(attempt: Attempt, shown_s: float) -> Iterator[str]:

@@ -33,7 +33,7 @@ from workloads.behaviours import steady
 #: How long faults go on before the cluster is healed and its history is checked.
 PERIOD_S = 20
 #: The calls a second that the clients may make. The highest is meant to be out of reach.
-RATES = (5000, 5000, 5000, 300, 300, 30)
+RATES = (5000, 5000, 5000, 5000, 5000, 5000, 200, 30)
 CLIENTS_PER_NODE = 8
 #: Outlasts a period, so that a kept lock meets all its faults.
 LEASE_S = 60

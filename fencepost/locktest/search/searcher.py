@@ -51,6 +51,8 @@ SHORTEST_S = 2
 ENDING_S = 8
 #: How many clusters in a row may fail to start, with no other running, before the search gives up.
 REFUSALS_MAX = 2
+#: How many periods in a row may end in an error, as all do if the adapter cannot be loaded.
+ERRORS_MAX = 3
 
 
 @dataclass(slots=True, eq=False)
@@ -91,6 +93,7 @@ class Searcher:
         self.boot_s = 0.0
         self._clusters_max = math.inf
         self._refusals = 0
+        self._errors = 0
         self._periods_left = spec.periods or math.inf
         self._repeats: list[Case] = []
         #: The cluster of each period that is running, by the period's name.
@@ -126,7 +129,7 @@ class Searcher:
 
     def _explores(self) -> bool:
         """Return whether the search still looks for bugs."""
-        if self._periods_left <= 0 or self._findings.unusable:
+        if self._periods_left <= 0 or self._findings.unusable or self._errors >= ERRORS_MAX:
             return False
         return self.spec.keep_going or not self.log.confirmed
 
@@ -215,6 +218,7 @@ class Searcher:
             cluster.due_s = math.inf
             self.totals.add(attempt, self.plan.subject.promises)
             self.log.add(attempt, cluster.had)
+            self._errors = self._errors + 1 if attempt.error else 0
             if not attempt.violations:
                 if number == 0 and attempt.gap and not attempt.error:
                     self._findings.unusable = attempt.gap
@@ -255,14 +259,17 @@ class Searcher:
     def conclude(self, *, hurried: bool) -> list[tuple[Exit, str]]:
         """Judge the periods that were cut off, note what was not tested, and return why the search is incomplete."""
         findings = self._findings
-        for attempt in () if hurried else self._executor.cut_short():
+        for attempt in () if hurried else self._executor.cancelled():
             self.totals.add(attempt, self.plan.subject.promises)
-            self.log.add(attempt, self._unfinished[attempt.case.name].had)
+            if attempt.violations:
+                self.log.add(attempt, self._unfinished[attempt.case.name].had)
         reasons = periods.ruled_out(self.plan)
         for kind in reasons if self.spec.kinds is None else self.spec.kinds:
             if kind not in self._kinds:
                 reason = reasons.get(kind, "this cluster cannot get that fault")
                 findings.not_tested(kind, reason, blocks=self.spec.kinds is not None)
+        if self._errors >= ERRORS_MAX:
+            self.problems.append((Exit.HARNESS, f"the search gave up after {self._errors} errors in a row"))
         if self.log.settled:
             findings.notes.append(f"{counted(self.log.settled, 'period')} had no verdict, but passed when repeated")
         if findings.unusable or (self.log.confirmed and not self.spec.keep_going):

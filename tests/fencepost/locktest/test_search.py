@@ -47,7 +47,7 @@ class Executor:
         self.folder, self.periods = RunFolder(Path(tempfile.mkdtemp())), []
         self.load = SimpleNamespace(has_room_for_search=lambda running, _: not running, wait=asyncio.wait)
 
-    def cut_short(self):
+    def cancelled(self):
         return ()
 
     async def run(self, case, record, **_):
@@ -157,6 +157,12 @@ def test_a_late_answer_is_a_doubt_until_another_cluster_repeats_it():
 @pytest.mark.parametrize(("failing", "code"), [({2}, 0), ({2, 3}, 255), ({2, 5, 6}, 255)])
 def test_a_harness_failure_counts_unless_the_repeat_of_its_period_works(failing, code):
     assert search(lambda number, _: number in failing and Story(failure="no healing"))[0].exit_code == code
+
+
+def test_a_search_in_which_every_period_fails_gives_up():
+    result, names = search(lambda *_: Story(failure="the adapter cannot be loaded"), periods=1000)
+    assert result.exit_code == 255
+    assert len(names) <= 4
 
 
 def test_two_holders_outrank_a_harness_failure():
