@@ -109,6 +109,8 @@ class Waiver(NamedTuple):
     after: tuple[str, ...] = ()
     usual: bool = False
     proven: bool = True
+    #: Whether the lock may stay taken after the fault has ended.
+    lasting: bool = True
 
     def unless(self, promised: bool) -> Waiver:
         return NO_WAIVER if promised else self
@@ -122,7 +124,14 @@ class Waiver(NamedTuple):
         if finding.claim not in self.claims or not finding.operations:
             return False
         calls, timeline = finding.operations, evidence.timeline
-        first_s = min((one.invoked_s for one in calls if is_safety(finding.claim)), default=0) - SETTLE_NS / 1e9
+        if is_safety(finding.claim):
+            first_s = min(call.invoked_s for call in calls)
+        elif self.lasting:  # but only a lock that was in use by then
+            uses = evidence.history.by_key.get(finding.key or "")
+            first_s = uses[0].invoke.time / 1e9 if uses else 0
+        else:
+            first_s = max(call.invoked_s for call in calls)
+        first_s -= SETTLE_NS / 1e9
         faults = (one for one in timeline.faults if one.kind in self.after or not self.after)
         starts = [one.start for one in faults if one.took_effect and first_s <= (one.end_s or math.inf)]
         users = {one.id: one.client for one in steps if one.grant in self.after or one.do in self.after}

@@ -48,7 +48,9 @@ TIMEOUT_S, THOROUGH_TIMEOUT_S = 6.0, 65.0
 #: Wake-up signals that expire commonly live for a second.
 MISSED_WAKEUP_S = 1.5
 FAULT, SECOND = "fault", "second"
-GUARDED = Waiver(frozenset([availability.CLAIM]), "a client that is stopped between two file operations", usual=True)
+GUARDED = Waiver(
+    frozenset([availability.CLAIM]), "a client that is stopped between two file operations", usual=True, lasting=False
+)
 
 
 def intercept(script: Script, situation: Situation, request: Request, fault: RequestFault) -> None:

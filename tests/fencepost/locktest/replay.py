@@ -7,11 +7,14 @@ those that its Compose file needs. A test that was started as `python -m tests.f
 the lines that its clients executed, so that its recording shows `where` too. With `--merge`, the test's cases, such
 as those of a run with `-k`, replace those of the same name, and the recording keeps its others.
 
+Every replay fails if its result lacks something that `second_opinion` finds in the histories.
+
 A recording shows what the rules decide, but not that a changed case still provokes its bug:
 
 - A stale recording fails with `StaleRecordingError`: a case has other steps or faults than its recorded run, or a
   recorded case no longer exists. Merge a new run of the case, or remove it with `replay --remove NAME PATTERN...`.
-- A case that was not recorded is deselected.
+- A case that was not recorded is deselected. But each kind of cluster fault needs a run in the recording that
+  `CLUSTER_FAULTS` names, or the replay is stale.
 - A case that is asked for more often than it was recorded gets its last run again.
 """
 
@@ -54,6 +57,7 @@ from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import adapters
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test, override
+from tests.fencepost.locktest import accounts
 from tests.fencepost.locktest.scripted_lock import schedule
 
 ROOT = Path(__file__).parents[3]
@@ -62,9 +66,22 @@ RECORDINGS = Path(__file__).with_name("recordings")
 TICK_NS = 100_000
 _PATHS = re.compile(r"/(?:tmp|work|root|home|var|usr)/[\w./@+-]*")
 #: The cases that run only to follow up on a violation.
-_RERUN = re.compile(r"\.alone$|^(beside-others|neighbour)$")
+_RERUN = re.compile(r"^try\.|\.alone$|^(beside-others|neighbour)$")
 _json_lines = msgspec.json.Encoder().encode_lines
 _MARKS = {"broken": CheckStatus.WRONG, "unknown": CheckStatus.UNKNOWN}
+#: By recording: the kinds of cluster fault that it must have.
+CLUSTER_FAULTS = {
+    "raftlocks": (
+        *("kill", "pause", "stop", "restart-all", "restart-majority", "deposed", "keep-alive"),
+        *("disk-stall", "power-all", "power-one", "power-majority", "power-catch-up"),
+    ),
+    "lockd-in-compose": (
+        *("no-fault", "isolate", "split", "long-split", "cut-inbound", "cut-outbound", "lagging", "clients-apart"),
+        *("rolling-restart", "slow", "reset", "flapping", "clock-back", "clock-forward"),
+    ),
+    "pysyncobj": ("deposed-election", "deposed-snapshot"),
+    "patroni": ("service-kill", "service-cut"),
+}
 
 
 class StaleRecordingError(AssertionError):
@@ -94,6 +111,16 @@ def _changes(case, run):
     first = {(one.get("value") or {}).get("step"): one["f"] for one in calls}
     ids |= {one.id for one in steps if one.do != "raise" and first.get(one.id, one.do) != one.do}
     return sorted(ids)
+
+
+def _unrecorded_faults(name, offered, recorded):
+    """Return the kinds of cluster fault that no recording answers for, and those that this one lacks."""
+
+    def kinds(cases):
+        return {case.split(".")[1] for case in cases if case.startswith("cluster.")}
+
+    unassigned = kinds(offered).difference(*CLUSTER_FAULTS.values())
+    return unassigned | (set(CLUSTER_FAULTS.get(name, ())) - kinds(recorded))
 
 
 def _script(scenario_text):
@@ -198,6 +225,8 @@ class Replay:
         self.folder, self.asked, self.recorded = RunFolder(folder), Counter(), {}
         #: What does not match today's cases, by the name of the case.
         self.stale, self.promises = {}, None
+        #: The promises that each run was judged by, by its directory.
+        self.judged_by = {}
         self.rounds = msgspec.convert(recording["basics"], list[list[CheckResult]])
         for run in recording["runs"]:
             self.recorded.setdefault(run["case"], []).append(run)
@@ -230,6 +259,7 @@ class Replay:
         shown = replace(case.scenario, connects_to=then.promises and then.promises.connects_to)  # by earlier cases
         rules = judging.rules_of(shown, then.tokens_span_keys, self.promises or adapters.promises(case.scenario))
         rules = type(rules)(rules.claims, replace(rules.options, plan=then.plan))
+        self.judged_by[folder.path] = rules.options.promises
         outcome = Outcome(case.scenario, folder, stored.judge(history, rules), run["failure"])
         write_json(folder.results, outcome.to_dict())
         return Attempt(case, outcome, history, 0)
@@ -284,8 +314,12 @@ def replayed(name, folder, tolerance=None, only=None):
         done = result_aggregation.summarize(
             lock, findings, folder, recording["server"], 0, [], tolerance or Tolerance()
         )
+    msgspec.json.encode(done)  # as the command stores it
+    lacking = accounts.lacking(done, findings, executor.judged_by, folder)
+    assert not lacking, f"the result of {name} lacks what the second opinion found: {lacking}"
     gone = (one for one in executor.recorded.keys() - executor.asked.keys() - offered if selected(one))
     stale = executor.stale | {one: "is no longer a case" for one in gone if not _RERUN.search(one)}
+    stale |= {f"cluster.{kind}": "has no recording" for kind in _unrecorded_faults(name, offered, executor.recorded)}
     if stale:
         raise StaleRecordingError("\n".join(f"{name}: {case} {problem}" for case, problem in sorted(stale.items())))
     return done

@@ -13,7 +13,6 @@ import pytest
 
 from checker import Finding, Verdict
 from checker.claims.catalog import EXCLUSION
-from checker.verdict import ClaimResult
 from fencepost.findings.accepted import Accepted
 from fencepost.locktest import result_aggregation
 from fencepost.locktest.results.merged_outcome import merged
@@ -68,7 +67,7 @@ def with_doubt(attempt):
         results.claims[claim],
         Finding(claim, Verdict.UNKNOWN, "planted", "planted", data={"kind": "late-loss"}),
     )
-    new = ClaimResult(Verdict.worst((old.verdict, doubt.verdict)), (*old.findings, doubt))
+    new = replace(old, verdict=Verdict.worst((old.verdict, doubt.verdict)), findings=(*old.findings, doubt))
     return replace(
         attempt, outcome=replace(attempt.outcome, results=replace(results, claims={**results.claims, claim: new}))
     )

@@ -1,6 +1,7 @@
 """Today's rules, on the recorded runs of whole tests. `replay` says how to record one."""
 
 from types import SimpleNamespace
+from unittest import mock
 
 import msgspec
 import pytest
@@ -13,7 +14,7 @@ from fencepost.locktest.results.result import State
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
-from tests.fencepost.locktest.replay import replayed
+from tests.fencepost.locktest.replay import CLUSTER_FAULTS, RECORDINGS, StaleRecordingError, load, replayed
 
 CLUSTER_ROWS = ("failover", "clients split")
 
@@ -27,6 +28,7 @@ CLUSTER_ROWS = ("failover", "clients split")
             (*CLUSTER_ROWS, "power failure", "disk stalled", "graceful restart", "links fail", "node isolated"),
         ),
         ("consul", ("clients split", "server restart")),
+        pytest.param("raftlocks", (*CLUSTER_ROWS, "power failure", "graceful restart"), marks=pytest.mark.slow),
         pytest.param("lockd-in-compose", (*CLUSTER_ROWS, "power failure", "disk stalled"), marks=pytest.mark.slow),
     ],
 )
@@ -34,6 +36,24 @@ def test_a_correct_lock_passes(name, rows, tmp_path):
     result = replayed(name, tmp_path)
     assert (result.exit_code, result.overlaps) == (0, []), result.summary
     assert all(result.guarantees[row]["mutual-exclusion"] == "held" for row in ("no fault", *rows))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sorted(path.name.removesuffix(".json.xz") for path in RECORDINGS.iterdir()))
+def test_the_second_opinion_finds_nothing_that_a_result_lacks(name, tmp_path):
+    assert replayed(name, tmp_path).cases  # the replay asks it
+
+
+def test_a_kind_of_cluster_fault_without_a_recording_fails_the_replay(tmp_path):
+    only = ("cluster.power-all",)
+    assert replayed("raftlocks", tmp_path / "whole", only=only).exit_code == 0
+    recording = load("raftlocks")
+    recording["runs"] = [run for run in recording["runs"] if not run["case"].startswith(only)]
+    removed = mock.patch(f"{replayed.__module__}.load", return_value=recording)
+    unassigned = mock.patch.dict(CLUSTER_FAULTS, raftlocks=())
+    for number, missing in enumerate((removed, unassigned)):
+        with missing, pytest.raises(StaleRecordingError, match="power-all"):
+            replayed("raftlocks", tmp_path / str(number), only=only)
 
 
 def test_a_correct_service_passes_the_cluster_cases_on_one_of_its_nodes(tmp_path):
