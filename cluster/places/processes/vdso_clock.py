@@ -8,7 +8,7 @@ These steps patch a busy process safely:
 
 1. The payload (the real system call, plus the offset) goes into the unused bytes at the end of the vDSO, where no
    thread can be executing. Its variables follow it.
-2. The process is stopped. Once no thread is within the first bytes of the clock functions, an aligned eight-byte word
+2. The process is stopped. Once no thread is within the first bytes of the clock functions, an eight-byte word
    with a jump to the payload replaces the start of each, and the process resumes. Without that check, a thread could
    resume in the middle of the new instruction.
 3. A step is then one aligned eight-byte write, without stopping. A rate change writes three words and briefly stops the
@@ -18,7 +18,7 @@ These steps patch a busy process safely:
 The clock reads `real + ahead + ((real - anchor) * drift >> 20)`. Only CLOCK_REALTIME and its coarse variant are skewed,
 because programs pass absolute CLOCK_MONOTONIC times to the kernel, which is unaware of the patch.
 
-x86-64 only. Direct system calls bypass the vDSO and see the real time.
+Direct system calls bypass the vDSO and see the real time.
 """
 
 from __future__ import annotations
@@ -37,42 +37,24 @@ import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-_PAYLOAD = bytes.fromhex(
-    # clock_gettime(edi, rsi): mov eax,228; syscall; to the end unless it is 0 and bit edi is in the mask;
-    "b8e40000000f0585c0755383ff3f774e488b15b9000000480fa3fa7341"
-    # rcx = sec * 10^9 + nsec; rax = ((rcx - anchor) * drift >> 20) + rcx + ahead;
-    "488b0e4869c900ca9a3b48034e084889c8482b05a300000048f72da4000000480facd0144801c84803059d000000"
-    # sec, nsec = divmod(rax, 10^9); return 0
-    "4899b900ca9a3b48f7f94889064889560831c0c390"
-    # gettimeofday(rdi, rsi), using the code above; the time zone is returned as zeros
-    "574883ec104889f24885d2740748c7020000000031ff4889e6e882ffffff488b0c24488b4424084883c4105f4885ff741148890f31d2"
-    "b9e803000048f7f14889470831c0c30f1f00"
-    # time(rdi), using the code above
-    "574883ec1031ff4889e6e849ffffff488b04244883c4105f4885ff7403488907c30f1f8000000000"
-)
-#: Where each function's replacement begins in the payload.
-_ENTRIES = {"clock_gettime": 0x00, "gettimeofday": 0x60, "time": 0xA8}
+from cluster.places.processes.vdso_payloads import PAYLOADS, Payload
+
 #: The variables after the payload: mask, anchor, drift, ahead.
 _VARIABLES = struct.Struct("<Qqqq")
-_VARIABLES_AT = len(_PAYLOAD)
-_DRIFT_AT = _VARIABLES_AT + 16
-_AHEAD_AT = _VARIABLES_AT + 24
-_PAYLOAD_BYTES = _VARIABLES_AT + _VARIABLES.size
+_DRIFT_AT = 16
+_AHEAD_AT = 24
 
 #: CLOCK_REALTIME and CLOCK_REALTIME_COARSE, as bits.
 _WALL_CLOCKS = 1 << 0 | 1 << 5
 
 _WORD = 8
 _DRIFT_UNIT = 1 << 20
-#: A jump has an offset of 32 bits and comes first in its word; the rest of the word stays.
-_JUMP = struct.Struct("<Bi")
-_JUMP_OPCODE = 0xE9
 
 #: Explains the EIO that Linux 6.12 and later can be configured to return.
 _PROTECTED = "this kernel protects code pages unless it is booted with proc_mem.force_override=always"
 
 #: The architectures that have a payload.
-MACHINES = ("x86_64",)
+MACHINES = tuple(PAYLOADS)
 
 #: Stopping takes microseconds, and a thread leaves the first bytes of a function within nanoseconds.
 STOP_BUDGET_S = 2.0
@@ -148,20 +130,20 @@ class VdsoClock:
 
     def __init__(self, pid: int, *, adopt: bool = False) -> None:
         if not supported():
-            raise VdsoError(f"the vDSO can only be patched on Linux on x86-64, not on {platform.machine()}")
+            raise VdsoError(f"the vDSO can only be patched on Linux on x86-64 or arm64, not on {platform.machine()}")
         self.pid = pid
         self._base, image = _image(pid)
-        room, functions = _room(image), _functions(image)
+        payload = PAYLOADS[platform.machine()]
+        room = _room(image, payload.code)
+        self._code = payload.code
         self._payload = self._base + room
+        self._variables = self._payload + len(self._code)
         #: The jump that replaces the start of each function, by the function's address.
-        self._jumps = {
-            self._base + at: _JUMP.pack(_JUMP_OPCODE, room + _ENTRIES[name] - at - _JUMP.size)
-            for name, at in functions.items()
-        }
+        self._jumps = {self._base + at: jump for at, jump in _jumps(image, payload, room).items()}
         self._installed = all(image.startswith(jump, at - self._base) for at, jump in self._jumps.items())
         if self._installed and not adopt:
             raise VdsoError(f"the vDSO of process {pid} is patched already")
-        self.skew = Skew(*_VARIABLES.unpack_from(image, room + _VARIABLES_AT)[1:]) if self._installed else Skew()
+        self.skew = Skew(*_VARIABLES.unpack_from(image, room + len(self._code))[1:]) if self._installed else Skew()
 
     def shift(self, step_ns: int, rate: float = 1.0) -> None:
         """Add `step_ns` to the clock, and let it run at `rate` from now on."""
@@ -182,20 +164,20 @@ class VdsoClock:
             return
         self._install()
         if skew.drift == 0 and (self.skew.drift == 0 or skew == Skew()):
-            self._write(self._payload + _DRIFT_AT, bytes(_WORD))
-            self._write(self._payload + _AHEAD_AT, _SIGNED_WORD.pack(skew.ahead_ns))
+            self._write(self._variables + _DRIFT_AT, bytes(_WORD))
+            self._write(self._variables + _AHEAD_AT, _SIGNED_WORD.pack(skew.ahead_ns))
         else:
             with self._stopped():
-                self._write(self._payload + _VARIABLES_AT, skew.pack())
+                self._write(self._variables, skew.pack())
         self.skew = skew
 
     def _install(self) -> None:
         if self._installed:
             return
-        self._write(self._payload, _PAYLOAD + Skew().pack())
+        self._write(self._payload, self._code + Skew().pack())
         with self._stopped(clear_of=tuple(self._jumps)):
             for address, jump in self._jumps.items():
-                self._write(address, jump + self._read(address, _WORD)[_JUMP.size :])
+                self._write(address, jump + self._read(address, _WORD)[len(jump) :])
         self._installed = True
 
     @contextlib.contextmanager
@@ -321,39 +303,39 @@ def exited(pid: int) -> bool:
         return True
 
 
-def _room(image: bytes) -> int:
+def _room(image: bytes, code: bytes) -> int:
     """Return the offset for the injected code at the end of the vDSO. Raises VdsoError if that space is in use."""
-    at = (len(image) - _PAYLOAD_BYTES) // 16 * 16
+    at = (len(image) - len(code) - _VARIABLES.size) // 16 * 16
     sections_at, section_size, section_count = (
         *struct.unpack_from("<Q", image, 40),
         *struct.unpack_from("<HH", image, 58),
     )
     here = image[at:]
-    if at < sections_at + section_size * section_count or (any(here) and not here.startswith(_PAYLOAD)):
+    if at < sections_at + section_size * section_count or (any(here) and not here.startswith(code)):
         raise VdsoError("the vDSO of this kernel has no room for the clock patch")
     return at
 
 
-def _functions(image: bytes) -> dict[str, int]:
-    """Return the offsets of the functions to replace. All vDSO symbols are dynamic."""
+def _jumps(image: bytes, payload: Payload, room: int) -> dict[int, bytes]:
+    """Return the jumps to a payload at `room`, by the offset of their function. All vDSO symbols are dynamic."""
     sections_at, size, count = *struct.unpack_from("<Q", image, 40), *struct.unpack_from("<HH", image, 58)
     sections = [struct.unpack_from("<IIQQQQIIQQ", image, sections_at + size * number) for number in range(count)]
     symbols = next((section for section in sections if section[1] == 11), None)  # SHT_DYNSYM
     if symbols is None:
         raise VdsoError("the vDSO of this kernel has no symbol table")
     names_at = sections[symbols[6]][4]
-    found: dict[str, int] = {}
+    found: dict[str, tuple[int, bytes]] = {}
     for at in range(symbols[4], symbols[4] + symbols[5], 24):
         name_at, _, _, _, value, length = struct.unpack_from("<IBBHQQ", image, at)
         name = image[names_at + name_at : image.index(b"\0", names_at + name_at)].decode(errors="replace")
-        plain = name.removeprefix("__vdso_")
-        if plain != name and plain in _ENTRIES:
-            if value % _WORD or length < _JUMP.size:
+        if name in payload.entries:
+            jump = payload.jump(room + payload.entries[name] - value, length)
+            if value % payload.alignment or length < len(jump):
                 raise VdsoError(f"{name} of this kernel's vDSO can't be replaced by one aligned write")
-            found[plain] = value
-    if "clock_gettime" not in found:
+            found[name] = value, jump
+    if next(iter(payload.entries)) not in found:
         raise VdsoError("the vDSO of this kernel has no clock_gettime")
-    return found
+    return dict(found.values())
 
 
 def _states(pid: int) -> set[str]:

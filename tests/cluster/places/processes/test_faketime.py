@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import platform
 import subprocess
 import sys
 import time
@@ -34,7 +35,9 @@ for line in sys.stdin:
     print(time.time_ns(), time.monotonic() - began, flush=True)
 """
 
-pytestmark = pytest.mark.skipif(not vdso_clock.supported(), reason="the library of the package is for x86-64 on Linux")
+pytestmark = pytest.mark.skipif(
+    platform.machine() != "x86_64", reason="the library of the package is for x86-64 on Linux"
+)
 
 
 @pytest.fixture

@@ -30,7 +30,7 @@ for line in sys.stdin:
 """
 
 
-@pytest.mark.skipif(not vdso_clock.supported(), reason="needs Linux on x86-64")
+@pytest.mark.skipif(not vdso_clock.supported(), reason="needs Linux on x86-64 or arm64")
 def test_children_forked_before_and_during_a_fault_are_shifted_and_healed():
     with subprocess.Popen([sys.executable, "-c", FORKING], stdin=-1, stdout=-1, text=True) as process:
 

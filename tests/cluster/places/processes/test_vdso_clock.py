@@ -26,7 +26,7 @@ S = 1_000_000_000
 #: An answer that took longer says too little.
 WINDOW_NS = 50_000_000
 
-pytestmark = pytest.mark.skipif(not vdso_clock.supported(), reason="only Linux on x86-64 can do this")
+pytestmark = pytest.mark.skipif(not vdso_clock.supported(), reason="needs Linux on x86-64 or arm64")
 
 #: Three threads that read the clock all the time, so that some thread stands in the function more often than not.
 BUSY = """
@@ -178,8 +178,8 @@ def test_a_second_controller_is_refused(child: Child) -> None:
 
 
 def test_other_machines_are_refused(child: Child, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("platform.machine", lambda: "aarch64")
-    with pytest.raises(VdsoError, match="x86-64, not on aarch64"):
+    monkeypatch.setattr("platform.machine", lambda: "riscv64")
+    with pytest.raises(VdsoError, match="not on riscv64"):
         VdsoClock(child.process.pid)
 
 
