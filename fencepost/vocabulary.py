@@ -44,7 +44,7 @@ _CHECKS = {
     "order": ("waiters take turns", "waiter overtaken"),
     "recovery": ("the service recovers", "no recovery"),
     "progress": ("a majority keeps serving", "stalled service"),
-    "crashes": ("no node crashes", "crashed node"),
+    "crashes": ("no crashes", "crashed process"),
 }
 
 #: The usual fix, by the heading of the mistake in the manual.

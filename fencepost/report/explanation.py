@@ -244,7 +244,7 @@ def _explain_calls(
     if claim == "available":
         _add_last_holder(scene)
     if "exited_s" in data:
-        scene.add_step(round(data["exited_s"] * 1e9), f"{data['node']} is found dead", ".")
+        scene.add_step(round(data["exited_s"] * 1e9), f"{data.get('client') or data['node']} is found dead", ".")
     if "read_s" in data:
         scene.add_step(round(data["read_s"] * 1e9), f"{' and '.join(data['nodes'])} report different states", ".")
     start, end = _frame(scene, both)

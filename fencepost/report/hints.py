@@ -55,7 +55,7 @@ _HINTS = (
     (("available",), r"", "look for a lock that is left behind, or a waiter that misses its wake-up"),
     (("timely",), r"ignoring wait_s", 'wait for up to wait_s; if the lock never waits, list "timely" in `unpromised`'),
     (("timely",), r"", "compute one deadline, and bound every sleep and request by what is left of it"),
-    (("crashes",), r"", "`fencepost explain` shows what the node logged last"),
+    (("crashes",), r"", "`fencepost explain` shows what the process logged last"),
 )
 
 
