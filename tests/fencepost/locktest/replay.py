@@ -80,6 +80,9 @@ CLUSTER_FAULTS = {
         *("rolling-restart", "slow", "reset", "flapping", "clock-back", "clock-forward"),
     ),
     "pysyncobj": ("deposed-election", "deposed-snapshot"),
+    "etcd-operated": (
+        *("upgrade", "transfer", "transfer-interrupted", "membership", "command-defrag", "power-command-defrag"),
+    ),
     "patroni": ("service-kill", "service-cut"),
 }
 

@@ -9,6 +9,8 @@ from tests.fencepost.locktest.replay import replayed
 EXCLUSION = "mutual-exclusion"
 #: By recording: the claims of its failures.
 BUGS = {
+    "crashing": {"crashes"},
+    "pid_25": {"available"},
     "racy-free": {EXCLUSION},
     "racy-expired": {EXCLUSION},
     "token-first": {"fencing", EXCLUSION},
@@ -35,6 +37,7 @@ BUGS = {
 #: By recording: a part of the names of the cases that must hold.
 CORRECT = {
     "CorrectRenew": "renew.EVAL",
+    "odd": "error-reply",
     "k8s-correct": "contend",
     "Flock": "-KEY.",
     "Lease": "-KEY",

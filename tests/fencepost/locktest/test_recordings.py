@@ -27,6 +27,7 @@ CLUSTER_ROWS = ("failover", "clients split")
             "etcd-lock",
             (*CLUSTER_ROWS, "power failure", "disk stalled", "graceful restart", "links fail", "node isolated"),
         ),
+        ("etcd-operated", ("upgrade", "leadership moved", "member removed", "command defrag")),
         ("consul", ("clients split", "server restart")),
         pytest.param("raftlocks", (*CLUSTER_ROWS, "power failure", "graceful restart"), marks=pytest.mark.slow),
         pytest.param("lockd-in-compose", (*CLUSTER_ROWS, "power failure", "disk stalled"), marks=pytest.mark.slow),

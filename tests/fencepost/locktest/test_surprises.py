@@ -14,6 +14,9 @@ from fencepost.locktest.cases.requirements import Absent
 from fencepost.locktest.results.result import State
 from fencepost.locktest.run_log import Run
 from fencepost.locktest.tolerance import Tolerance
+from fencepost.report.explanation import explain_finding
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.stored_run import StoredRun
 from tests.fencepost.locktest import replay
 from tests.fencepost.locktest.test_false_passes import TWO_HOLDERS, Story, on_cluster, without_docker  # noqa: F401
 
@@ -89,6 +92,15 @@ def test_a_rerun_that_was_cut_short_confirms_and_one_that_never_ran_disputes_not
     assert not findings.was_rerun(rerun.confirms)
     findings.add_cut_short(rerun.attempt)
     assert (findings.was_rerun(rerun.confirms), findings.is_repeated(rerun.confirms)) == (True, True)
+
+
+def test_the_report_of_a_crashed_client_has_its_exit_code_and_last_words(tmp_path):
+    (failure,) = replay.replayed("crashing", tmp_path).failures
+    assert ("code 101" in failure.message, "negative validity" in failure.message) == (True, True)
+    folder = RunFolder(tmp_path / failure.folder)
+    stored = StoredRun(folder)
+    (finding,) = stored.judge().to_dict()["claims"]["crashes"]["findings"]
+    assert explain_finding("crashes", finding, checker.read(folder.history).events, stored.drawing_options, stored.wire)
 
 
 def test_an_undecodable_byte_is_stored_escaped(tmp_path):
