@@ -61,7 +61,17 @@ class ResourceStarvation:
         limits = _limits(fault.explicit)
         before = await self._rates(fault.targets, BEFORE_S) if limits.cpu is not None else {}
         self._active[fault.id] = fault.targets, limits
-        await self._set(fault.targets)
+        try:
+            await self._set(fault.targets)
+            return await self._verify(fault, limits, before)
+        except PlaceError:
+            # Where cgroup v1 refuses a memory limit below a node's usage, cgroup v2 kills the node.
+            ended = [node for node in fault.targets if await self._place.state(node) is ProcessState.DEAD]
+            if limits.memory is None or not ended:
+                raise
+            return f"{', '.join(ended)} exited under a memory limit of {limits.memory} bytes"
+
+    async def _verify(self, fault: Fault, limits: Limits, before: dict[str, float]) -> str:
         if limits.cpu is not None:
             return await self._verify_cpu_limit(fault, before)
         usages = await self._usages(fault.targets)

@@ -291,8 +291,9 @@ async def test_a_node_is_starved_and_fed_again(place: DockerPlace) -> None:
     await place.starve_node("n1", Limits())
     assert (await place.usage("n1")).limits == Limits()
     assert (await await_ready(place, ["n1"], PATIENCE_S)).complete
-    with pytest.raises(PlaceError, match="limit"):
-        await place.starve_node("n1", Limits(memory=6 * 1024 * 1024))  # less than it has by now
+    if engine().info()["CgroupVersion"] == "1":  # v2 kills the node instead; see tests/emulated
+        with pytest.raises(PlaceError, match="limit"):
+            await place.starve_node("n1", Limits(memory=6 * 1024 * 1024))  # less than it has by now
     await place.starve_node("n1", Limits())
 
 
