@@ -25,6 +25,7 @@ test-fast: .venv/development
 
 # The slow tests of one area; CONTRIBUTING.md lists the groups.
 test-slow: needs
+	@test ! -e "tests/$(GROUP)/needs" || tests/install-needs "$(GROUP)/needs"
 	$(BIN)/python -m pytest -rfEs --slow-group="$(GROUP)" --numprocesses 3 --dist worksteal \
 	  --cpu-times="build/cpu-times/$(GROUP).tsv"
 

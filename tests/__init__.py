@@ -2,6 +2,7 @@
 
 bench, docs        benchmarks print what they say; commands, examples and tables of the pages are true
 compatibility      what earlier releases stored, and what was written against them
+emulated           fault mechanisms in an emulated arm64 machine with cgroup v2
 fuzz               random input for whatever reads bytes from outside; `corpus` has what was found
 test_layout        this map, and the rule on imports below
 test_slow_groups   every slow test is in a group

@@ -18,6 +18,7 @@ GROUPS = {
         "fencepost/places/*[[-]ssh]",
         "fencepost/places/*_over_ssh",
     ),
+    "emulated": ("emulated/",),
     "server-images": ("cluster/systems/test_conda.py*-docker]", "cluster/systems/*::test_containers_"),
     "servers-in-docker": ("cluster/systems/*-docker]",),
     "servers": ("cluster/systems/",),
@@ -43,6 +44,7 @@ GROUPS = {
 
 #: By the start of a path: the groups that test it. The longest match counts.
 SOURCES = {
+    ".devcontainer/": ("emulated",),
     "README.md": ("tutorials",),
     "checker/": ("checker",),
     "cluster/": ("adapters",),
@@ -57,6 +59,7 @@ SOURCES = {
     "cluster/places/docker/": ("places", "servers-in-docker"),
     "cluster/places/docker/compose/": ("compose",),
     "cluster/places/networks/": ("places", "scenarios"),
+    "cluster/places/processes/": ("places", "faults", "emulated"),
     "cluster/places/sim/": ("simulation",),
     "cluster/places/ssh/": ("ssh",),
     "cluster/systems/": ("servers", "servers-in-docker", "server-images"),

@@ -31,7 +31,21 @@ COMMANDS = [block for page in PAGES for block in all_blocks(page) if block.info.
 #: These also run in `make test`; the others take minutes.
 QUICK = {"check.md", "logs.md"}
 
-OTHER_PROGRAMS = {"cp", "dask", "echo", "env", "export", "git", "pip", "pipx", "ssh", "ssh-copy-id", "ssh-keygen", "uv"}
+OTHER_PROGRAMS = {
+    "cp",
+    "dask",
+    "docker",
+    "echo",
+    "env",
+    "export",
+    "git",
+    "pip",
+    "pipx",
+    "ssh",
+    "ssh-copy-id",
+    "ssh-keygen",
+    "uv",
+}
 #: Options that name a file which a later command may read.
 WRITES = {"--out", "--certificate", "-f", ">"}
 
