@@ -57,5 +57,5 @@ nav:
       - internals/mechanisms.md
       - internals/lockd.md
       - internals/simulation.md
-      - internals/releases.md
+      - internals/triggers.md
       - figures.md

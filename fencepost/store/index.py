@@ -108,7 +108,7 @@ def _listed(store: Path, file: Path | None) -> list[Run]:
 
 
 def _run(row: Sequence[Any], store: Path) -> Run:
-    values = [*row, store]
+    values: list[Any] = [*row, store]
     values[_EXPECTED] = None if row[_EXPECTED] is None else bool(row[_EXPECTED])
     return Run(*values)
 

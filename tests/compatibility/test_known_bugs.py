@@ -6,7 +6,7 @@ from fencepost.locktest.results import result
 from fencepost.suites import lock_test_failures
 from tests.compatibility.commands import fencepost, unpack
 from tests.fencepost.locktest.scripted_lock import LATE_RELEASE, SLOW, TWO_HOLDERS, result_of
-from tests.fencepost.locktest.test_false_passes import accepting
+from tests.fencepost.locktest.stories import accepting
 from tests.needed import needs_program
 
 

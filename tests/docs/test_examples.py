@@ -98,7 +98,7 @@ def test_every_assumption_is_there(tmp_path: Path) -> None:
 
 
 def test_who_can_turn_the_wall_clock_is_there() -> None:
-    (told,) = [line for line in PLACES.read_text("utf-8").splitlines() if line.startswith("The clock `wall` can be")]
+    (told,) = [line for line in PLACES.read_text("utf-8").splitlines() if line.startswith("| the clock `wall`")]
     for place in places.names():
         if Capability.TURN_WALL_CLOCKS in places.load(place).capabilities:
             assert f"`{place}`" in told

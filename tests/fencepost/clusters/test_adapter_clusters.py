@@ -12,7 +12,7 @@ import yaml
 from checker.promises import EVERYTHING
 from cluster.container_spec import LeaderProbe
 from cluster.errors import PlaceError
-from cluster.places.docker.compose import compose_cli, images, ports, project
+from cluster.places.docker.compose import images, ports, project
 from fencepost import scenario as scenarios
 from fencepost.commands.adapter_options import adapter_scenario, scenario_or_adapter
 from fencepost.exits import UserError
@@ -23,33 +23,8 @@ from fencepost.runs.results import analysis
 from fencepost.scenario import ScenarioError, adapters, fault_plan, suite_file
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.rules.validation import rule_violations
+from tests.fencepost.clusters.own_adapter import PROJECT, PYTHON, SERVICES, adapter, load, team  # noqa: F401
 from tests.fencepost.clusters.team import WORKLOAD
-
-SERVICES = ("Lock-a", "lock-b", "lock-c")
-PROJECT = {"services": {name: {"image": "lock", "expose": [8080]} for name in SERVICES} | {"front": {"image": "nginx"}}}
-PYTHON = "class Own:\n    {}\n    def acquire(self, key, lease_s, wait_s): ...\n    def release(self, lock): ...\n"
-
-
-@pytest.fixture(autouse=True)
-def team(tmp_path, monkeypatch):
-    """Compose itself takes a second to start, and these projects need no merging or interpolation."""
-    monkeypatch.setattr(compose_cli, "resolve", lambda files, *_: yaml.safe_load(Path(files[0]).read_text()))
-    monkeypatch.chdir(tmp_path)
-    Path("deploy").mkdir()
-    Path("deploy/compose.yaml").write_text(yaml.safe_dump(PROJECT))
-    adapter('compose = "deploy/compose.yaml"')
-
-
-def adapter(*attributes):
-    Path("own.py").write_text(PYTHON.format("; ".join(attributes) or "pass"))
-
-
-def load(fields="", library="own"):
-    Path("s.yaml").write_text(f"library: {library}\ntime_limit: 60s\n{WORKLOAD}{fields}\n")
-    loaded = scenarios.load(Path("s.yaml"))
-    Path("dumped.yaml").write_text(scenarios.dump(loaded))
-    assert scenarios.load(Path("dumped.yaml")) == loaded
-    return loaded
 
 
 def fault(fields):

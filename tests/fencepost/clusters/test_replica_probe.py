@@ -11,7 +11,7 @@ from cluster.places.docker.compose.replica_probe import state_of
 from cluster.systems.base import Address, NodeUnreachable
 from cluster.systems.server import Tcp
 from fencepost.scenario import ScenarioError
-from tests.fencepost.clusters.test_adapter_clusters import adapter, load, team  # noqa: F401
+from tests.fencepost.clusters.own_adapter import adapter, load, team  # noqa: F401
 from tests.patience import PATIENCE_S
 
 OK = b"HTTP/1.1 200 OK\r\n"

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import itertools
+import json
 import tempfile
 import time
 from dataclasses import replace
@@ -32,10 +33,10 @@ from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
 from fencepost.scenario.reader import for_test
 from nemesis.spec import FaultSpec
 from tests.checker import script
-from tests.fencepost.locktest import test_false_passes as kit
-from tests.fencepost.locktest.test_false_passes import CRASH, LATE, TWO_HOLDERS, Story, without_docker  # noqa: F401
+from tests.fencepost.locktest import stories
+from tests.fencepost.locktest.stories import CRASH, LATE, TWO_HOLDERS, Story, without_docker  # noqa: F401
 
-LOAD = "".join(kit.turn(number % 3, f"s{number}") for number in range(30))
+LOAD = "".join(stories.turn(number % 3, f"s{number}") for number in range(30))
 KINDS = ["kill", "power-cut", "partition", "pause"]
 
 
@@ -56,7 +57,7 @@ class Executor:
         self.periods.append(case.name)
         story = self.story(number, kinds) or Story()
         walked = replace(case.scenario, nemesis=tuple(FaultSpec(kind, ("n1",)) for kind in kinds))
-        text = kit.text_of(replace(case, scenario=walked), replace(story, before=self.calls + story.before))
+        text = stories.text_of(replace(case, scenario=walked), replace(story, before=self.calls + story.before))
         events = [*(changed(one, time=0) for one in record.keywords["earlier"]), *self.with_tokens(text, number)]
         history = History.of(changed(one, index=index) for index, one in enumerate(events))
         folder = RunFolder(self.folder.cases / str(number))
@@ -76,6 +77,14 @@ class Executor:
 changed = msgspec.structs.replace
 
 
+def adapter():
+    folder = Path(tempfile.mkdtemp())
+    (folder / "compose.yaml").write_text(json.dumps(stories.COMPOSE))
+    source = stories.ADAPTER.format(place=stories.CLUSTER, promises={"tokens": "per-key"})
+    (folder / "lock.py").write_text(source + "    def token(self, lock): ...\n")
+    return str(folder / "lock.py")
+
+
 def search(
     story=lambda *_: None, *, seed=0, load=LOAD, first_token=lambda number: 1 + 1000 * number, start=None, **spec
 ):
@@ -89,10 +98,9 @@ def search(
         mock.patch.object(worker, "started", started),
         mock.patch.object(Plan, "no_disks", None),
         mock.patch.object(periods, "usable_kinds", return_value=KINDS),
-        mock.patch.object(kit, "ADAPTER", kit.ADAPTER + "    def token(self, lock): ...\n"),
     ):
         test = LockTestSpec(search=SearchSpec(**{"periods": 8, **spec}))
-        scenario = replace(for_test(kit.adapter(kit.CLUSTER, {"tokens": "per-key"}), test), seed=seed)
+        scenario = replace(for_test(adapter(), test), seed=seed)
         lock, findings = subject_of(scenario), Findings()
         executor = Executor(lock.promises, story, load, first_token)
         searcher = Searcher(lock, executor, findings, time.monotonic())

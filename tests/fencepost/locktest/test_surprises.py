@@ -9,16 +9,12 @@ import pytest
 import checker
 from checker.events import HistoryWriter
 from cluster.libraries.message_formats import JsonProtocol
-from fencepost.locktest import result_aggregation
-from fencepost.locktest.cases.requirements import Absent
-from fencepost.locktest.results.result import State
-from fencepost.locktest.run_log import Run
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.report.explanation import explain_finding
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 from tests.fencepost.locktest import replay
-from tests.fencepost.locktest.test_false_passes import TWO_HOLDERS, Story, on_cluster, without_docker  # noqa: F401
+from tests.fencepost.locktest.stories import without_docker  # noqa: F401
 
 SECOND = 10**9 // replay.TICK_NS
 
@@ -70,28 +66,6 @@ def test_a_short_failure_of_a_step_is_a_doubt_until_a_repeat_lacks_it(once, tole
     only = "acquire.SET.drop-request", "drop-request"
     result = with_failed_step("CorrectRenew", only, "works-again", 2, tmp_path, once=once, tolerance=tolerance)
     assert result.exit_code == code
-
-
-@pytest.mark.usefixtures("without_docker")
-@pytest.mark.parametrize(("reason", "code"), [("a reason that no rule knows", 3), (Absent("it has no such call"), 0)])
-def test_a_missed_case_is_a_gap_although_others_of_its_row_passed(reason, code):
-    faults = "no-fault", "kill", "power-one", "power-all"
-    result = on_cluster({"cluster.power-one.*": Story(unmet=reason)}, (), None, faults)
-    assert {case.state for case in result.cases if "power-one" in case.name} == {State.NOT_EXERCISED}
-    assert result.exit_code == code
-
-
-@pytest.mark.usefixtures("without_docker")
-def test_a_rerun_that_was_cut_short_confirms_and_one_that_never_ran_disputes_nothing():
-    stories = {"cluster.pause.*": Story(during=TWO_HOLDERS)}
-    with mock.patch.object(result_aggregation, "summarize", wraps=result_aggregation.summarize) as summarize:
-        on_cluster(stories, ("cluster.pause.leader",))
-    findings = summarize.call_args.args[1]
-    rerun = next(run for run in findings.runs if run.confirms)
-    findings.log = [run for run in findings.log if not (isinstance(run, Run) and run.confirms)]
-    assert not findings.was_rerun(rerun.confirms)
-    findings.add_cut_short(rerun.attempt)
-    assert (findings.was_rerun(rerun.confirms), findings.is_repeated(rerun.confirms)) == (True, True)
 
 
 def test_the_report_of_a_crashed_client_has_its_exit_code_and_last_words(tmp_path):
