@@ -63,6 +63,7 @@ def run(
     console: Console,
     jobs: int | None = None,
     *,
+    keep_going: bool = False,  # noqa: ARG001 (released; all cases run without it)
     tolerance: Tolerance | None = None,
     exit_first: bool = False,
     verbose: bool = False,

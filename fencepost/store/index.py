@@ -56,11 +56,11 @@ class Run:
     #: The directory of the test, if the run is a suite's copy of one of its failures.
     copy_of: str | None = None
     #: Not a column, because a store can be moved.
-    store: Path | None = field(default=None, compare=False)
+    store: str | None = field(default=None, compare=False)
 
     @property
     def path(self) -> Path | None:
-        return None if self.store is None else self.store / self.folder
+        return None if self.store is None else Path(self.store, self.folder)
 
     @property
     def label(self) -> str | None:
@@ -108,7 +108,7 @@ def _listed(store: Path, file: Path | None) -> list[Run]:
 
 
 def _run(row: Sequence[Any], store: Path) -> Run:
-    values: list[Any] = [*row, store]
+    values: list[Any] = [*row, str(store)]
     values[_EXPECTED] = None if row[_EXPECTED] is None else bool(row[_EXPECTED])
     return Run(*values)
 

@@ -53,7 +53,7 @@ def whole_test(tmp_path, monkeypatch):
         monkeypatch.setattr(runner, "Executor", lambda *_: Hanging(tmp_path, histories, ()))
         monkeypatch.setattr(runner.terminal, "LIVE_INTERVAL_S", 0.001)
         test = runner._Test(
-            subject(("release.", "combined.")), RunFolder(tmp_path), 500, False, exit_first, tolerance or Tolerance()
+            subject(("release.", "combined.")), RunFolder(tmp_path), 500, exit_first, tolerance or Tolerance()
         )
         monkeypatch.setattr(asyncio, "timeout", lambda delay: limits.append(timeout(delay)) or limits[-1])
         await test.run(console)

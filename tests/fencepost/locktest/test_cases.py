@@ -107,7 +107,7 @@ def test_a_best_effort_release_need_not_work_in_an_outage(library, promised):
         ("id: late", "id: rival", "a unique name"),
         ("id: unlock,", "id: unlock, after: rival,", "a cycle"),
         ("hold-request", "drop-request", "a drop has no duration"),
-        ("time_limit: 30s", "test: standard", "each case of a test has its own"),
+        ("workload:", "test: standard\nworkload:", "each case of a test has its own"),
     ],
 )
 def test_a_mistake_is_reported(right, wrong, complaint, tmp_path):

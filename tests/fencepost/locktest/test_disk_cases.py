@@ -129,7 +129,8 @@ async def test_deferred_syncs_are_not_suggested_for_a_lock_that_is_only_unavaila
 
 
 async def test_a_lock_that_declares_deferred_syncs_may_be_lost(run):
-    happened, findings = await run(("power",), {"*": f"{power_cut()}\n{TWO_HOLDERS}"}, fsync="deferred")
+    cut = power_cut(targets=["n1", "n2", "n3"])
+    happened, findings = await run(("power",), {"*": f"{cut}\n{TWO_HOLDERS}"}, fsync="deferred")
     assert (happened, findings.by_cause()) == (["mount", "power-all"], {})
 
 

@@ -54,11 +54,11 @@ def test_many_cases_with_one_cause_share_its_reruns(tmp_path):
     assert len(result_of(tmp_path, {}, only=("client-clock",), executor=Shy).reruns) == RERUNS_MAX
 
 
-def test_the_cases_behind_an_accepted_failure_of_a_trace_are_a_gap(tmp_path):
+def test_the_cases_behind_an_accepted_failure_of_a_trace_still_run(tmp_path):
     histories, only = {"release": TWO_HOLDERS}, ("release.DEL.",)
     known = {one.id: Accepted(one.id, "known") for one in result_of(tmp_path / "1", histories, only=only).parts}
     result = result_of(tmp_path / "2", histories, (), Tolerance(accepted=known), only)
-    assert (result.exit_code, bool(result.left_out)) == (Exit.COVERAGE, True)
+    assert (result.exit_code, bool(result.left_out)) == (Exit.VALID, False)
 
 
 def test_an_exception_costs_one_case_and_its_traceback_is_logged(tmp_path, caplog):

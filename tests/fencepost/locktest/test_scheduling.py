@@ -180,7 +180,8 @@ def test_an_availability_problem_hides_no_race(tmp_path):
 
 def test_a_problem_in_a_special_case_does_not_absorb_one_at_a_request(tmp_path):
     result = result_of(tmp_path, {"wait-11s": SLOW, RACE: SLOW}, only=("wait-11s", RACE))
-    assert entries(result) == [("timely", None), ("timely", "DEL in release")]
+    assert [(one.claim, one.request) for one in result.parts] == [("timely", None), ("timely", "DEL in release")]
+    assert len({one.id for one in result.parts}) == 2
 
 
 @pytest.mark.parametrize(

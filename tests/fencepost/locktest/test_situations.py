@@ -158,7 +158,9 @@ def test_a_case_that_needs_a_waiter_is_not_repeated_if_the_lock_never_waits(name
 
     findings, histories = scheduler.Findings(), {name: f"0 {ASK(0, 'blocker')}\n0 ok\n1 {ASK(11000, 'call')}\n{answer}"}
     asyncio.run(schedule(lock("planted", only=(name,)), Executor(tmp_path, histories, ()), findings))
-    assert [run.attempt.state for run in findings.of(name)] == ["not exercised"] * runs
+    states = [run.attempt.state for run in findings.of(name)]
+    # The waiter of this case must get the lock, so its exception is a surprise.
+    assert states == ["unknown" if RAISED in answer and name == "wait-11s" else "not exercised"] * runs
 
 
 @pytest.mark.parametrize(

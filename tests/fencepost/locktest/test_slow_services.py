@@ -22,8 +22,8 @@ def test_patroni_loses_a_grant_of_its_isolated_primary_and_follows_its_wall_cloc
     result = replayed("patroni", tmp_path, only=("cluster.kill.leader", "cluster.split", "cluster.clock-forward"))
     assert result.exit_code == Exit.VIOLATED
     assert [(one.claim, one.trigger.fault, one.trigger.situation) for one in result.parts] == [
-        ("mutual-exclusion", "split", "a lock is being granted"),
-        ("mutual-exclusion", "clock-forward", "server clock jumps"),
+        ("mutual-exclusion", "split", "a lock is being granted, fault at the leader"),
+        ("mutual-exclusion", "clock-forward", "server clock jumps, fault at the leader"),
     ]
     kills = [run.state for run in (*result.reruns, *result.cases) if run.name == "cluster.kill.leader"]
     assert kills == ["not exercised", "held"], "the first failover outlasted the leases, and only measured it"
@@ -57,7 +57,7 @@ def test_behind_a_balancer_a_new_caller_asks_once_a_killed_node_may_be_back(adap
 
 def test_pysyncobj_follows_its_wall_clocks_and_its_fixed_lease_may_end_in_a_stall(tmp_path):
     result = replayed("pysyncobj", tmp_path, only=("cluster.clock-forward", "cluster.disk-stall"))
-    assert [(one.claim, one.trigger.fault) for one in result.parts] == [("mutual-exclusion", "clock-forward")]
+    assert (faults_of(result), len(result.failures)) == ({("mutual-exclusion", "clock-forward")}, 1)
     assert [one.name for one in result.overlaps] == ["cluster.disk-stall.leader"]
 
 
@@ -90,7 +90,8 @@ def test_rabbitmq_splits_in_the_long_partition(tmp_path):
     result = replayed("rabbitmq", tmp_path, only=("cluster.long-split",))
     assert result.exit_code == Exit.VIOLATED
     assert faults_of(result) == {("mutual-exclusion", "long-split")}
-    assert {one.trigger.situation for one in result.parts} == {lock_states.HEALED.title, lock_states.CONTENDED.title}
+    states = {one.trigger.situation.partition(",")[0] for one in result.parts}
+    assert states == {lock_states.HEALED.title, lock_states.CONTENDED.title}
 
 
 @pytest.mark.slow

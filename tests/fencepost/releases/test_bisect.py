@@ -267,7 +267,8 @@ def test_the_nightly_job_builds_the_image_before_the_suite(world, monkeypatch, p
     job = yaml.safe_load(workflow.WORKFLOWS[provider].read_text())
     steps = job["fencepost"]["script"] if provider == "gitlab" else job["jobs"]["fencepost"]["steps"]
     lines = [one if isinstance(one, str) else one["run"] for one in steps if isinstance(one, str) or "run" in one]
-    assert lines[2:-1] == ([command] if command else [])
+    installed = next(place for place, line in enumerate(lines) if "pip install" in line)
+    assert lines[installed + 1 : -1] == ([command] if command else [])
     assert any("tinylock:dev" in note for note in notes) is not Path("Dockerfile").exists()
 
 

@@ -101,7 +101,7 @@ def test_what_is_read_is_written(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("step", "words"),
     [
-        ("{at: 2s, client: 0, do: die, key: k1}", "expected the `grant` that the client holds"),
+        ("{at: 2s, client: 1, do: die, key: k1}", "expected the `grant` that the client holds"),
         ("{at: 2s, client: 0, do: inspect, key: k1, when: {grows: 2}}", "expected log: a regular"),
         ("{at: 2s, client: 0, do: inspect, key: k1, lose: it}", "expected one of request, reply"),
         ("{at: 2s, client: 0, do: inspect, key: k1, value: {abandon_ms: 3}}", "expected it only on an acquire"),
