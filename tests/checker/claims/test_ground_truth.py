@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 import checker
 from checker import Verdict
+from checker.faults.known_limits import LEFTOVER
 from checker.history import NEMESIS, Event
 from tests.checker.samples import sizes
 from tests.checker.simulated_locks import PERMANENT, Simulation
@@ -33,12 +34,15 @@ def test_a_correct_lock_is_never_invalid_and_rarely_unknown(histories):
 
 
 @sizes(320, 8000)
-def test_a_lock_that_ends_up_stuck_or_raising_is_never_valid(histories):
+def test_a_lock_that_ends_up_stuck_or_raising_never_passes_unexplained(histories):
     verdicts = Counter()
     for seed in range(histories):
         bug = PERMANENT[seed // 4 % len(PERMANENT)]
-        verdict = check(Simulation(seed, bug)).verdict
-        assert verdict is not Verdict.VALID, f"seed {seed}: {bug}"
+        results = check(Simulation(seed, bug))
+        verdict = results.verdict
+        # A correct lock without expiry refuses just the same once its holder has died, and the result names that limit.
+        leftover = bug != "raises" and LEFTOVER in results.claims["available"].exempted
+        assert verdict is not Verdict.VALID or leftover, f"seed {seed}: {bug}"
         verdicts[verdict] += 1
     assert verdicts[Verdict.INVALID] > 0.9 * histories
 
