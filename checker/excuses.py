@@ -19,8 +19,7 @@ from functools import cached_property
 from checker.bounds import FREE_NS, GRACE_NS
 from checker.claims import fencing
 from checker.claims.catalog import EXCLUSION
-from checker.error_reasons import Reason
-from checker.faults.exemptions import Exemptions, Threat, doubted, latest_expiry_ns
+from checker.faults.exemptions import NO_EXPIRY, Exemptions, Threat, doubted, latest_expiry_ns
 from checker.faults.fault_scope import FOREVER, nanoseconds
 from checker.faults.known_limits import LEFTOVER, LIMITS, SERVER_CLOCK, Symptom
 from checker.history import History, Operation
@@ -89,8 +88,6 @@ class Excuses:
             return None
         kind = finding.data.get("kind")
         if kind == "held-forever" and self._promises.lease == "never":
-            if self._calls(finding)[-1].reason is Reason.RAISED:  # a lock that is taken explains only refusals
-                return None
             return Threat(nanoseconds(finding.operations[0].invoked_s), FOREVER, LEFTOVER)
         symptom = _SYMPTOMS.get((finding.claim, kind)) or _SYMPTOMS.get((finding.claim, None))
         if symptom is None:
@@ -103,6 +100,8 @@ class Excuses:
         # The latest fault explains for the longest.
         for threat in self._threats.latest_first(since, max(call.last_time for call in calls)):
             if symptom in LIMITS[threat.reason].symptoms and self._still_explains(threat, symptom, calls):
+                if symptom is Symptom.LINGERING_GRANT and self._promises.lease == "never":
+                    return threat._replace(doubt=NO_EXPIRY)  # as a limit, it would never end
                 if threat.doubt is None:
                     return threat
                 doubtful = threat

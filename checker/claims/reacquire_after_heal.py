@@ -234,6 +234,8 @@ class _Key:
                 yield self._finding(Verdict.UNKNOWN, "unrecovered", f"{headline}: {last.error}", roles)
             elif self._outlasts_run(holder, last):
                 exempted["key still held at the end"] += 1
+            elif holder.end == FOREVER and last.reason is Reason.RAISED:  # a lock that is taken explains only refusals
+                yield self._finding(Verdict.UNKNOWN, "unrecovered", f"{headline}: {last.error}", roles)
             elif holder.end == FOREVER:
                 headline += ": the lock never expires, and its holder died or could not release it"
                 yield self._finding(Verdict.UNKNOWN, "held-forever", headline, roles)
@@ -324,5 +326,6 @@ def _period(first: Operation, last: Operation) -> str:
     return f"from {first.invoke.time / NANOSECONDS:.3f} s to {last.last_time / NANOSECONDS:.3f} s"
 
 
-def _violations_first(finding: Finding) -> bool:
-    return finding.verdict is not Verdict.INVALID
+def _violations_first(finding: Finding) -> tuple[bool, bool]:
+    """Return a sort key. What a known limit may excuse comes last, or it would hide another client's failure."""
+    return finding.verdict is not Verdict.INVALID, finding.data.get("kind") == "held-forever"

@@ -55,6 +55,7 @@ SESSION_NS = 30 * NANOSECONDS
 STARVATION, LATE_LOSS, SHORT_SESSION, OTHER_SERVER = "cpu-starvation", "late-loss", "session-timeout", "other-server"
 SLOW_REQUESTS, UNSEEN_FAILOVER = "slow-requests", "unseen-failover"
 HONOURED = "honoured"
+NO_EXPIRY = "no-expiry"
 #: A finding gets the first doubt that explains it, so starvation is named only if nothing else does.
 UNCERTAIN_CAUSES = {
     HONOURED: "the first holder's server later confirmed its grant, so either both held the lock or that answer was"
@@ -66,6 +67,7 @@ UNCERTAIN_CAUSES = {
     " always is, declare the promise connects_to: assigned",
     UNSEEN_FAILOVER: "only a failover would explain the lost lock, and none was seen; add a `leader` probe or, if the"
     " servers are independent, add failover to the promise `survives`",
+    NO_EXPIRY: "a fault may have undone a release, but without an expiry that cannot be told from a stuck lock",
     SLOW_REQUESTS: "the call's requests were slow, which may explain this; repeat the test on a less busy machine",
     STARVATION: "CPU starvation may explain this result; repeat the run on a less busy machine",
 }

@@ -41,7 +41,7 @@ def test_a_lock_that_ends_up_stuck_or_raising_never_passes_unexplained(histories
         results = check(Simulation(seed, bug))
         verdict = results.verdict
         # A correct lock without expiry refuses just the same once its holder has died, and the result names that limit.
-        leftover = bug != "raises" and LEFTOVER in results.claims["available"].exempted
+        leftover = "raises" not in bug and LEFTOVER in results.claims["available"].exempted
         assert verdict is not Verdict.VALID or leftover, f"seed {seed}: {bug}"
         verdicts[verdict] += 1
     assert verdicts[Verdict.INVALID] > 0.9 * histories
