@@ -17,7 +17,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
-from itertools import groupby
+from itertools import groupby, takewhile
 
 from checker.bounds import FAILURES_MIN, FREE_NS, GRACE_NS, LONG_LEASE_NS, SETTLE_NS
 from checker.claims.holder_lookup import Holders
@@ -234,8 +234,8 @@ class _Key:
                 yield self._finding(Verdict.UNKNOWN, "unrecovered", f"{headline}: {last.error}", roles)
             elif self._outlasts_run(holder, last):
                 exempted["key still held at the end"] += 1
-            elif holder.end == FOREVER and last.reason is Reason.RAISED:  # a lock that is taken explains only refusals
-                yield self._finding(Verdict.UNKNOWN, "unrecovered", f"{headline}: {last.error}", roles)
+            elif holder.end == FOREVER and (raised := self._still_raising()):  # a taken lock explains only refusals
+                yield self._finding(Verdict.UNKNOWN, "unrecovered", f"{headline}: {raised.error}", roles)
             elif holder.end == FOREVER:
                 headline += ": the lock never expires, and its holder died or could not release it"
                 yield self._finding(Verdict.UNKNOWN, "held-forever", headline, roles)
@@ -243,6 +243,14 @@ class _Key:
                 yield self._finding(
                     Verdict.UNKNOWN, "unrecovered", f"{headline}; a grant may not have expired yet", roles
                 )
+
+    def _still_raising(self) -> Operation | None:
+        """Return an acquire that raised without a fault, and after which its client never got an answer."""
+        for calls in self._by_client(self._acquires()):
+            for call in takewhile(_failed, reversed(calls)):
+                if call.reason is Reason.RAISED and not self._calm.during(call):
+                    return call
+        return None
 
     def _left_it_held(self, holder: Span, last: Operation) -> Operation | None:
         """Return the holder's release, if it raised without any fault, and `last` still met the lock."""
@@ -326,6 +334,5 @@ def _period(first: Operation, last: Operation) -> str:
     return f"from {first.invoke.time / NANOSECONDS:.3f} s to {last.last_time / NANOSECONDS:.3f} s"
 
 
-def _violations_first(finding: Finding) -> tuple[bool, bool]:
-    """Return a sort key. What a known limit may excuse comes last, or it would hide another client's failure."""
-    return finding.verdict is not Verdict.INVALID, finding.data.get("kind") == "held-forever"
+def _violations_first(finding: Finding) -> bool:
+    return finding.verdict is not Verdict.INVALID

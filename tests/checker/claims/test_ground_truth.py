@@ -41,10 +41,15 @@ def test_a_lock_that_ends_up_stuck_or_raising_never_passes_unexplained(histories
         results = check(Simulation(seed, bug))
         verdict = results.verdict
         # A correct lock without expiry refuses just the same once its holder has died, and the result names that limit.
-        leftover = "raises" not in bug and LEFTOVER in results.claims["available"].exempted
+        leftover = bug != "raises" and LEFTOVER in results.claims["available"].exempted
         assert verdict is not Verdict.VALID or leftover, f"seed {seed}: {bug}"
         verdicts[verdict] += 1
     assert verdicts[Verdict.INVALID] > 0.9 * histories
+
+
+@pytest.mark.parametrize("seed", [43, 123, 203])
+def test_a_leftover_grant_does_not_explain_a_client_that_raises_without_a_fault(seed):
+    assert check(Simulation(seed, "one-client-raises")).verdict is Verdict.UNKNOWN
 
 
 def unrelated_faults(run, finding, rng):
