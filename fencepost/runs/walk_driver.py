@@ -10,7 +10,7 @@ from typing import Any
 
 from checker.bounds import CALL_S
 from checker.history import Event
-from fencepost.scenario import Scenario, fault_plan
+from fencepost.scenario import Scenario, adapters, fault_plan
 from nemesis.nemesis import Nemesis
 from nemesis.spec import FaultSpec
 from nemesis.walk.service_watch import ServiceWatch
@@ -36,6 +36,7 @@ class WalkDriver:
         """Walk, and then tell the workload to end. `signal` passes it a signal."""
         scenario = self._scenario
         tiers = () if scenario.deployment is None else scenario.deployment.tiers
+        promises = adapters.promises(scenario)
         # It waits past the checker's bounds, so that a service that it gives up on has violated one.
         terrain = Terrain(
             scenario.node_names(),
@@ -43,6 +44,7 @@ class WalkDriver:
             recovery_s=max(scenario.recovery_ns, scenario.progress_ns) / 1e9 + CALL_S,
             commands=fault_plan.commands(scenario),
             other_services=[service for tier in tiers if tier.takes_faults for service in tier.services],
+            fixed_quorum=promises is not None and promises.quorum == "fixed",
         )
         walk = Walk(self._spec, scenario.seed, terrain, nemesis, self._watch, partial(signal, FAULTS_CHANGE))
         with contextlib.suppress(TimeoutError):

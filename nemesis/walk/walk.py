@@ -47,6 +47,8 @@ class Terrain:
     recovery_s: float
     commands: Sequence[str] = ()
     other_services: Sequence[str] = ()
+    #: Whether any majority is known to suffice. Some services need a majority of the nodes that last served together.
+    fixed_quorum: bool = False
 
 
 class Walk:
@@ -144,8 +146,7 @@ class Walk:
         if len(left) < majority(len(self._terrain.nodes)) or cut_short:
             await self._pause(self._draws.choice((0, 1, 4)))
             return False
-        # Only then must they: the quorum of some services is a majority of the nodes that last served together.
-        must_serve = settled and self._is_clean_outage(fault)
+        must_serve = (settled or self._terrain.fixed_quorum) and self._is_clean_outage(fault)
         time = asyncio.get_running_loop().time
         began_s = time()
         served = await self._watch.any_serves(out, self._terrain.failover_s if must_serve else self._brief_s)
@@ -157,6 +158,7 @@ class Walk:
 
     async def _relay(self, first: Fault) -> None:
         """Take two more nodes away in turn, and heal all three."""
+        patience_s = self._terrain.failover_s if self._terrain.fixed_quorum else self._brief_s
         previous: Fault | None = first
         for _ in range(2):
             spec = moves.draw(self._kind(Part.OUTAGE) or first.kind, (self._queue[0],), self._draws)
@@ -164,7 +166,7 @@ class Walk:
             fault = await self._inject(spec)
             await self._heal(previous)
             previous = fault
-            if fault is None or not await self._watch.any_serves(self._out(fault), self._brief_s):
+            if fault is None or not await self._watch.any_serves(self._out(fault), patience_s):
                 break
             await self._pause()
         await self._heal(previous)

@@ -56,12 +56,12 @@ class Cluster:
                 for node, type in itertools.product(sorted(up), ("invoke", "ok")):
                     watch.see(Event(next(positions), 0, self.nodes.index(node), type, "acquire", "k"))
 
-    def walked(self, kinds=("kill",), seconds=120, seed=0):
+    def walked(self, kinds=("kill",), seconds=120, seed=0, **terms):
         async def run():
             watch = ServiceWatch(self.nodes, len(self.nodes))
             clients = asyncio.create_task(self.serve(watch))
             spec = FaultSpec("random", for_ns=seconds * 10**9, options=(("kinds", tuple(kinds)),))
-            terrain = Terrain(self.nodes, PATIENCE_S, PATIENCE_S, commands=("compact",))
+            terrain = Terrain(self.nodes, PATIENCE_S, PATIENCE_S, commands=("compact",), **terms)
             await Walk(spec, seed, terrain, self, watch, lambda: None).run()
             clients.cancel()
 
@@ -95,6 +95,10 @@ def test_one_of_five_nodes_may_stay_out_for_many_steps():
 
 def test_a_quorum_that_shrinks_is_not_waited_for():
     assert max(Cluster(shrinks=True).walked(seed=seed).silence_s for seed in range(5)) < PATIENCE_S / 4
+
+
+def test_a_majority_that_was_promised_to_serve_is_waited_for_until_its_silence_is_a_violation():
+    assert Cluster(shrinks=True).walked(fixed_quorum=True).silence_s >= PATIENCE_S
 
 
 @pytest.mark.parametrize("exits", [False, True])

@@ -36,7 +36,7 @@ def test_the_clients_of_a_dead_node_keep_calling_without_spinning():
         lambda call, now: (MS, Outcome("info", error="refused")) if call.node == "n1" else service(call, now),
         replace(SPEC, rate=1000),
     )
-    assert 200 < sum(one.node == "n1" for one in invokes(history)) < 320
+    assert 50 < sum(one.node == "n1" for one in invokes(history)) < 110
 
 
 def test_kept_locks_are_renewed_challenged_through_every_node_and_released():

@@ -36,7 +36,9 @@ KIND = "steady"
 FAULTS_CHANGE, FAULTS_OVER = "faults.change", "faults.over"
 
 #: Without this rest after an error, the clients of a dead node would take the CPU from the others.
-BACKOFF_NS = 100 * NS_PER_MS
+BACKOFF_MS = 100, 700
+#: How late an idle client may notice that a release or a renewal is due.
+IDLE_NS = 100 * NS_PER_MS
 #: A call that has been open for this long may stay so until its timeout.
 STUCK_NS = 500 * NS_PER_MS
 #: The locks that one writer keeps. Each may take a connection from a small pool.
@@ -118,7 +120,7 @@ class Steady:
             self._wind_down(ctx.time)
         if self._ending and self._is_done(ctx.time):
             return None, self
-        wake_ns = ctx.time + BACKOFF_NS
+        wake_ns = ctx.time + IDLE_NS
         crowded = {name for name, node in self._nodes.items() if node.is_crowded(ctx.time)}
         for thread in ctx.free:
             if self._clients[thread].node in crowded:
@@ -135,7 +137,7 @@ class Steady:
         """Return the client's call if one is due, or else when (ns) to look again."""
         client = self._clients[thread]
         if client.calls == self._spec.operations:
-            return now + BACKOFF_NS
+            return now + IDLE_NS
         if now < client.rested_ns:
             return client.rested_ns
         for hold in client.holds:
@@ -148,7 +150,7 @@ class Steady:
         if client.challenges:
             return self._acquire(thread, client.challenges.pop())
         if self._ending:
-            return now + BACKOFF_NS
+            return now + IDLE_NS
         if now < client.turn_ns:
             return client.turn_ns
         turns_per_s = self._spec.rate / self._spec.clients / 2
@@ -194,7 +196,7 @@ class Steady:
     def _completed(self, client: _Client, event: Event) -> None:
         answered = event.type == "ok" or event.error in (*OBSERVATIONS, GAVE_UP)
         if not answered:
-            client.rested_ns = event.time + BACKOFF_NS
+            client.rested_ns = event.time + self._draws.randint(*BACKOFF_MS) * NS_PER_MS
         if event.type == "info" and not answered and event.key in self._contended:
             self._contended[self._contended.index(event.key)] = next(self._fresh)
         # The harness records a release, which was never called, for each lock of a client whose process has ended.

@@ -3,6 +3,7 @@
 import random
 from collections import Counter
 
+import pytest
 from msgspec.structs import replace
 
 import checker
