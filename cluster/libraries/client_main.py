@@ -75,10 +75,14 @@ def main(fd: str, *adapter: str) -> None:
         importlib.import_module(f"{RUNTIME}.host_name").install()
     channel = socket.socket(fileno=int(fd))
     subreaper.adopt_orphans()
+    library = os.environ.get(line_trace.LIBRARY_VARIABLE, "")
+    coverage = importlib.import_module(f"{RUNTIME}.line_coverage").LineCoverage(library)
+    coverage.before_import()
     if channel.type == socket.SOCK_SEQPACKET:
         # Each client loads the adapter's file again, since that may draw an owner ID at module level.
         channel = fork_server.serve(channel, lambda: load_adapter(*adapter))
         subreaper.adopt_orphans()
+        coverage.before_import()
     channel.set_inheritable(False)
     channel.setblocking(True)  # the library may have set a default timeout for sockets
     private_network.enter()
@@ -90,10 +94,11 @@ def main(fd: str, *adapter: str) -> None:
     gc.freeze()
     if gc.get_threshold()[0] == IMPORT_GC_THRESHOLD:  # otherwise the library has chosen its own
         gc.set_threshold(*usual)
+    coverage.start()
     if trace := os.environ.pop(line_trace.VARIABLE, None):
-        library = os.environ.pop(line_trace.LIBRARY_VARIABLE, "")
         tracer = line_trace.LineTrace(trace, library, threads=not hasattr(factory, "campaign"))
         file_operations.reporter.mark = tracer.mark_request
+        tracer.on_line = coverage.add
         tracer.start()
     call_routing.send(channel, {"id": 0, "ok": {}})
     call_routing.Scheduler(channel, factory).run()

@@ -37,7 +37,7 @@ from cluster.libraries.client_process import CHANNEL, ClientGoneError, ClientPro
 from cluster.libraries.file_recorder import FileRecorder
 from cluster.libraries.message_formats import ClientProtocol, JsonProtocol, LineProtocol
 from cluster.libraries.program_adapter import Program, prepare
-from cluster.libraries.runtime import file_operations, host_name, line_trace
+from cluster.libraries.runtime import file_operations, host_name, line_coverage, line_trace
 from cluster.places import ownership_markers
 from cluster.places.base import Directory, HostsClients, Place, Process, SupportsClientAdoption
 from cluster.places.processes.reaper import Reaper
@@ -94,7 +94,7 @@ class LibraryClients:
 
     def __init__(self, library: Adapter, python: Path, folder: Path) -> None:
         self.adapter = library
-        self._python = python
+        self.python = python
         self._folder = folder.resolve()
         self._servers: dict[str, Server] = {}
         self._hosts: HostsClients | None = None
@@ -132,7 +132,7 @@ class LibraryClients:
             return prepare(self.adapter.program, logger.info).version
         if not self.adapter.packages or pip_requirements.is_folder(self.adapter.packages[0]):
             return None
-        return venvs.installed(self._python).get(pip_requirements.normalized_name(self.adapter.packages[0]))
+        return venvs.installed(self.python).get(pip_requirements.normalized_name(self.adapter.packages[0]))
 
     async def start(
         self,
@@ -241,7 +241,7 @@ class LibraryClients:
 
     async def _open_adapter(self, process: ClientProcess, server: Mapping[str, Any]) -> None:
         adapter = self.adapter
-        argv = [self._python, "-u", DRIVER, CHANNEL, adapter.root, adapter.file, adapter.module, adapter.class_name]
+        argv = [self.python, "-u", DRIVER, CHANNEL, adapter.root, adapter.file, adapter.module, adapter.class_name]
         argv += self._local_modules
         stage = f"{process.name} did not start"
         environment = self._environment(process.name)
@@ -250,11 +250,7 @@ class LibraryClients:
             process.files = self._file_recorders.get(process.name)
             environment[file_operations.VARIABLE] = "1"
             environment[host_name.VARIABLE] = f"host-of-{process.name}" * self._host_names
-        if self._launcher is not None and self._launcher.traces:
-            environment[line_trace.VARIABLE] = str(self._folder / "clients" / f"{process.name}{line_trace.SUFFIX}")
-            library = next(iter(adapter.packages), "")
-            local = pip_requirements.is_folder(library)
-            environment[line_trace.LIBRARY_VARIABLE] = library if local else pip_requirements.normalized_name(library)
+        environment |= self._tracing(process.name)
         try:
             answer = await process.start([str(word) for word in argv], environment, self._watch)
             if "raised" in answer:
@@ -271,17 +267,37 @@ class LibraryClients:
         if "raised" in answer:
             raise PlaceError(f"{stage} {_describe(answer)}; {process.log_tail()}")
 
+    def _tracing(self, client: str) -> dict[str, str]:
+        """Return the variables that make a client record the lines that it runs."""
+        if (launcher := self._launcher) is None:
+            return {}
+        record = str(self._folder / "clients" / client)
+        variables = {line_trace.LIBRARY_VARIABLE: self.library}
+        if launcher.traces:
+            variables[line_trace.VARIABLE] = record + line_trace.SUFFIX
+        if launcher.covers:
+            variables[line_coverage.VARIABLE] = record + line_coverage.SUFFIX
+            variables[line_coverage.IMPORTS_VARIABLE] = "1" * launcher.covers_imports
+            launcher.covers_imports = False
+        return variables
+
+    @property
+    def library(self) -> str:
+        """The library under test, as `line_trace.LIBRARY_VARIABLE` names it."""
+        library = next(iter(self.adapter.packages), "")
+        return library if pip_requirements.is_folder(library) else pip_requirements.normalized_name(library)
+
     def _environment(self, client: str) -> dict[str, str]:
         return self._common_environment | client_network.environment(self._networks.get(client))
 
     @cached_property
     def _local_modules(self) -> list[str]:
-        return preferred_modules(self.adapter, self._python)
+        return preferred_modules(self.adapter, self.python)
 
     @cached_property
     def _common_environment(self) -> dict[str, str]:
         inherited = {name: value for name, value in os.environ.items() if name not in ("PYTHONPATH", "PYTHONHOME")}
-        if venvs.is_own(self._python) and (path := os.environ.get(venvs.PATH_VARIABLE)):
+        if venvs.is_own(self.python) and (path := os.environ.get(venvs.PATH_VARIABLE)):
             inherited["PYTHONPATH"] = path
         hosts = [address.host for server in self._servers.values() for address in server.nodes.values()]
         hosts += [word for entry in self._directory.names for word in entry]

@@ -30,12 +30,13 @@ current: ContextVar[Launcher | None] = ContextVar("launcher", default=None)
 
 
 @contextlib.asynccontextmanager
-async def shared_launcher(*, fork: bool = True, trace: bool = False) -> AsyncIterator[None]:
+async def shared_launcher(*, fork: bool = True, trace: bool = False, cover: bool = False) -> AsyncIterator[None]:
     """Make all `LibraryClients` created inside the block share one launcher. Raises OSError.
 
-    With `trace`, Python clients record which lines of the lock's code they run (`runtime.line_trace`).
+    With `trace`, Python clients record which lines of the lock's code they run, and when (`runtime.line_trace`). With
+    `cover`, they record each line once (`runtime.line_coverage`), also in nested blocks.
     """
-    launcher = Launcher(fork=fork, trace=trace)
+    launcher = Launcher(fork=fork, trace=trace, cover=cover)
     async with contextlib.AsyncExitStack() as stack:
         if (outer := current.get()) is not None and not fork:  # it has no fork servers to end
             launcher.reaper = outer.reaper
@@ -48,10 +49,13 @@ async def shared_launcher(*, fork: bool = True, trace: bool = False) -> AsyncIte
 
 
 class Launcher:
-    def __init__(self, *, fork: bool, trace: bool = False) -> None:
+    def __init__(self, *, fork: bool, trace: bool = False, cover: bool = False) -> None:
         self.traces = trace
         #: The libraries' environments. Building one again would hash its sources, and pick up edits during a test.
         self.installed: dict[object, Environment] = {} if (outer := current.get()) is None else outer.installed
+        self.covers: bool = cover or (outer is not None and outer.covers)
+        #: Whether the next client records its imports too. They are the same in every client.
+        self.covers_imports = cover
         self.reaper = reaper.Reaper()
         self.forks = fork and sys.platform == "linux"  # forked clients are awaited through a pidfd
         self._controls: dict[tuple[str, ...], socket.socket | None] = {}

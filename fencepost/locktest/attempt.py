@@ -21,7 +21,7 @@ from checker.severity import is_safety, worst_first
 from checker.timeline import NANOSECONDS
 from checker.verdict import Excused
 from cluster import systems
-from fencepost.locktest import surprises
+from fencepost.locktest import lock_coverage, surprises
 from fencepost.locktest.cases.case_scenario import KEY, Case
 from fencepost.locktest.cases.requirements import Absent, Evidence, Unserved
 from fencepost.locktest.results.result import State
@@ -43,6 +43,11 @@ class Attempt:
     def evidence(self) -> Evidence:
         history, results = self.history or History((), (), {}), self.outcome.results or Results({}, {}, {}, 0)
         return Evidence(history, results, self.outcome.folder.wire)
+
+    @cached_property
+    def lines(self) -> frozenset[lock_coverage.Line]:
+        """The lines of the lock's own code that any client ran; none unless the clients are written in Python."""
+        return lock_coverage.reached(self.outcome.folder)
 
     @property
     def violated(self) -> tuple[str, ...]:

@@ -20,11 +20,12 @@ from cluster.redaction import redact
 from cluster.systems.base import redirects_clients
 from fencepost.atomic_files import write_json
 from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, AdapterChecks, CheckResult, first_lease_s
-from fencepost.locktest import case_directories
+from fencepost.locktest import case_directories, lock_coverage
 from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.cases.case_scenario import VICTIM, Case
 from fencepost.locktest.load import Load
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
+from fencepost.locktest.results.coverage import FileCoverage
 from fencepost.locktest.servers_used import ServersUsed
 from fencepost.run_folder import RunFolder
 from fencepost.runs import phases
@@ -65,6 +66,8 @@ class Executor:
         self.load = Load(jobs, forks=subject.forks)
         #: What the cases are judged by.
         self.promises = subject.promises
+        #: The lines of the lock's own code that the finished cases have run.
+        self.lines: set[lock_coverage.Line] = set()
 
     async def run(self, case: Case, record: Record | None = None, *, own_keys: bool = True) -> Attempt:
         """Run a case and judge it. `record` runs it elsewhere than in this process.
@@ -90,7 +93,15 @@ class Executor:
         async with self._judging:
             attempt = await asyncio.to_thread(self._judged, case, outcome, seconds)
         del self._running[folder.path]
+        self.lines |= attempt.lines
         return attempt
+
+    def coverage(self) -> list[FileCoverage]:
+        """Return how much of the lock's own code has run. Call it when all clients have ended."""
+        self.lines |= lock_coverage.collect(self.folder)
+        clients = self._server.clients.processes
+        assert clients is not None
+        return lock_coverage.measure(self.lines, clients.python, clients.library, clients.adapter.root)
 
     def _judged(self, case: Case, outcome: Outcome, seconds: float) -> Attempt:
         folder = outcome.folder

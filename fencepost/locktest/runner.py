@@ -216,7 +216,7 @@ class _Test:
         async with (
             worker.forks() as source,
             _within(findings.agenda.spare_s),
-            shared_launcher(fork=subject.forks),
+            shared_launcher(fork=subject.forks, cover=True),
             contextlib.AsyncExitStack() as stack,
         ):
             worker.source.set(partial(dask_batches.started, self._dask, self._folder) if self._dask else source)
@@ -254,6 +254,7 @@ class _Test:
         findings, folder, signal = self._findings, self._folder, self.interrupts.first
         self._ended += [(Exit.UNKNOWN, f"{signal} ended the test early")] if signal else []
         done = self._summarize(findings)
+        done.coverage.extend(self._executor.coverage() if self._executor else ())
         if self._searcher is not None:
             done = bug_details.detailed(done, self._searcher, scenario)
         examples = {one.folder for one in (*done.parts, *done.unconfirmed)} | {one.folder for one in done.overlaps}

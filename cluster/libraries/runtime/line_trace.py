@@ -98,7 +98,8 @@ def _delegating(submit: Callable[..., Any]) -> Callable[..., Any]:
     return delegated
 
 
-def _files_of(library: str) -> frozenset[str]:
+@functools.lru_cache(maxsize=None)
+def files_of(library: str) -> frozenset[str]:
     """Return the library's files, relative to their `site-packages`; none if they are not known."""
     with contextlib.suppress(Exception):  # damaged metadata must not keep a client from starting
         if os.path.isabs(library):
@@ -139,9 +140,11 @@ class LineTrace:
     def __init__(self, path: str, library: str = "", *, threads: bool = True) -> None:
         """Without `threads`, entries name none: an election's library chooses the threads that make a call."""
         self._threads = threads
-        self._library = _files_of(library)
+        self._library = files_of(library)
         self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
         self._entries = 0
+        #: Called at each line. A thread has only one trace function, and this one replaces that of `line_coverage`.
+        self.on_line: Callable[[CodeType, int], None] = lambda *_: None
         self._write = inspect.unwrap(os.write)  # `file_operations` need not look at it
 
     def start(self) -> None:
@@ -197,6 +200,7 @@ class LineTrace:
 
     def _step(self, frame: FrameType, event: str, argument: Any) -> Any:
         if event == "line":
+            self.on_line(frame.f_code, frame.f_lineno)
             self._note(frame)
         elif event == "exception" and not issubclass(argument[0], (StopIteration, StopAsyncIteration, GeneratorExit)):
             below = (one for one, _ in traceback.walk_tb(argument[2]) if one is not frame)

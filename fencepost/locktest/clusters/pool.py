@@ -64,7 +64,8 @@ class Pool:
         try:
             cluster = await self._new(self._plan.base, folder)
             cluster.lacks = lacks
-            await cluster.worker.start(replace(self._plan.base, nemesis=tuple(specs)), folder, self._plan.subject.forks)
+            equipped = replace(self._plan.base, nemesis=tuple(specs))
+            await cluster.worker.start(equipped, folder, self._plan.subject.forks, True)
         except Exception:
             await self.discard(*filter(None, [cluster]))
             raise

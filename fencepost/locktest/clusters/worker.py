@@ -62,12 +62,13 @@ class Worker:
     def __init__(self, ask: Ask) -> None:
         self._ask = ask
 
-    async def start(self, scenario: Scenario, folder: RunFolder, forks: bool) -> None:
+    async def start(self, scenario: Scenario, folder: RunFolder, forks: bool, cover: bool = False) -> None:
         """Start the nodes of `scenario`, equipped for its faults. Raises PlaceError.
 
-        `forks` is whether the Python clients of its cases may be forks of one process.
+        `forks` is whether the Python clients of its cases may be forks of one process. With `cover`, they record
+        the lines that they run.
         """
-        await self._ask("start", scenario, folder, forks)
+        await self._ask("start", scenario, folder, forks, cover)
 
     async def roles(self) -> Roles:
         """Return the current role of each node of the shared cluster that reports one. Raises PlaceError."""
@@ -145,10 +146,10 @@ class _Cluster:
         case_directories.record_subject(self._base, folder, Service(self._base, folder))
         return fingerprint(folder)
 
-    async def start(self, scenario: Scenario, folder: RunFolder, forks: bool) -> None:
+    async def start(self, scenario: Scenario, folder: RunFolder, forks: bool, cover: bool) -> None:
         self.service = Service(_patient(scenario), folder)
         await self.service.start_nodes()
-        self.launcher = Launcher(fork=forks)
+        self.launcher = Launcher(fork=forks, cover=cover)
         await self.launcher.reaper.start()
 
     async def roles(self) -> Roles:

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from fencepost import report, vocabulary
-from fencepost.locktest.results import bug_entries, terminal
+from fencepost.locktest.results import bug_entries, coverage, terminal
 from fencepost.locktest.results.result import Failure, LockTestResult, Mistake
 from fencepost.run_folder import RunFolder
 
@@ -20,7 +20,7 @@ def render(result: LockTestResult, directory: Path) -> str:
     bugs = bug_entries.listed(result, drawn=True)
     failures = [(entry, failure, _evidence(failure, Path(result.folder), directory)) for entry, failure in bugs]
     page = report.templates().get_template("test.html")
-    return page.render(result=result, failures=failures, words=vocabulary, summary=terminal)
+    return page.render(result=result, failures=failures, words=vocabulary, summary=terminal, coverage=coverage)
 
 
 def _evidence(failure: Failure, folder: Path, directory: Path) -> dict[str, Any] | None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from fencepost import vocabulary
-from fencepost.locktest.results import bug_entries
+from fencepost.locktest.results import bug_entries, coverage
 from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.results.terminal import remarks
 from fencepost.report.bug_entry import escaped
@@ -18,6 +18,8 @@ def page(result: LockTestResult) -> str:
 def _lines(result: LockTestResult) -> Iterator[str]:
     yield f"# {result.verdict.upper()}: {escaped('; '.join([result.news, *result.weaknesses(brief=True)]))}\n"
     yield escaped(f"{result.library} on {result.server}: {result.tally}.")
+    if result.coverage:
+        yield f"\nCoverage: {coverage.sentence(result.coverage)}."
     for number, (entry, failure) in enumerate(bug_entries.listed(result, drawn=True), 1):
         yield f"\n## {number}. {escaped(entry.sentence)} ({failure.severity})\n"
         yield entry.markdown().rstrip()

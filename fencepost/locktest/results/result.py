@@ -19,6 +19,7 @@ from fencepost.findings import lock_tests
 from fencepost.findings.lock_tests import Trigger
 from fencepost.findings.violations import Violation
 from fencepost.libraries.checked_calls import CheckedCall
+from fencepost.locktest.results.coverage import FileCoverage
 from fencepost.locktest.results.search_figures import SearchFigures
 from fencepost.report.bug_marks import Mark
 from fencepost.report.mistakes import Mistake as Mistake
@@ -232,6 +233,8 @@ class LockTestResult(msgspec.Struct, frozen=True):
     unsupported: tuple[str, ...] = ()
     #: Set for a search, whose `cases` are only the periods that showed something new.
     search: SearchFigures | None = None
+    #: Empty unless the clients are written in Python.
+    coverage: list[FileCoverage] = []
 
     def __post_init__(self) -> None:
         force_setattr(self, "summary", self.summary or "; ".join([self.news, *self.caveats]))

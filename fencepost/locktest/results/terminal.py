@@ -16,7 +16,7 @@ from checker.severity import harm_of, headline
 from cluster.plurals import counted
 from fencepost import vocabulary
 from fencepost.findings import accepted
-from fencepost.locktest.results import bug_entries
+from fencepost.locktest.results import bug_entries, coverage
 from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
 from fencepost.locktest.results.verdict import decide
 from fencepost.report import bug_entry
@@ -59,6 +59,8 @@ def details(result: LockTestResult) -> Iterator[str]:
     for heading, items in remarks(result).items():
         yield f"{heading}:"
         yield from (line for item in items for line in wrapped(" - ", item))
+    if result.coverage:
+        yield f"Coverage: {coverage.sentence(result.coverage)}"
     if any(not part.tolerated and not part.promise for part in result.parts):
         yield f"Next:   `fencepost explain ID`, or accept it with `{accepted.line('ID')}` (--accepted)"
     yield indented(f"Report: {Path(result.folder, 'report.html')}")
