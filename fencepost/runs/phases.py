@@ -105,9 +105,10 @@ class Run:
             closing(HistoryWriter(self._folder.history, clock) if self._keeps else Recorder(clock)) as writer,
             closing(Ledger(self._folder.ledger)) as ledger,
         ):
+            record = self._recorder(writer)
             for one in self.earlier:
-                writer.append(one.process, one.type, one.f, key=one.key, value=one.value, node=one.node)
-            record, processes = self._recorder(writer), self.service.clients.processes
+                record(one.process, one.type, one.f, key=one.key, value=one.value, node=one.node)
+            processes = self.service.clients.processes
             if self.service.entries is not None and processes is not None:
                 record = self.service.entries.recording(record, processes, self._scenario.workload.clients)
             recording = RecordedPhases(self._scenario, self.service, self._interrupts, record, clock, ledger)
