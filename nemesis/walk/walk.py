@@ -7,7 +7,8 @@ request shows nothing. So each step waits for what the clients see:
 2. The next follows once every node grants locks again. Some come sooner, while a node is catching up.
 3. In a *relay*, the next node goes as the last one returns. After X, Y and Z in turn, only X has the latest writes, so
    the node that was hit first must lead and update Y. Whatever its fault did to it then reaches the clients.
-4. With five nodes or more, one may stay out for many steps.
+4. Before some relays, the nodes that took over crash too, and must serve again without the first one.
+5. With five nodes or more, one may stay out for many steps.
 
 A service that does not come back ends the walk, with everything healed, and the checker judges that silence.
 """
@@ -75,6 +76,8 @@ class Walk:
         self._queue = list(terrain.nodes)
         self._draws.shuffle(self._queue)
         self._brief_s = BRIEF_S
+        #: The longest that healed nodes have taken to serve again.
+        self._rejoin_s = BRIEF_S
         self._background: asyncio.Task[None] | None = None
         self._tasks = asyncio.TaskGroup()
 
@@ -131,9 +134,11 @@ class Walk:
             fault = await self._inject(self._aimed(kind, node))
         if fault is None:
             return
-        if not await self._outlast(fault, settled=settled):
-            await self._heal(fault)
-        elif self._is_clean_outage(fault) and self._chance(0.4):
+        served = await self._outlast(fault, settled=settled)
+        relays = served and self._is_clean_outage(fault) and self._chance(0.6)
+        if relays and self._chance(0.5):
+            relays = await self._crash_others(fault)
+        if relays:
             await self._relay(fault)
         else:
             await self._heal(fault)
@@ -156,9 +161,28 @@ class Walk:
         await self._pause(self._draws.choice((1, 1, 1, 8)) if self._is_clean_outage(fault) else 8)
         return served
 
+    async def _crash_others(self, fault: Fault) -> bool:
+        """Crash and restart one or all of the nodes that the fault has spared. Return whether they serve again."""
+        crashes = [kind for kind in self._spec.named_kinds if MOVES[kind].several]
+        if not crashes:
+            return True
+        others = tuple(node for node in self._queue if node not in fault.targets)
+        victims = others[:1] if self._chance(0.25) else others
+        await self._last(moves.draw(self._draws.choice(crashes), victims, self._draws), 0)
+        self._queue.sort(key=lambda node: node in fault.targets)  # the relay must not begin with a node that is out
+        return await self._regrouped(fault)
+
+    async def _regrouped(self, fault: Fault) -> bool:
+        """Return whether the nodes outside the fault serve, some of which have only just returned."""
+        patience_s = self._terrain.failover_s
+        if not self._terrain.fixed_quorum:  # they may rightly never serve, so their silence must stay within bounds
+            patience_s = min(patience_s / 2, self._brief_s + self._rejoin_s)
+        served = await self._watch.any_serves(self._out(fault), patience_s)
+        await self._pause()
+        return served
+
     async def _relay(self, first: Fault) -> None:
         """Take two more nodes away in turn, and heal all three."""
-        patience_s = self._terrain.failover_s if self._terrain.fixed_quorum else self._brief_s
         previous: Fault | None = first
         for _ in range(2):
             spec = moves.draw(self._kind(Part.OUTAGE) or first.kind, (self._queue[0],), self._draws)
@@ -166,9 +190,8 @@ class Walk:
             fault = await self._inject(spec)
             await self._heal(previous)
             previous = fault
-            if fault is None or not await self._watch.any_serves(self._out(fault), patience_s):
+            if fault is None or not await self._regrouped(fault):
                 break
-            await self._pause()
         await self._heal(previous)
 
     def _victim(self) -> str:
@@ -225,7 +248,11 @@ class Walk:
             await self._nemesis.heal(fault)
 
     async def _recovered(self) -> bool:
-        return await self._watch.all_serve(self._out(), self._terrain.recovery_s)
+        time = asyncio.get_running_loop().time
+        began_s = time()
+        served = await self._watch.all_serve(self._out(), self._terrain.recovery_s)
+        self._rejoin_s = max(self._rejoin_s, time() - began_s)
+        return served
 
     def _out(self, fault: Fault | None = None) -> set[str]:
         """Return the node that stays out, if any, and the fault's targets."""

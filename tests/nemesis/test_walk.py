@@ -25,12 +25,15 @@ class Cluster:
         self.nodes = [f"n{number}" for number in range(1, size + 1)]
         self.failover_s, self.shrinks, self.survives, self.exits = failover_s, shrinks, survives, exits
         self.active, self.specs, self.groups = {}, [], [set(self.nodes)]
+        #: For each fault, its nodes and those that were already out.
+        self.strikes = []
         self.changed_s = self.served_s = self.silence_s = self.now_s = 0
 
     async def inject(self, planned):
         spec = planned.spec
         self.specs.append(spec)
         targets = spec.target if isinstance(spec.target, tuple) else ()
+        self.strikes.append((set(targets), set().union(*self.active.values())))
         self.active[planned.id], self.changed_s = targets, self.now_s
         return Fault(planned.id, spec.fault, targets, {"shape": spec.shape}, spec, "")
 
@@ -86,6 +89,12 @@ def test_each_majority_serves_in_turn_without_a_recovery_between_them():
     groups = Cluster().walked().groups
     turns = (groups[start : start + 3] for start in range(len(groups)))
     assert any(len({frozenset(group) for group in turn if len(group) == 2}) == 3 for turn in turns)
+
+
+def test_a_majority_restarts_while_the_third_node_stays_out():
+    strikes = Cluster().walked(seconds=300).strikes
+    assert any((len(hit), len(out)) == (2, 1) for hit, out in strikes)
+    assert all(hit.isdisjoint(out) for hit, out in strikes)
 
 
 def test_one_of_five_nodes_may_stay_out_for_many_steps():

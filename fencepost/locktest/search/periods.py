@@ -130,8 +130,8 @@ def draw(plan: Plan, named: Sequence[str], draws: random.Random, bounds: Bounds,
         period,
         nemesis=(walk(named, seconds),),
         checks=tuple(dict.fromkeys(checks)),
-        # Its last step may wait for three failovers and a recovery.
-        time_limit_ns=to_ns(seconds + 3 * bounds.progress_s + bounds.recovery_s),
+        # Its last step may wait for four failovers and a recovery.
+        time_limit_ns=to_ns(seconds + 4 * bounds.progress_s + bounds.recovery_s),
         progress_ns=to_ns(bounds.progress_s),
         recovery_ns=max(base.recovery_ns, to_ns(bounds.recovery_s)),
     )
