@@ -82,6 +82,8 @@ def remarks(result: LockTestResult) -> dict[str, list[str]]:
     entered = {name for one in result.unconfirmed for name in one.cases}
     gaps = [(gap.case, gap.reason) for gap in decide(result).gaps if gap.case is not None]
     skipped = (one for one in result.cases if one.state is State.NOT_EXERCISED)
+    unexplained = ", ".join(fault for fault in result.untested if fault not in result.not_tested)
+    explained = [note for note in result.notes if note.endswith(tuple(result.not_tested.values()))]
     found = {
         "Known limits": [
             f"{one.reason}: {harm_of(one.claims[0])}. "
@@ -93,8 +95,8 @@ def remarks(result: LockTestResult) -> dict[str, list[str]]:
         "Skipped": []
         if result.failures and not result.passed
         else _listed((one, one.reason) for one in skipped if not one.optional or one.fault in result.unexercised),
-        "Not tested": [", ".join(result.untested)] * bool(result.untested),
-        "Notes": result.notes,
+        "Not tested": [unexplained, *explained] if unexplained else explained,
+        "Notes": [note for note in result.notes if note not in explained],
         "Incomplete": result.problems,
     }
     return {heading: list(map(plain, items)) for heading, items in found.items() if items}
