@@ -70,3 +70,15 @@ def test_a_batch_that_is_lost_for_good_leaves_the_test_incomplete(project, sched
     code, result = result_of(test)
     assert (code, result["failures"]) == (Exit.HARNESS, [])
     assert [one["state"] for one in result["cases"] if one["name"] == "cluster.no-fault"] == ["error"]
+
+
+@pytest.mark.timeout(900)
+def test_a_search_on_workers_leaves_a_bug_that_replays_here(project, scheduler, workers):
+    options = "--json", "--quiet", f"--store={project / 'there'}"
+    search = start("fuzz", "forgetful", "--for=100s", "--seed=1", f"--engine={scheduler}", *options, cwd=project)
+    result = json.loads(search.communicate(timeout=300)[0])
+    assert search.returncode == Exit.VIOLATED
+    assert result["search"]["clusters"] >= len(workers)
+    replay = start("repro", result["failures"][0]["id"], *options, cwd=project)
+    replay.communicate(timeout=600)
+    assert replay.returncode == Exit.VIOLATED

@@ -6,10 +6,13 @@ import pytest
 
 import checker
 from checker.history import NEMESIS, Recorder
+from cluster.places.sim.loop import VirtualLoop
 from fencepost.run_folder import RunFolder
+from fencepost.runs import event_loop, phases
 from fencepost.runs.early_end import EarlyEnd
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results.stored_run import StoredRun
+from fencepost.scenario import load
 from tests.checker import script
 
 
@@ -58,3 +61,14 @@ def test_a_rerun_ends_once_it_has_repeated_a_stuck_lock(before, shown_s, stops_s
     refusals = (f"@ {second}\n0 acquire k lease_ms=1000 wait_ms=0\n0 fail held" for second in range(1, 12, 2))
     events = script.events(before + "\n".join(refusals))
     assert next((one.time // 10**9 for one in events if observe(one) or interrupts.stop.is_set()), None) == stops_s
+
+
+def test_an_observer_gets_a_whole_history_even_if_the_run_inherits_calls(tmp_path):
+    workload = "{kind: mutex, clients: 2, keys: 1, rate: 9/s, lease: 500ms, hold: 9ms}"
+    (tmp_path / "s.yaml").write_text(f"place: sim\nnodes: 3\ntime_limit: 1s\nworkload: {workload}\n")
+    seen, folder, earlier = [], RunFolder(tmp_path), Recorder(lambda: 0)
+    run = phases.Run(load(tmp_path / "s.yaml"), folder, Interrupts(), seen.append, lambda _: None)
+    run.earlier = [earlier.append(0, type, "inspect", key="old") for type in ("invoke", "fail")]
+    event_loop.run(run.run(), VirtualLoop)
+    assert seen[0].key == "old"
+    assert [event.index for event in seen] == [event.index for event in checker.read(folder.history).events]
