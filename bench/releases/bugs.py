@@ -63,7 +63,9 @@ _ETCD = Release("etcd", "3.5.1"), Release("etcd", "trixie")
 # In 3.5.1, bug 13766 gives the same symptom. The last batch of a compaction must be full, so batches are small.
 _ETCD_COMPACTING = Release("etcd", "bookworm", {"BATCH": "10"}), Release("etcd", "trixie", {"BATCH": "10"})
 _NATS = Release("nats-server", "2.12.1", {"SYNC": "120s"}), Release("nats-server", "2.12.1", {"SYNC": "always"})
-_PYSYNCOBJ = Release("pysyncobj", "0.3.14"), Release("pysyncobj", "0.3.17")
+# With snapshots, both releases have another bug with the same symptom, which the search usually finds first.
+_NO_SNAPSHOTS = {"SNAPSHOT_EVERY": "10000000"}
+_PYSYNCOBJ = Release("pysyncobj", "0.3.14", _NO_SNAPSHOTS), Release("pysyncobj", "0.3.17", _NO_SNAPSHOTS)
 
 _DIVERGENCE = ("fencing", "agreement")
 _LOST_GRANT = ("mutual-exclusion", "fencing")
@@ -84,4 +86,5 @@ BUGS = {
         script_clients=6,
     ),
     "pysyncobj-202-test": Bug(*_PYSYNCOBJ, "table_lock:TableLock", _LOST_GRANT, case="cluster.restart-majority"),
+    "pysyncobj-snapshot": Bug(Release("pysyncobj", "0.3.17"), _PYSYNCOBJ[1], "table_lock:TableLock", _LOST_GRANT),
 }

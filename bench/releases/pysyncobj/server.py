@@ -1,6 +1,7 @@
 """A lock table with tokens, replicated by PySyncObj. Callers supply the time. usage: server.py DATA BIND ME PEER..."""
 
 import json
+import os
 import sys
 from http.server import BaseHTTPRequestHandler
 from socketserver import ThreadingTCPServer
@@ -54,7 +55,8 @@ settings = SyncObjConf(
     bindAddress=f"{bind}:4321",
     journalFile=f"{data}/journal",
     fullDumpFile=f"{data}/dump",
-    logCompactionMinEntries=100,
+    logCompactionMinEntries=int(os.environ["SNAPSHOT_EVERY"]),
+    logCompactionMinTime=3600,
     appendEntriesUseBatch=False,
 )
 raft = SyncObj(f"{me}:4321", [f"{peer}:4321" for peer in peers], settings, consumers=[table])
