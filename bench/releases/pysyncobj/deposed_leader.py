@@ -56,8 +56,8 @@ def granted(node, key, owner):
 
 nodes = [Table(address) for address in ADDRESSES]
 old = until(lambda: next((node for node in nodes if node._isLeader()), None))
-for node in nodes:  # a megabyte of state, so that a snapshot does not arrive in one read
-    assert granted(node, node.selfNode.id, os.urandom(350_000))
+for number in range(30):  # so much state that a snapshot does not arrive in one read
+    assert granted(nodes[number % 3], number, os.urandom(15_000).hex())
 isolated.add(old.selfNode.id)
 first = acquire(old, "lock", "first")
 new = until(lambda: next((node for node in nodes if node._isLeader() and node is not old), None))
