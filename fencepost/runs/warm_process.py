@@ -18,6 +18,7 @@ from functools import partial
 from pathlib import Path
 
 from cluster import places
+from cluster.concurrency import uncancellable
 from cluster.errors import PlaceError
 from cluster.libraries import client_network
 from cluster.libraries.fork_launcher import ForkedProcess
@@ -54,7 +55,8 @@ class WarmProcess:
         finally:
             writer.transport.abort()
             if process is not None:
-                await process.wait()
+                # Until it has cleaned up, its directories must not be deleted: some are mount points.
+                await uncancellable(process.wait())
 
     async def _control(self, scenario: Scenario, errors: int) -> socket.socket:
         """Return the socket of the warm process, after starting that unless it runs."""

@@ -1,5 +1,6 @@
 """Children are forks of one process, and are independent of it and of each other."""
 
+import asyncio
 import contextlib
 import os
 import sys
@@ -36,6 +37,20 @@ async def test_children_share_a_parent_and_have_finished_when_their_block_ends(t
         assert (tmp_path / "a").read_text() == "first\n"
     (parent,) = parents
     assert not psutil.pid_exists(parent)
+
+
+async def test_a_deadline_does_not_abandon_a_child_that_is_cleaning_up(tmp_path, monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", str(ROOT))
+    loop = asyncio.get_running_loop()
+    async with contextlib.aclosing(WarmProcess(report_parent)) as warm:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(None) as deadline, warm.child(scenarios.load(SCENARIO), tmp_path / "a") as ends:
+                (child,) = psutil.Process(int(await ends[0].readline())).children()
+                child.suspend()
+                loop.call_later(0.2, child.resume)
+                deadline.reschedule(loop.time())
+        assert deadline.expired()
+        assert (tmp_path / "a").read_text() == "\n"
 
 
 async def test_a_parent_that_cannot_start_is_an_error_and_not_a_hang(tmp_path, monkeypatch):
