@@ -51,15 +51,23 @@ _CHECKS = {
 FIXES = {
     "check then act": "check and write in one server step: a script, a transaction or a condition",
     "release without an owner check": "store a random owner per acquire; compare and delete in one server step",
-    "renewal without an owner check": "extend the lease only if the stored owner matches, in one server step",
+    "renewal without an owner check": "extend only if the stored owner matches, in one step, and report a refusal",
     "a refused acquire that writes": "change the lock and its expiry only if this acquire got it",
-    "a deleted lock file": "never delete the file, or compare fstat() with stat() of its path after locking",
+    "a deleted lock file": "keep the file; or delete it only while locked, and compare inodes after locking",
     "blind retry": "turn the client's retries off, or make a retry recognize its own first attempt",
     "failing open": "let the error propagate, and report success only after an explicit yes",
     "no local deadline": "keep a local monotonic deadline, one lease after the last successful renewal was sent",
     "client clocks": "let the server's clock decide when a lease has expired",
     "a token drawn outside the lock": "draw the token in the same server step that grants the lock",
     "an unreplicated grant": "confirm an acquire only once a majority of the servers has stored it",
+    "a lease that starts before the wait": "compute the expiry, or create the lease, again for each attempt",
+}
+#: The fixes that differ for a file lock, which has no server to make a step atomic.
+FILE_FIXES = {
+    "check then act": "the file can change after the check: check and change it under one flock() of a guard file",
+    "renewal without an owner check": "check the owner and extend the lease under one flock() of a guard file",
+    "client clocks": "take a lock over only after seeing it unchanged for a lease, on a monotonic clock",
+    "a token drawn outside the lock": "draw the token while holding the lock",
 }
 
 

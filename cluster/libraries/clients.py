@@ -18,6 +18,7 @@ import itertools
 import logging
 import math
 import os
+import socket
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
@@ -249,7 +250,9 @@ class LibraryClients:
         if self._file_recorders is not None:
             process.files = self._file_recorders.get(process.name)
             environment[file_operations.VARIABLE] = "1"
-            environment[host_name.VARIABLE] = f"host-of-{process.name}" * self._host_names
+            # A virtual host has its own name, which would hide from a PID lock that its holder has died.
+            shared = "" if self._hosts is None else socket.gethostname()
+            environment[host_name.VARIABLE] = f"host-of-{process.name}" if self._host_names else shared
         environment |= self._tracing(process.name)
         try:
             answer = await process.start([str(word) for word in argv], environment, self._watch)

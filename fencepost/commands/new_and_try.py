@@ -24,6 +24,7 @@ from fencepost.console.progress import Status, shown
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.libraries import starter_files, try_session
 from fencepost.libraries.adapter_checks import AdapterChecks, CheckStatus
+from fencepost.locktest.lock_under_test import smallest
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import adapters
 from fencepost.scenario.lock_test import LockTestSpec
@@ -112,7 +113,7 @@ def try_adapter(
     say = partial(status.say, console)
 
     async def tried() -> AdapterChecks:
-        async with try_session.open_session(scenario, RunFolder(folder), say) as clients:
+        async with try_session.open_session(smallest(scenario), RunFolder(folder), say) as clients:
             trial = AdapterChecks(clients, promises)
             status.doing = "waiting for the next check"
             async for answer in trial.run():

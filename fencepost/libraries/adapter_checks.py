@@ -229,6 +229,7 @@ class AdapterChecks:
         elif seconds < 0.5 and self._timely:
             self._ignores_wait = True
             found = f"gave up after {seconds:.2f} s: the adapter may be ignoring wait_s"
+            found += '. If the lock never waits, list "timely" in `unpromised`'
             yield CheckResult(what, found, CheckStatus.WRONG, acquire_timeouts.CLAIM)
         else:
             mark = CheckStatus.NOTE if seconds > 4 else CheckStatus.FINE

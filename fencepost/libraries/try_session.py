@@ -9,7 +9,6 @@ from dataclasses import replace
 from cluster import systems
 from cluster.errors import PlaceError
 from cluster.libraries.clients import LibraryClients
-from cluster.systems.base import node_counts
 from cluster.systems.server import missing
 from fencepost.libraries.adapter_checks import CLIENTS, first_lease_s
 from fencepost.run_folder import RunFolder
@@ -23,7 +22,7 @@ from fencepost.scenario import Scenario, adapters, container_fields
 async def open_session(
     scenario: Scenario, folder: RunFolder, say: Callable[[str], object]
 ) -> AsyncIterator[LibraryClients]:
-    """Start the user's containers or the system's smallest cluster, yield connected clients, and stop them afterwards.
+    """Start the scenario's servers, yield connected clients, and stop them afterwards.
 
     Raises PlaceError, InstallError.
     """
@@ -34,7 +33,6 @@ async def open_session(
         system = systems.create(scenario.system)
         if (lacking := missing(system)) is not None:
             raise PlaceError(lacking)
-        scenario = replace(scenario, nodes=node_counts(system).least)
     adapter = adapters.for_scenario(scenario)
     assert adapter is not None
     workload = replace(scenario.workload, clients=len(CLIENTS), lease_ms=round(first_lease_s(adapter) * 1000))

@@ -21,7 +21,7 @@ from checker.run_warnings import message_kind
 from checker.severity import is_safety, worst_first
 from cluster.wire.fallback_decoder import UNLABELLED
 from fencepost.findings.lock_tests import Trigger
-from fencepost.locktest import failure_marks, root_causes, source_lines
+from fencepost.locktest import culprit, failure_marks, observations, root_causes, source_lines
 from fencepost.locktest.attempt import Attempt, headline
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.cases.case_scenario import Cause
@@ -122,6 +122,9 @@ def _same_bug(first: _Entry, other: _Entry) -> bool:
         return True
     # One line of waiting can both overrun a limit and miss a wake-up, which are two bugs.
     same_line = first.line is not None and first.line == other.line and cause.claim == claim
+    advice = first.failure.hint and first.failure.source and other.failure.source  # `_differ` has compared the lines
+    if advice and first.failure.hint == other.failure.hint:
+        return True
     if same_line or (first.short_lease and other.short_lease):
         return True
     names = [one.failure.mistake.name for one in (first, other) if one.failure.mistake is not None]
@@ -173,6 +176,7 @@ def _of_check(check: BasicCheck, findings: Findings, folder: Path, root: Path) -
         line = source_lines.find(blame, traces)
         source = line and source_lines.describe(line, blame, traces, root)
         failure = replace(failure, folder=relative(attempt, folder), source=source, mistake=mistakes.recognize(blame))
+        failure = _observed(failure, blame, line)
         failure = replace(failure, marks=failure_marks.of_failure(failure, blame, [attempt]))
     return _Entry(failure, Cause(answer.claim, check.name, faultless=True), faultless=True)
 
@@ -195,8 +199,9 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
     requests = _in_order(labels, findings) if cause.late is not None else ""
     without_fault = any(root_causes.is_faultless(run.attempt) for run in runs)
     faultless = cause.faultless or (cause.late is not None and without_fault)
-    # Another run may show the mistake more plainly.
-    others = (mistakes.recognize(root_causes.blame_of(run.attempt, run.causes[cause])) for run in runs)
+    # Another run may show the mistake more plainly, unless this one shows a different one.
+    plainer = () if observations.observe(blame).hint else runs
+    others = (mistakes.recognize(root_causes.blame_of(run.attempt, run.causes[cause])) for run in plainer)
     elsewhere = (replace(one, seen=f"in another run, {one.seen}") for one in others if one is not None)
     title = attempt.case.title + " (this fault did not take effect)" * root_causes.missed_fault(attempt)
     if cause.origin == NO_FAULT != attempt.case.row and root_causes.precedes_faults(attempt, finding):
@@ -217,6 +222,7 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
         mistake=mistakes.recognize(blame) or next(elsewhere, None),
         stale_token=blame.stale_token,
     )
+    failure = _observed(failure, blame, line)
     marks = failure_marks.of_cause(cause, failure, blame, [example, *runs], telling=bool(line and line.telling))
     failure = replace(failure, marks=marks, repeatable=failure_marks.is_repeatable(cause, example, runs))
     if blame.request is not None:
@@ -230,6 +236,16 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
     entry.line = line.entry.frames[0] if line is not None and line.telling else None
     entry.short_lease = blame.short_lease is not None
     return entry
+
+
+def _observed(failure: Failure, blame: Blame, line: source_lines.Line | None) -> Failure:
+    """Return the failure with what its run shows. A trace shows more than the requests do."""
+    if failure.mistake is not None:
+        return replace(failure, at_request=failure.mistake.name not in mistakes.OF_DESIGN)
+    observed = (line and line.observed) or observations.observe(blame)
+    blamed = culprit.find(blame)
+    at_request = blamed is not None and blamed.call is blame.call
+    return replace(failure, seen=observed.seen, hint=observed.hint, shown_as=observed.shown_as, at_request=at_request)
 
 
 def _in_order(labels: set[str], findings: Findings) -> str:

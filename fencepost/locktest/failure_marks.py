@@ -21,7 +21,7 @@ from nemesis.kinds import RANDOM
 
 def of_cause(cause: Cause, failure: Failure, blame: Blame, runs: Sequence[Run], *, telling: bool) -> tuple[Mark, ...]:
     """Return the marks of a cause. `blame` is of its example, whose line is `telling` if few bugs would lead there."""
-    if cause.fault:
+    if cause.fault and blame.spent_wait is None:  # otherwise the cluster's fault only made a client wait
         return _of_cluster(cause, runs)
     # What a run with several causes shows besides may be another bug.
     marks = list(of_failure(failure, blame, (run.attempt for run in runs if set(run.causes) == {cause})))

@@ -85,8 +85,14 @@ def subject_of(scenario: Scenario) -> LockUnderTest:
     assert promises is not None
     if promises.permits > PERMITS_MAX:
         raise UserError(f"{adapter.name} has {promises.permits} permits; configure at most {PERMITS_MAX} for the test")
-    nodes = scenario.nodes if scenario.deployment else node_counts(systems.create(scenario.system)).least
-    return LockUnderTest(adapter, promises, with_nodes(replace(scenario, test=None, expect=Expectation()), nodes), test)
+    return LockUnderTest(adapter, promises, smallest(replace(scenario, test=None, expect=Expectation())), test)
+
+
+def smallest(scenario: Scenario) -> Scenario:
+    """Return the scenario with the servers and the network on which both `try` and `test` run the basic checks."""
+    if scenario.deployment is not None:
+        return scenario
+    return with_nodes(scenario, node_counts(systems.create(scenario.system)).least)
 
 
 def with_nodes(scenario: Scenario, nodes: int) -> Scenario:

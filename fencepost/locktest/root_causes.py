@@ -102,7 +102,11 @@ def _follows(finding: Finding, worse: Finding) -> bool:
 
 
 def blame_of(attempt: Attempt, finding: Finding) -> Blame:
-    return Blame(finding, attempt.evidence.history, attempt.evidence.wire, attempt.case.scenario.workload.clients)
+    evidence = attempt.evidence
+    scenario = attempt.case.scenario
+    return Blame(
+        finding, evidence.history, evidence.wire, scenario.workload.clients, on_files=scenario.system == "files"
+    )
 
 
 def suspect(attempt: Attempt, finding: Finding) -> Suspect | None:

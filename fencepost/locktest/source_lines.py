@@ -22,8 +22,10 @@ from cluster.libraries.runtime import line_trace
 from cluster.redaction import redact
 from fencepost.locktest import culprit
 from fencepost.locktest.client_traces import Entry, Traces
+from fencepost.locktest.observations.observation import Observation
+from fencepost.locktest.observations.overlaps import OWN_LOCKS_ONLY
 from fencepost.locktest.results.result import Frame, Source
-from fencepost.report.blame import Blame, end_of, start_of
+from fencepost.report.blame import EXIT, Blame, end_of, start_of
 from nemesis.faults.clients import client_name
 
 CODE_CHARACTERS_MAX = 160
@@ -38,6 +40,8 @@ class Line(NamedTuple):
     entry: Entry
     did: str
     telling: bool = False
+    #: What the trace shows and the requests do not.
+    observed: Observation | None = None
 
 
 def find(blame: Blame, traces: Traces) -> Line | None:
@@ -54,15 +58,17 @@ def find(blame: Blame, traces: Traces) -> Line | None:
     if request is not None and (call is None or request is blame.targeted or (entry and entry.belongs_to(call))):
         did = f"called {request.label.replace(' ', ' on ')}" if request.file else f"sent {traces.label(request)}"
     elif call is not None and found.waited and (entry := _waiting(call, during)) is not None:
-        return Line(client, entry, ", ".join(filter(None, (f"kept {_named(call, blame)} waiting", found.why))), True)
+        return Line(client, entry, ", ".join(filter(None, (f"kept {blame.named(call)} waiting", found.why))), True)
     else:
         assert call is not None
         entry, did = _ending(blame, call, during, traces)
     if entry is None or not entry.frames:
         return None
-    if call in blame.grants and (ignored := _ignored_failure(entry, during)) is not None:
+    granted = call in (blame.overlap or ()) and not found.why
+    if call is not None and granted and (ignored := _ignored_failure(entry, during)) is not None:
         failed = f"{ignored.detail} returned False" if ignored.kind == line_trace.REFUSAL else ignored.detail
-        return Line(client, ignored, f"went on after {failed}, and {_named(call, blame)} succeeded", True)
+        observed = Observation(hint="raise, or keep waiting, when the attempt to take the lock fails")
+        return Line(client, ignored, f"went on after {failed}, and {blame.named(call)} succeeded", True, observed)
     return Line(client, entry, ", ".join(filter(None, (did, found.why))))
 
 
@@ -72,18 +78,13 @@ def describe(line: Line, blame: Blame, traces: Traces, root: Path) -> Source:
     sent = (one for one in reversed(blame.wire) if (one.kind, one.client) == ("request", line.client))
     first_of_each = {one.label: one for one in sent}
     senders = (traces.sender(one, blame.wire, blame.sender(one)) for one in first_of_each.values())
-    shared = _shared(line.entry, list(filter(None, senders)))
+    shared = max(_shared(line.entry, list(filter(None, senders))), _of_client(line.entry))
     return Source(line.did, frames[shared:], frames[:shared])
-
-
-def _named(call: Operation, blame: Blame) -> str:
-    name = "check of its lock" if call.f == LOST else call.f
-    return f"client {blame.client(call)}'s {name}"
 
 
 def _during(call: Operation, blame: Blame, traces: Traces) -> list[Entry]:
     entries = traces.between(client_name(blame.client(call)), start_of(call), end_of(call))
-    return [one for one in entries if one.belongs_to(call)]
+    return [one for one in entries if one.belongs_to(call) or call.f == EXIT]  # exit hooks belong to no call
 
 
 def _removals(blame: Blame, traces: Traces) -> Iterator[Line]:
@@ -98,7 +99,21 @@ def _removals(blame: Blame, traces: Traces) -> Iterator[Line]:
         for client in sorted(traces.by_client.keys() - {holder}):
             for one in traces.between(client, start_of(grant), end_of(blame.grants[-1])):
                 if one.kind == line_trace.REMOVAL and one.time > opened.get(one.detail, one.time):
-                    yield Line(client, one, f"removed the file that {_named(grant, blame)} had opened", True)
+                    did = f"removed the file that {blame.named(grant)} had opened"
+                    yield Line(client, one, did, True, _removed(blame, client, one))
+
+
+def _removed(blame: Blame, client: str, removal: Entry) -> Observation:
+    calls = (*blame.process_events, *blame.history.operations)
+    own = (call for call in calls if client_name(blame.client(call)) == client)
+    call = next((call for call in own if start_of(call) <= removal.time <= end_of(call)), None)
+    who = client.replace("-", " ") if call is None else blame.named(call)
+    seen = f"{who} removed a lock file that another client was using"
+    if call in blame.process_events:
+        return Observation(seen, OWN_LOCKS_ONLY)
+    if call in blame.grants:  # it took the lock for stale, and the trace does not show why
+        return Observation(f"{seen}, and then succeeded")
+    return Observation(seen, "never remove a lock file that another client may have opened or created")
 
 
 def _waiting(call: Operation, during: Sequence[Entry]) -> Entry | None:
@@ -120,10 +135,10 @@ def _waiting(call: Operation, during: Sequence[Entry]) -> Entry | None:
 
 def _ending(blame: Blame, call: Operation, during: Sequence[Entry], traces: Traces) -> tuple[Entry | None, str]:
     """Return the entry that shows best how a call ended, and what its line did."""
-    whose = _named(call, blame)
+    whose = blame.named(call)
     raised = [one for one in during if one.kind == line_trace.RAISE]
     if call.reason is Reason.RAISED and raised:
-        return raised[-1], f"raised the exception of {whose}"
+        return _origin(raised, during), f"raised the exception of {whose}"
     if "cancel_ms" in call.value and (cancelled := [one for one in raised if one.detail == "CancelledError"]):
         return cancelled[0], f"was cancelled in {whose}"
     request = blame.last_request(call)
@@ -136,6 +151,15 @@ def _ending(blame: Blame, call: Operation, during: Sequence[Entry], traces: Trac
     inside = [one for one in lines if len(one.frames) > 1]
     did = f"answered {whose}" if call.f == LOST else f"was the last line of {whose}"
     return next(reversed(inside or lines), None), did
+
+
+def _origin(raised: Sequence[Entry], during: Sequence[Entry]) -> Entry:
+    """Return the last exception, or the one before it if a caller caught that one and only translated it."""
+    if len(raised) < 2:
+        return raised[-1]
+    between = {one.kind for one in during if raised[-2].time < one.time < raised[-1].time}
+    translated = line_trace.PROPAGATION in between and between.isdisjoint(line_trace.INPUT_OUTPUT)
+    return raised[-2] if translated else raised[-1]
 
 
 def _ignored_failure(attempt: Entry, during: Sequence[Entry]) -> Entry | None:
@@ -161,6 +185,13 @@ def _shared(entry: Entry, senders: Sequence[Entry]) -> int:
         if any(one.frames[depth : depth + 1] != [entry.frames[depth]] for one in alike):
             count = depth
     return count
+
+
+def _of_client(entry: Entry) -> int:
+    """Return how many of an entry's innermost frames are in a server's client that another library calls."""
+    files = [file for file, *_ in entry.frames]
+    depth = next((depth for depth, file in enumerate(files) if not line_trace.is_client(file)), 0)
+    return 0 if files[depth] == files[-1] else depth
 
 
 def _frame(file: str, line: int, function: str, root: Path) -> Frame:

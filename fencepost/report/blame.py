@@ -6,23 +6,43 @@ import re
 from collections.abc import Sequence
 from functools import cached_property
 
+from msgspec.structs import replace
+
 from checker import Finding
 from checker.claims import availability, release_answers
 from checker.claims.catalog import EXCLUSION, OF_SEVERAL
+from checker.error_reasons import Reason
 from checker.faults.fault_scope import DELAYING_FAULTS
-from checker.history import OPEN, History, Operation
+from checker.faults.traits import traits
+from checker.history import OPEN, Event, History, Operation
+from checker.operations import LOST, refused
 from checker.timeline import NANOSECONDS, Timeline
+from checker.verdict import Fault
+from cluster.libraries.call_options import FORK
+from cluster.libraries.runtime.file_operations import READS
+from cluster.wire.incidental_requests import HANDSHAKE, INCIDENTAL
 from cluster.wire.log import Record
 from nemesis.faults.clients import client_name
+from nemesis.kinds import CLIENT_KILL
 
 #: A lease that is rounded to whole seconds falls short by any time up to this.
 ROUNDING_NS = NANOSECONDS
 #: These follow a release without changing the lock.
-_AFTERMATH = ("PUBLISH", "NOTIFY", "COMMIT", "UNWATCH", "quit")
+AFTERMATH = ("PUBLISH", "NOTIFY", "COMMIT", "UNWATCH", "quit")
 #: These replace a key's value, and so its owner. Their reply is "OK" only if they did.
 _OVERWRITES = ("SET", "SETEX", "PSETEX")
 #: The labels of replies that report a failure of the request, rather than the state of a lock.
 _ERROR = re.compile(r"error\b.*|5\d\d|40[013]|429")
+#: Replies that say that a request changed nothing.
+_NO_EFFECT = ("0", "nil", "false", "EAGAIN", "EEXIST", "ENOENT")
+#: Requests that cannot change a lock.
+_READ = re.compile(r"(H?GET|H?EXISTS|P?TTL|WATCH|SCRIPT|find|exists|getData|getChildren)\b.*")
+#: A server may notice this late that a lease has expired.
+_EXPIRY_LAG_NS = 700_000_000
+#: The `f` that stands for the orderly end of a client's process.
+EXIT = "exit"
+#: What a reader calls a call, where that is not its `f`.
+_CALL_NAMES = {LOST: "check of its lock", FORK: "release in a forked child", "drop": "garbage collection"}
 
 
 def start_of(call: Operation) -> int:
@@ -33,10 +53,23 @@ def end_of(call: Operation) -> int:
     return OPEN if call.completion is None else call.completion.time
 
 
+def _as_exit(event: Event) -> Event:
+    """Return the start or the end of a fault that lets a client exit as that client's event, and any other as it is."""
+    value = event.value or {}
+    if event.f != CLIENT_KILL or value.get("action") not in ("inject", "injected") or not value.get("targets"):
+        return event
+    if not (value.get("detail") or {}).get("shape"):  # SIGKILL runs no code
+        return event
+    return replace(event, process=value["targets"][0], type="invoke" if value["action"] == "inject" else "ok", f=EXIT)
+
+
 class Blame:
     """The evidence around one finding. Times are ns since the start of the run."""
 
-    def __init__(self, finding: Finding, history: History, wire: Sequence[Record], clients: int) -> None:
+    def __init__(
+        self, finding: Finding, history: History, wire: Sequence[Record], clients: int, *, on_files: bool = False
+    ) -> None:
+        self.on_files = on_files or any(record.file for record in wire)
         self.finding = finding
         self.history = history
         self.wire = wire
@@ -62,6 +95,134 @@ class Blame:
         name, start, end = client_name(self.client(call)), start_of(call), end_of(call)
         return [one for one in self.wire if one.kind == "request" and one.client == name and start <= one.time <= end]
 
+    def named(self, call: Operation) -> str:
+        """Return a call's name for a sentence, such as "client 1's release"."""
+        other_lock = " of another lock" if call.key and self.finding.key not in (None, call.key) else ""
+        action = "drop" if call.value.get("drops") else call.f
+        return f"client {self.client(call)}'s {_CALL_NAMES.get(action, action)}{other_lock}"
+
+    def sent_by(self, call: Operation, start: int, end: int) -> list[Record]:
+        """Return the requests of the call's client in a period, without those that only concern its connection."""
+        name = client_name(self.client(call))
+        sent = (record for record in self.wire if record.kind == "request" and record.client == name)
+        return [record for record in sent if start <= record.time <= end and record.label not in HANDSHAKE + INCIDENTAL]
+
+    def lock_requests(self, call: Operation) -> list[Record]:
+        return self.sent_by(call, start_of(call), end_of(call))
+
+    def declined(self, request: Record) -> bool:
+        return self.reply(request) in _NO_EFFECT
+
+    def is_read(self, request: Record) -> bool:
+        return request.label.partition(" ")[0] in READS if request.file else bool(_READ.fullmatch(request.label))
+
+    def is_harmless(self, request: Record) -> bool:
+        """Return whether a request's label or reply says that it changed nothing."""
+        return self.is_read(request) or self.declined(request) or bool(_ERROR.fullmatch(self.reply(request) or ""))
+
+    def answer(self, request: Record) -> str:
+        return "no reply" if (reply := self.reply(request)) is None else f"the reply {reply}"
+
+    def is_outdated(self, request: Record) -> bool:
+        """Return whether another client acquired and released the lock between a request's call and the violation."""
+        call = self.sender(request)
+        since = max(self.arrival(request) or request.time, 0 if call is None else call.last_time)
+        first = self.cited[0]
+        calls = (other for other in self.history.by_key[first.key] if since < start_of(other) < start_of(first))
+        done = {
+            other.f for other in calls if other.outcome == "ok" and client_name(self.client(other)) != request.client
+        }
+        return done >= {"acquire", "release"}
+
+    @cached_property
+    def faults(self) -> list[Fault]:
+        """The faults that took effect, and began before the violation was complete."""
+        end_s = max((call.last_time for call in self.cited), default=OPEN) / NANOSECONDS
+        return [fault for fault in self.timeline.faults if fault.took_effect and fault.start_s < end_s]
+
+    @cached_property
+    def server_faults(self) -> list[Fault]:
+        return [fault for fault in self.faults if traits(fault.kind).group != "clients"]
+
+    @cached_property
+    def overlap(self) -> tuple[Operation, Operation] | None:
+        """The last two of the grants that were held at once, in the order in which the server made them."""
+        if self.finding.claim not in EXCLUSION or len(self.grants) < 2 or self.stale_token:
+            return None
+        holder, rival = sorted(self.grants[-2:], key=self.decided)
+        return holder, rival
+
+    @cached_property
+    def refusals(self) -> list[Operation]:
+        """The acquires that were refused between the two grants of the overlap."""
+        if self.overlap is None:
+            return []
+        holder, rival = self.overlap
+        calls = filter(refused, self.history.by_key[holder.key])
+        between = (call for call in calls if end_of(holder) < start_of(call) and end_of(call) < self.decided(rival))
+        return [call for call in between if call.f == "acquire" and self.client(call) != self.client(holder)]
+
+    @cached_property
+    def held_until(self) -> int:
+        """The last time at which the first grant of the overlap is known to have excluded others."""
+        return max(map(start_of, self.refusals), default=0 if self.overlap is None else self.decided(self.overlap[0]))
+
+    @cached_property
+    def process_events(self) -> list[Operation]:
+        """What clients did besides calling the lock, such as a fork or an exit, in the form of calls."""
+        numbers = {client_name(number): number for number in range(self._clients)}
+        begun: dict[int, Event] = {}
+        found = []
+        for event in map(_as_exit, self.history.events):
+            if (number := numbers.get(str(event.process))) is None:
+                continue
+            if event.type == "invoke":
+                begun[number] = event
+            elif (invoke := begun.pop(number, None)) is not None and event.type != "fail":
+                place = invoke, event, invoke.index, event.index
+                found.append(Operation(*place, number, event.f, event.key or "", event.type, None, event.error, None))
+        return found
+
+    @cached_property
+    def interventions(self) -> list[Operation]:
+        """The calls that can have ended the first grant of the overlap, after it was last seen to exclude others."""
+        if self.overlap is None:
+            return []
+        holder, rival = self.overlap
+        end = self.decided(rival)
+        found = []
+        for call in (*self.history.operations, *self.process_events):
+            if call.f == "acquire" or call.reason is Reason.STAGED or not self.held_until < start_of(call) < end:
+                continue
+            own = self.client(call) == self.client(holder)
+            if not own and (call.key not in (holder.key, "") or call.f == LOST):
+                continue
+            # A holder can end its grant without a request: it can stop its renewals, or close a file.
+            silent = own and (call.f != LOST or self.on_files)
+            if silent or not self.wire or not all(map(self.is_read, self.lock_requests(call))):
+                found.append(call)
+        return sorted(found, key=start_of)
+
+    @cached_property
+    def spent_wait(self) -> Operation | None:
+        """The grant that ended one lease after its acquire began to wait, rather than after it got the lock."""
+        if self.overlap is None or self.finding.claim in OF_SEVERAL:
+            return None
+        holder, rival = self.overlap
+        if not holder.lease_ns or not holder.value.get("wait_ms") or self.shape == "race":
+            return None
+        granted = self.decided(holder)
+        if any(call.key == holder.key for call in self.interventions):
+            return None
+        if any(fault.start_s * NANOSECONDS > self.held_until for fault in self.faults):
+            return None
+        expiry = start_of(holder) + holder.lease_ns
+        outlasted = bool(self.refusals) and self.held_until > expiry + _EXPIRY_LAG_NS
+        # After a wait of more than a lease, any loss would fit, and a session has many other ways to end.
+        vague = expiry < granted and self.finding.data.get("endless")
+        fits = expiry < self.decided(rival) < granted + holder.lease_ns - ROUNDING_NS
+        return holder if fits and not outlasted and not vague else None
+
     def arrival(self, message: Record) -> int | None:
         """Return when the proxy passed a message on, or None if no peer received it."""
         fate = self._fates.get(message.index, message)
@@ -70,9 +231,12 @@ class Blame:
 
     def answered(self, request: Record, call: Operation) -> bool:
         """Return whether the server got the request, and its reply reached the client before the call ended."""
-        reply = self._replies.get(request.index)
-        arrival = None if reply is None or self.arrival(request) is None else self.arrival(reply)
+        arrival = self.reply_arrival(request)
         return arrival is not None and arrival <= end_of(call)
+
+    def reply_arrival(self, request: Record) -> int | None:
+        reply = self._replies.get(request.index)
+        return None if reply is None or self.arrival(request) is None else self.arrival(reply)
 
     def reply(self, request: Record) -> str | None:
         """Return the label of the reply to a request, or None if there was none."""
@@ -86,7 +250,7 @@ class Blame:
     def last_request(self, call: Operation) -> Record | None:
         """Return the call's last request that may have changed the lock."""
         requests = self.requests(call)
-        return next((one for one in reversed(requests) if one.label not in _AFTERMATH), next(iter(requests), None))
+        return next((one for one in reversed(requests) if one.label not in AFTERMATH), next(iter(requests), None))
 
     @cached_property
     def late_renewal(self) -> Operation | None:
@@ -134,7 +298,7 @@ class Blame:
         if release is None or (call := self.sender(release)) is None:
             return None
         # A release that is one plain command checks no owner, so it needs no help.
-        if [one.label for one in self.requests(call) if one.label not in _AFTERMATH] in (["DEL"], ["UNLINK"]):
+        if [one.label for one in self.requests(call) if one.label not in AFTERMATH] in (["DEL"], ["UNLINK"]):
             return None
         for one in self.wire:
             overwrites = (one.kind, one.client) == ("request", release.client) and one.label in _OVERWRITES
@@ -165,7 +329,7 @@ class Blame:
             for call in self.history.by_key[self.grants[0].key]
             if call.f == "release" and self.client(call) not in holders
             for request in self.requests(call)
-            if request.label not in _AFTERMATH and not request.file
+            if request.label not in AFTERMATH and not request.file
             if (arrival := self.arrival(request)) is not None and first <= arrival <= last
             if not (answered or self.finding.claim in OF_SEVERAL) or self._is_stale(call, request, arrival)
         ]
@@ -203,11 +367,11 @@ class Blame:
             if lost.outcome != "fail":
                 return None
         elif self.finding.claim in EXCLUSION and len(self.grants) == 2 and not self.stale_token:
-            first, lost = sorted(self.grants, key=self._decided)  # a paused client may learn of its grant last
+            first, lost = sorted(self.grants, key=self.decided)  # a paused client may learn of its grant last
         else:
             return None
-        lease_ns, lasted_ns = first.lease_ns or 0, self._decided(lost) - start_of(first)
-        waited = self._decided(first) - start_of(first) > lease_ns / 2
+        lease_ns, lasted_ns = first.lease_ns or 0, self.decided(lost) - start_of(first)
+        waited = self.decided(first) - start_of(first) > lease_ns / 2
         renewed = any(one.f == "renew" for one in self.cited)
         in_time = max(lease_ns / 2, lease_ns - ROUNDING_NS) < lasted_ns < lease_ns
         return first if in_time and not waited and not renewed else None
@@ -216,9 +380,9 @@ class Blame:
     def intrusion(self) -> Record | None:
         """The last request of the overlapping grant that the server made last."""
         overlap = self.finding.claim in EXCLUSION and self.grants[1:] and not self.stale_token
-        return self.last_request(max(self.grants, key=self._decided)) if overlap else None
+        return self.last_request(max(self.grants, key=self.decided)) if overlap else None
 
-    def _decided(self, call: Operation) -> int:
+    def decided(self, call: Operation) -> int:
         """Return when the server answered a call's last request; without one, when the call ended."""
         request = self.last_request(call)
         reply = request and self._replies.get(request.index)

@@ -37,7 +37,8 @@ class BugEntry:
     """One bug. A field that the evidence does not fill is empty.
 
     `where` has the place, followed by its code and its callers. `docs` is the manual's page on the `fix`. A bug that
-    matches no known mistake has a `hint` instead. `more` has further rows, such as the bug's other symptoms.
+    matches no known mistake has what was `seen` instead, and a `hint` if that calls for one. `more` has further rows,
+    such as the bug's other symptoms.
     """
 
     claim: str
@@ -52,6 +53,7 @@ class BugEntry:
     more: tuple[Row, ...] = ()
     replay: str = ""
     diagram: Diagram | None = None
+    seen: str = ""
 
     @property
     def safety(self) -> bool:
@@ -68,6 +70,7 @@ class BugEntry:
             ("Cause", self.cause),
             ("Fix", self.fix),
             ("Docs", self.docs and f"{NAME} docs {self.docs}"),
+            ("Seen", self.seen),
             ("Hint", self.hint),
             *self.more,
             ("Replay", self.replay),

@@ -1,6 +1,7 @@
 """Recognizes well-known mistakes in the evidence of a violation. Each has a section in `docs/guides/mistakes.md`.
 
-A rule returns one sentence on what was seen, or None. It cannot see the lock's code, so a match is only a hint.
+A rule returns one sentence on what was seen, or None. A fault alone is no evidence: the requests and answers must
+show the mistake, and the violation must be one that it can cause.
 """
 
 from __future__ import annotations
@@ -10,15 +11,18 @@ from dataclasses import replace
 
 import msgspec
 
-from checker.claims import fencing, lost_lock
+from checker.claims import availability, fencing, lost_lock, mutual_exclusion, release_answers
 from checker.claims.catalog import EXCLUSION
 from checker.operations import LOST
 from checker.severity import is_safety
 from fencepost import vocabulary
-from fencepost.report.blame import Blame, end_of, start_of
+from fencepost.report.blame import AFTERMATH, Blame, end_of, start_of
 from fencepost.report.bug_entry import BugEntry
 from nemesis.faults.clients import client_name
 from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, KILL
+
+_FILE_LOCKS = ("flock ", "lockf ", "fcntl ")
+_OF_FALSE_GRANTS = (*EXCLUSION, fencing.CLAIM, lost_lock.CLAIM, release_answers.CLAIM)
 
 
 class Mistake(msgspec.Struct, frozen=True):
@@ -26,6 +30,7 @@ class Mistake(msgspec.Struct, frozen=True):
 
     name: str
     seen: str
+    on_files: bool = False
 
     @property
     def page(self) -> str:
@@ -34,6 +39,8 @@ class Mistake(msgspec.Struct, frozen=True):
     def explaining(self, entry: BugEntry) -> BugEntry:
         """Return the entry with this mistake as its cause, and with the usual fix."""
         fix = vocabulary.FIXES.get(self.name, self.name)
+        if self.on_files:
+            fix = vocabulary.FILE_FIXES.get(self.name, fix)
         return replace(entry, cause=vocabulary.plain(self.seen), fix=fix, docs=self.page)
 
 
@@ -55,21 +62,38 @@ def _no_deadline(blame: Blame) -> str | None:
 
 
 def _client_clocks(blame: Blame) -> str | None:
-    shifted = [one for one in blame.timeline.faults if one.took_effect]
+    about_expiry = blame.overlap or blame.finding.claim in (availability.CLAIM, release_answers.CLAIM)
+    if not about_expiry or blame.foreign_release or blame.late_renewal:
+        return None
+    shifted = blame.faults
     if shifted and all(one.kind == CLIENT_CLOCK for one in shifted):
         return f"the only fault was a shift of the clock of {', '.join(shifted[0].targets)}"
     return None
 
 
 def _unreplicated_grant(blame: Blame) -> str | None:
-    if blame.finding.claim not in EXCLUSION or len(blame.grants) < 2:
+    if blame.overlap is None:
         return None
-    first, second = blame.grants[0], blame.grants[-1]
-    for fault in blame.timeline.faults:
+    first, second = blame.overlap
+    if blame.finding.data.get("endless") and end_of(second) - end_of(first) > (first.lease_ns or 0):
+        return None  # the holder's renewals, or its session, may have failed
+    for fault in blame.faults:
         down = first.end < fault.start < second.end and (fault.healing is None or second.end < fault.healing)
-        if fault.kind == KILL and fault.took_effect and down:
+        known_to_others = any(refusal.index > fault.start for refusal in blame.refusals)
+        if fault.kind == KILL and down and not known_to_others:
             return f"{', '.join(fault.targets)} was killed after the first grant, and was still down at the second"
     return None
+
+
+def _spent_wait(blame: Blame) -> str | None:
+    if (grant := blame.spent_wait) is None or blame.overlap is None:
+        return None
+    waited_ns = blame.decided(grant) - start_of(grant)
+    held_ns = blame.decided(blame.overlap[1]) - blame.decided(grant)
+    return (
+        f"client {blame.client(grant)} waited {waited_ns / 1e9:.1f} s for the lock, and then kept it for at most"
+        f" {held_ns / 1e9:.1f} s of its lease of {(grant.lease_ns or 0) / 1e9:g} s"
+    )
 
 
 def _failing_open(blame: Blame) -> str | None:
@@ -77,7 +101,9 @@ def _failing_open(blame: Blame) -> str | None:
         return None
     for call in filter(None, (blame.call, *blame.grants)):
         requests = blame.requests(call)
-        if call.outcome != "ok":
+        # A release that did nothing cannot admit a second holder, and an acquire that did nothing blocks no client.
+        harms = (availability.CLAIM, release_answers.CLAIM) if call.f == "release" else _OF_FALSE_GRANTS
+        if call.outcome != "ok" or blame.finding.claim not in harms:
             continue
         last = blame.failed_release if call is blame.last_release else None
         if (last := last or next(reversed(requests), None)) is not None and blame.failed(last, call):
@@ -93,6 +119,12 @@ def _blind_retry(blame: Blame) -> str | None:
     request, call = blame.targeted, blame.call
     if request is None or call is None or blame.arrival(request) is None or blame.answered(request, call):
         return None
+    if request not in blame.lock_requests(call):  # the program repeated the call, not the library
+        return None
+    # Repeating these is safe, or would be if the owner were checked.
+    unchecked = blame.late_renewal or (blame.foreign_release and blame.finding.claim == mutual_exclusion.CLAIM)
+    if unchecked or blame.is_harmless(request) or blame.is_outdated(request):
+        return None
     if any(one.label == request.label and one.index > request.index for one in blame.requests(call)):
         return f"the server executed {request.label}, its reply did not arrive, and {call.f} sent it again"
     return None
@@ -102,7 +134,8 @@ def _interleaved(blame: Blame) -> str | None:
     """Describe another client's grant between two different requests of the call at fault, if there was one."""
     if (call := blame.call) is None or not (is_safety(blame.finding.claim) or call.f == "renew"):
         return None
-    executed = (one for one in blame.requests(call) if one.label != "MULTI" and blame.reply(one) != "QUEUED")
+    requests = (one for one in blame.lock_requests(call) if one.label not in ("MULTI", "BEGIN", "SCRIPT", *AFTERMATH))
+    executed = (one for one in requests if blame.reply(one) not in ("QUEUED", "error NOSCRIPT"))
     arrivals = [(time, one.label) for one in executed if (time := blame.arrival(one)) is not None]
     # A waiter polls while other clients come and go, so only the grants of the overlap matter.
     for other in blame.grants if blame.finding.claim in EXCLUSION else blame.history.by_key[call.key]:
@@ -120,16 +153,26 @@ def _token_outside_lock(blame: Blame) -> str | None:
 
 
 def _deleted_file(blame: Blame) -> str | None:
-    late = blame.targeted
-    if late is None or not late.label.startswith(("flock ", "lockf ")) or blame.finding.claim not in EXCLUSION:
+    if blame.overlap is None:
         return None
-    meanwhile = (one.label for one in blame.wire if late.time < one.time < (blame.arrival(late) or 0))
-    removed = f"unlink {late.label.partition(' ')[2]}" in meanwhile
-    return f"{late.label} locked a file that another client had removed" if removed else None
+    requests = (request for grant in blame.overlap for request in blame.requests(grant))
+    locked = {request.label.partition(" ")[2] for request in requests if request.label.startswith(_FILE_LOCKS)}
+    start = min(map(start_of, blame.overlap))
+    end = max(map(end_of, blame.overlap))
+    for request in blame.wire:
+        verb, _, file = request.label.partition(" ")
+        if request.kind != "request" or verb != "unlink" or file not in locked or blame.is_harmless(request):
+            continue
+        if start < (blame.arrival(request) or 0) < end and (call := blame.sender(request)) and call.f == "release":
+            return f"{blame.named(call)} removed {file}, so the two holders locked different files of that name"
+    return None
 
 
 def _unchecked_release(blame: Blame) -> str | None:
     if (request := blame.foreign_release) is None or blame.call is None:
+        return None
+    freed_nothing = blame.is_read(request) or (blame.declined(request) and blame.call.outcome == "fail")
+    if freed_nothing or (blame.refusals and blame.held_until > (blame.arrival(request) or 0)):
         return None
     sender, holder = blame.client(blame.call), blame.client(blame.grants[0])
     return f"{request.label} from client {sender} reached the server while client {holder} held the lock"
@@ -138,6 +181,8 @@ def _unchecked_release(blame: Blame) -> str | None:
 def _refused_write(blame: Blame) -> str | None:
     request, call, grants = blame.request, blame.call, blame.grants
     if request is None or call is None or (call.f, call.outcome) != ("acquire", "fail") or len(grants) < 2:
+        return None
+    if blame.is_harmless(request):
         return None
     during = blame.finding.claim in EXCLUSION and end_of(grants[0]) < (blame.arrival(request) or 0) < end_of(grants[-1])
     return f"the lock ended early after {request.label} of another client's refused acquire" if during else None
@@ -154,6 +199,7 @@ def _unchecked_renewal(blame: Blame) -> str | None:
 
 #: By the heading of the manual's section. The first match wins, so the more specific rules come first.
 RULES: dict[str, Callable[[Blame], str | None]] = {
+    "a lease that starts before the wait": _spent_wait,
     "client clocks": _client_clocks,
     "an unreplicated grant": _unreplicated_grant,
     "no local deadline": _no_deadline,
@@ -167,8 +213,8 @@ RULES: dict[str, Callable[[Blame], str | None]] = {
     "a refused acquire that writes": _refused_write,
 }
 #: These are in no single call, so the request that a fault hit says nothing about their place.
-OF_DESIGN = ("client clocks", "an unreplicated grant", "no local deadline")
+OF_DESIGN = ("a lease that starts before the wait", "client clocks", "an unreplicated grant", "no local deadline")
 
 
 def recognize(blame: Blame) -> Mistake | None:
-    return next((Mistake(name, seen) for name, rule in RULES.items() if (seen := rule(blame))), None)
+    return next((Mistake(name, seen, blame.on_files) for name, rule in RULES.items() if (seen := rule(blame))), None)

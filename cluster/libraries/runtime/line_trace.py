@@ -126,6 +126,12 @@ def _is_own(file: str, name: str, library: frozenset[str]) -> bool:
     return not file.startswith(_FOREIGN)
 
 
+def is_client(file: str) -> bool:
+    """Return whether a file belongs to a general client of a server, and is not that client's lock."""
+    path = INSTALLED.sub("", file)
+    return _CLIENTS.match(path) is not None and LOCKING.search(path) is None
+
+
 def _checksum(path: object) -> str:
     return f"{zlib.crc32(os.fsencode(path)):x}" if isinstance(path, (str, bytes, os.PathLike)) else ""
 

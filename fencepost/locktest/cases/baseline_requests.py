@@ -10,6 +10,7 @@ from itertools import pairwise
 
 from checker.history import History, Operation
 from cluster.libraries.runtime.file_operations import DONE, READS
+from cluster.wire.incidental_requests import HANDSHAKE, INCIDENTAL
 from cluster.wire.log import Record
 from fencepost.locktest.cases.baseline_cases import Situation
 from fencepost.locktest.cases.case_scenario import KEY, RIVAL, VICTIM
@@ -19,10 +20,6 @@ from nemesis.faults.clients import client_name
 SLEEP_NS = 40_000_000
 #: How many requests with the same label are tested per call, and per polling call (at least one per server).
 REPEATS_MAX, POLLS_MAX = 8, 2
-#: Sent on a timer or when closing, so not reliably part of a call.
-INCIDENTAL = ("ping", "PING", "PONG", "quit", "hello", "endSessions")
-#: What a client sends on each new connection. Only a thorough test injects faults there.
-HANDSHAKE = ("CLIENT", "HELLO", "negotiate")
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,7 @@ from checker.history import HistoryError
 from fencepost.atomic_files import document
 from fencepost.command_hints import command
 from fencepost.locktest.results.result import BASICS, Failure, LockTestResult
-from fencepost.report import bug_entry, explanation, hints, request_diagram
+from fencepost.report import bug_entry, explanation, request_diagram
 from fencepost.report.blame import Blame
 from fencepost.report.bug_entry import BugEntry, replay_command
 from fencepost.report.history_view import HistoryView
@@ -37,10 +37,7 @@ def entry_of(failure: Failure, test: Path | None = None) -> BugEntry:
         entry = entry.shown_with(*bug_entry.labelled("Calls", [call.describe() for call in failure.calls]))
     if failure.mistake is not None:
         return failure.mistake.explaining(entry)
-    if failure.promise:
-        return entry
-    seen = failure.request, failure.title, failure.message, failure.source.did if failure.source else None
-    return replace(entry, hint=hints.hint(failure.shown_claim, *failure.cases[:1], *seen) or "")
+    return replace(entry, seen=plain(failure.seen), hint=failure.hint)
 
 
 def shown(failure: Failure, result: LockTestResult, *, drawn: bool = False) -> BugEntry:
@@ -91,5 +88,5 @@ def _where(failure: Failure) -> Iterator[str]:
             yield f"  {line.code}"
         yield from (f"through {callee.place}" for callee in reversed(failure.source.through))
         yield from (f"called from {caller.place}" for caller in callers)
-    elif failure.request is not None:
+    elif failure.request is not None and failure.at_request:
         yield plain(failure.request)

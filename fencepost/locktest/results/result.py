@@ -159,6 +159,13 @@ class Failure(msgspec.Struct, frozen=True):
     repeatable: bool = False
     #: The calls of a failure of basic use. It has a `folder` if a run of them violated the claim too.
     calls: tuple[CheckedCall, ...] = ()
+    #: What its run shows, if that is no `mistake`, and the advice that follows from it.
+    seen: str = ""
+    hint: str = ""
+    #: The claim whose name describes it better than that of the violated one.
+    shown_as: str | None = None
+    #: Whether the evidence points to `request`. Otherwise a fault there only exposed the bug.
+    at_request: bool = True
 
     def __post_init__(self) -> None:
         force_setattr(self, "severity", str(severity.severity_of(self.violated)))
@@ -178,7 +185,7 @@ class Failure(msgspec.Struct, frozen=True):
 
     @property
     def shown_claim(self) -> str:
-        return fencing.CLAIM if self.stale_token else self.violated
+        return fencing.CLAIM if self.stale_token else self.shown_as or self.violated
 
     @property
     def kind(self) -> str:

@@ -147,6 +147,13 @@ def test_the_first_files_work_as_they_are_and_are_never_overwritten(tmp_path: Pa
 
 
 @pytest.mark.slow
+def test_a_pid_lock_sees_one_host_in_try_as_it_does_in_test(tmp_path: Path) -> None:
+    adapter = Path(__file__).parents[1] / "locktest/subtle_locks/filelock_551.py"
+    tried = fencepost("try", str(adapter), cwd=tmp_path)
+    assert tried.returncode == 0, tried.stdout + tried.stderr
+
+
+@pytest.mark.slow
 def test_the_first_files_of_a_service_work_as_they_are(tmp_path: Path) -> None:
     assert fencepost("new", "system", "my-service", cwd=tmp_path).returncode == 0
     assert load(tmp_path / "my_service.yaml").nodes == 1

@@ -96,14 +96,6 @@ def test_the_diagram_marks_the_lease_the_request_and_the_overlap(found, number, 
 
 
 @pytest.mark.parametrize(
-    ("name", "word"), [("LostWakeup", "subscribing"), ("CrossesReplies", "connection"), ("racy-free", "atomic step")]
-)
-def test_a_bug_that_matches_no_mistake_gets_the_hint_of_its_situation(name, word, tmp_path):
-    test = replayed(name, tmp_path)
-    assert word in bug_entries.entry_of(test.failures[0]).hint
-
-
-@pytest.mark.parametrize(
     ("before", "reason"),
     [("0 ok\n@ 5.7", "lease had ended"), ("0 info raised", "had failed"), ("0 ok", "it acquired the lock")],
 )
