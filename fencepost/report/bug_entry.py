@@ -17,6 +17,7 @@ from rich.console import Console
 from rich.text import Text
 
 from checker.severity import is_safety
+from fencepost import vocabulary
 from fencepost.atomic_files import write_json
 from fencepost.command_hints import NAME, command
 from fencepost.report.request_diagram import Diagram
@@ -54,6 +55,12 @@ class BugEntry:
     replay: str = ""
     diagram: Diagram | None = None
     seen: str = ""
+    #: The claim whose name describes the bug better than that of the violated one.
+    shown_as: str | None = None
+
+    @property
+    def kind(self) -> str:
+        return vocabulary.bug(self.shown_as or self.claim)
 
     @property
     def safety(self) -> bool:

@@ -37,7 +37,7 @@ def entry_of(failure: Failure, test: Path | None = None) -> BugEntry:
         entry = entry.shown_with(*bug_entry.labelled("Calls", [call.describe() for call in failure.calls]))
     if failure.mistake is not None:
         return failure.mistake.explaining(entry)
-    return replace(entry, seen=plain(failure.seen), hint=failure.hint)
+    return replace(entry, seen=plain(failure.seen), hint=failure.hint, shown_as=failure.shown_as)
 
 
 def shown(failure: Failure, result: LockTestResult, *, drawn: bool = False) -> BugEntry:
