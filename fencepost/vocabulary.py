@@ -60,7 +60,7 @@ FIXES = {
     "client clocks": "let the server's clock decide when a lease has expired",
     "a token drawn outside the lock": "draw the token in the same server step that grants the lock",
     "an unreplicated grant": "confirm an acquire only once a majority of the servers has stored it",
-    "a lease that starts before the wait": "compute the expiry, or create the lease, again for each attempt",
+    "a lease that starts before the wait": "start the lease when the lock is granted, and not before the first attempt",
 }
 #: The fixes that differ for a file lock, which has no server to make a step atomic.
 FILE_FIXES = {

@@ -55,6 +55,7 @@ class _Entry:
     #: The line at fault, if few bugs would lead to the same one.
     line: tuple[str, int, str] | None = None
     short_lease: bool = False
+    outwaited_lease: bool = False
 
 
 def entries(findings: Findings, folder: Path, root: Path) -> tuple[list[Failure], list[Failure]]:
@@ -130,6 +131,8 @@ def _same_bug(first: _Entry, other: _Entry) -> bool:
     names = [one.failure.mistake.name for one in (first, other) if one.failure.mistake is not None]
     if len(set(names)) > 1:
         return False
+    if names == [mistakes.SPENT_WAIT] and first.outwaited_lease and other.outwaited_lease:
+        return True  # alone it proves nothing, but the proven mistake explains it fully
     if cause.claim != claim and cause.late is None:
         together = any(cause.claim in run.attempt.violated for run in first.runs)
         if together and (first.faultless or set(first.runs) & set(other.runs)):
@@ -235,6 +238,7 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
     entry = _Entry(failure, cause, faultless, runs, call, frozenset(labels), blame.shape, kind, step, _raised(blame))
     entry.line = line.entry.frames[0] if line is not None and line.telling else None
     entry.short_lease = blame.short_lease is not None
+    entry.outwaited_lease = blame.outwaited_lease
     return entry
 
 

@@ -203,6 +203,14 @@ class Blame:
                 found.append(call)
         return sorted(found, key=start_of)
 
+    @property
+    def outwaited_lease(self) -> bool:
+        """Whether the overlap would be none if a fixed lease counted from the start of its acquire."""
+        if self.overlap is None or self.finding.data.get("endless") or self.finding.data.get("renewals"):
+            return False
+        holder, rival = self.overlap
+        return holder.lease_ns is not None and start_of(holder) + holder.lease_ns < self.decided(rival)
+
     @cached_property
     def spent_wait(self) -> Operation | None:
         """The grant that ended one lease after its acquire began to wait, rather than after it got the lock."""

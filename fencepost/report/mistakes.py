@@ -21,6 +21,7 @@ from fencepost.report.bug_entry import BugEntry
 from nemesis.faults.clients import client_name
 from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, KILL
 
+SPENT_WAIT = "a lease that starts before the wait"
 _FILE_LOCKS = ("flock ", "lockf ", "fcntl ")
 _OF_FALSE_GRANTS = (*EXCLUSION, fencing.CLAIM, lost_lock.CLAIM, release_answers.CLAIM)
 
@@ -199,7 +200,7 @@ def _unchecked_renewal(blame: Blame) -> str | None:
 
 #: By the heading of the manual's section. The first match wins, so the more specific rules come first.
 RULES: dict[str, Callable[[Blame], str | None]] = {
-    "a lease that starts before the wait": _spent_wait,
+    SPENT_WAIT: _spent_wait,
     "client clocks": _client_clocks,
     "an unreplicated grant": _unreplicated_grant,
     "no local deadline": _no_deadline,
@@ -213,7 +214,7 @@ RULES: dict[str, Callable[[Blame], str | None]] = {
     "a refused acquire that writes": _refused_write,
 }
 #: These are in no single call, so the request that a fault hit says nothing about their place.
-OF_DESIGN = ("a lease that starts before the wait", "client clocks", "an unreplicated grant", "no local deadline")
+OF_DESIGN = (SPENT_WAIT, "client clocks", "an unreplicated grant", "no local deadline")
 
 
 def recognize(blame: Blame) -> Mistake | None:

@@ -84,7 +84,7 @@ LOCKS = {
     "rounds-lease": f"{SUBTLE}/mylock.py -k fractional",
     "aioredlock_43": f"{SUBTLE}/aioredlock_43.py -k renew -k overrun",
     "tooz_1708836": f"{SUBTLE}/tooz_1708836.py -k wait-unlimited -k wait-past-lease -k disk-stall",
-    "mongolock_3": f"{SUBTLE}/mongolock_3.py -k wait-past-lease -k cluster.restart-all",
+    "mongolock_3": f"{SUBTLE}/mongolock_3.py -k wait-past -k no-fault -k disk-stall -k rolling-restart",
     "forked-flock": f"{SUBTLE}/forked_flock.py -k fork-",
     "coredis": f"{SUBTLE}/coredis_lock.py -k exception -k acquire.SET.drop-reply",
     "whole-seconds": f"{SUBTLE}/mysql_row.py:WholeSeconds",

@@ -28,9 +28,10 @@ def test_a_server_s_fault_gets_no_line_and_an_exception_its_text(tmp_path):
     assert "before the wait" in raised.hint
 
 
-def test_a_lease_that_a_wait_used_up_is_one_bug(tmp_path):
+def test_a_lease_that_a_wait_used_up_is_one_bug_on_a_cluster_too(tmp_path):
     (failure,) = replayed("mongolock_3", tmp_path).failures
     assert failure.mistake.name == "a lease that starts before the wait"
+    assert {part.id for part in failure.also} == {"f016ce68", "f3138d7a", "fc78c770", "f6c147fb"}
 
 
 def test_a_forked_child_s_release_is_blamed_and_not_the_next_acquire(tmp_path):
@@ -38,6 +39,7 @@ def test_a_forked_child_s_release_is_blamed_and_not_the_next_acquire(tmp_path):
     assert failure.source.frames[0].function == "_release"
 
 
+@pytest.mark.slow
 def test_a_cluster_that_does_not_serve_again_is_no_stuck_lock(tmp_path):
     test = replayed("pysyncobj", tmp_path, only=("cluster.power-one",))
     outages = [failure for failure in (*test.failures, *test.unconfirmed) if failure.claim == "available"]
@@ -71,7 +73,10 @@ def test_a_hint_comes_with_its_evidence(name, word, tmp_path):
     assert entry.seen
 
 
-@pytest.mark.parametrize("name", ["racy-free", "round2-lock03", "round2-lock05", "kubernetes", "crashing"])
+@pytest.mark.parametrize(
+    "name",
+    ["racy-free", "round2-lock03", "round2-lock05", pytest.param("kubernetes", marks=pytest.mark.slow), "crashing"],
+)
 def test_without_evidence_there_is_no_advice(name, tmp_path):
     entry = entry_of(replayed(name, tmp_path).failures[0])
     assert (entry.where, entry.fix, entry.hint) == ((), "", "")
