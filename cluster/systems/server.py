@@ -372,9 +372,9 @@ async def ask(
         if (last := LAST_REPLY.get(None)) is not None and (answer or not last or error != "timed out"):
             last[:] = [repr(redact_bytes(answer)[-REPLY_BYTES_SHOWN:])[1:] if answer else f"none ({error})"]
         if writer is not None:
-            writer.close()
-            if tls is not None:
+            if tls is not None:  # first: in Python 3.11.2, abort() raises once both ends have closed
                 writer.transport.abort()  # do not wait for a paused server's close_notify
+            writer.close()
     if not answer:
         raise NodeUnreachable(f"{address} closed the connection without a reply")
     return answer

@@ -8,6 +8,7 @@ import json
 import os
 import shutil
 import signal
+import ssl
 import subprocess
 
 import pytest
@@ -302,3 +303,31 @@ def test_a_rejected_login_is_explained(tmp_path, serve, user, tls, complaint):
     code, output = run(tmp_path, "redis-py", fields)
     assert code == 255
     assert complaint in output
+
+
+@needs_program("openssl")
+def test_a_probe_reads_the_reply_of_a_tls_server_that_closes_first(tmp_path, monkeypatch):
+    tls = team.certificate(tmp_path)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(tls / "cert.pem", tls / "key.pem")
+    handshake = Handshake(ssl.create_default_context(cafile=tls / "cert.pem"), "lock")
+
+    read = asyncio.StreamReader.read
+
+    async def late_read(reader, size):
+        data = await read(reader, size)
+        for _ in range(10):  # lets the loop finish closing the transport
+            await asyncio.sleep(0)
+        return data
+
+    monkeypatch.setattr(asyncio.StreamReader, "read", late_read)
+
+    async def reply(reader, writer):
+        writer.write(await reader.readline())
+        writer.close()
+
+    async def probe():
+        async with await asyncio.start_server(reply, "127.0.0.1", 0, ssl=context) as server:
+            return await ask(Address(*server.sockets[0].getsockname()), PATIENCE_S, b"ping\n", tls=handshake)
+
+    assert asyncio.run(probe()) == b"ping\n"
