@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import ast
 import contextlib
+import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
 from cluster.code_identity import source_files
+from cluster.libraries import adapter_metadata, class_lineage
 from cluster.libraries.adapter_metadata import Adapter
 from cluster.registry import UnknownNameError
 from fencepost.scenario import Scenario, ScenarioError, adapters, program_adapter_file
@@ -15,8 +18,8 @@ from fencepost.scenario.syntax.yaml_document import open_yaml
 
 #: The files that Compose looks for, in its order.
 COMPOSE_FILES = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
-#: Every Python adapter takes the lease under this name. A project's own lock class may have `acquire` too.
-_MARK = b"lease_s"
+_ACQUIRES = re.compile(r"def (acquire|lock|campaign)\(")
+_WORTH_PARSING = re.compile(rb"lease_s|\b(server|compose|image|packages|promises)\b")
 
 
 class OwnAdapter(NamedTuple):
@@ -41,24 +44,54 @@ def of_scenario(scenario: Scenario) -> OwnAdapter | None:
 def without_scenario(folder: Path, scenarios: Sequence[Scenario]) -> Iterator[OwnAdapter]:
     """Yield the adapters under `folder` that no scenario uses, if they name their servers or a Compose file is near."""
     used = {adapter.file for adapter in map(adapters.for_scenario, scenarios) if adapter is not None}
-    for file in source_files(folder):
-        stored = any((parent / "versions.json").exists() for parent in file.parents if parent.is_relative_to(folder))
-        if stored or file.resolve() in used or (adapter := _adapter_in(file)) is None:
+    found = [adapter for file in source_files(folder) if not _is_stored(file, folder) for adapter in _adapters_in(file)]
+    bases = {(base.module.file, base.node.name) for adapter in found for base in _classes(adapter)[1:]}
+    for adapter in found:
+        if adapter.file in used:
             continue
-        path = file.with_suffix("") if file.suffix == ".py" else file
-        near = (home / name for home in (file.parent, folder) for name in COMPOSE_FILES)
+        path = adapter.root / adapter.name
+        near = (home / name for home in (adapter.root, folder) for name in COMPOSE_FILES)
+        compose = next(filter(Path.is_file, near), None)
         if adapter.cluster or adapter.server:
             yield OwnAdapter(path)
-        elif (compose := next(filter(Path.is_file, near), None)) is not None:
+        elif compose is not None and (adapter.file, adapter.class_name) not in bases:
             yield OwnAdapter(path, (str(compose),))
 
 
-def _adapter_in(file: Path) -> Adapter | None:
+def _is_stored(file: Path, folder: Path) -> bool:
+    return any((parent / "versions.json").exists() for parent in file.parents if parent.is_relative_to(folder))
+
+
+def _adapters_in(file: Path) -> Iterator[Adapter]:
     with contextlib.suppress(OSError, ScenarioError, UnknownNameError):
-        if file.suffix == ".py" and _MARK in file.read_bytes():
-            return program_adapter_file.find(file.stem, [file.parent])
-        if file.suffix in program_adapter_file.SUFFIXES:
+        if file.suffix == ".py" and _WORTH_PARSING.search(file.read_bytes()):
+            yield from filter(_is_for_fencepost, _lock_classes(file))
+        elif file.suffix in program_adapter_file.SUFFIXES:
             document = open_yaml(file, "an adapter")
             if document.has_field("command") or document.has_field("wrap"):
-                return program_adapter_file.find(file.name, [file.parent])
-    return None
+                yield program_adapter_file.find(file.name, [file.parent])
+
+
+def _lock_classes(file: Path) -> list[Adapter]:
+    """Return the file's classes that have or may inherit a lock's methods, each under its shortest name."""
+    by_class: dict[str, Adapter] = {}
+    for name in (file.stem, *(f"{file.stem}:{name}" for name in class_lineage.read(file).classes)):
+        with contextlib.suppress(UnknownNameError):
+            adapter = adapter_metadata.find(name, [file.parent])
+            by_class.setdefault(adapter.class_name, adapter)
+    return list(by_class.values())
+
+
+def _is_for_fencepost(adapter: Adapter) -> bool:
+    """Return whether a class is an adapter. A project's own lock may have `acquire` too, but hardly `lease_s`."""
+    if adapter.packages and (adapter.server or adapter.cluster):  # its methods may be in one of those packages
+        return True
+    source = "\n".join(ast.unparse(ancestor.node) for ancestor in _classes(adapter))
+    return "lease_s" in source and _ACQUIRES.search(source) is not None
+
+
+def _classes(adapter: Adapter) -> tuple[class_lineage.Class, ...]:
+    """Return a Python adapter's class, and its bases in the project."""
+    if adapter.program is not None:
+        return ()
+    return class_lineage.of(class_lineage.read(adapter.file).classes[adapter.class_name], adapter.root).classes

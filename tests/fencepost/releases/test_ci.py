@@ -193,3 +193,24 @@ def test_a_chain_of_includes_has_a_limit(tmp_path):
         (tmp_path / f"{number}.yml").write_text(f"include: {number + 1}.yml")
     with pytest.raises(UserError, match="150"):
         gitlab_pipeline.read(tmp_path / "0.yml")
+
+
+BASE = "class Base:\n    def acquire(self, key, lease_s, wait_s): ...\n    def release(self, lock): ...\n"
+HEIR = "class Heir(Base):\n    server = 'files'\n"
+
+
+@pytest.mark.parametrize(
+    ("files", "tested"),
+    [
+        ({"base.py": BASE, "mine.py": f"from base import Base\n{HEIR}", "compose.yaml": "services: {}"}, ["mine"]),
+        ({"mine.py": BASE + HEIR + HEIR.replace("Heir", "Other")}, ["mine:Heir", "mine:Other"]),
+        ({"mine.py": f"from installed import Base\n{HEIR}    packages = ['installed==1']\n"}, ["mine:Heir"]),
+        ({"mine.py": BASE + HEIR, "settings.py": f"from installed import Base\n{HEIR}"}, ["mine:Heir"]),
+        ({"mine.py": BASE + HEIR, "lock.py": BASE.replace("lease_s", "ttl") + HEIR}, ["mine:Heir"]),
+    ],
+)
+def test_adapters_that_inherit_their_methods_are_tested(tmp_path, files, tested):
+    for name, text in files.items():
+        (tmp_path / name).write_text(text)
+    entries = [entry for entry, _ in workflow._adapter_entries(tmp_path, [])]
+    assert [Path(entry["test"]).name for entry in entries if "test" in entry] == tested
