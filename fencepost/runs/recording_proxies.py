@@ -29,7 +29,8 @@ def are_needed(scenario: Scenario) -> bool:
     if scenario.workload.wire is not None:
         return scenario.workload.wire
     simple = scenario.library is not None and scenario.place == "local" and scenario.nodes == 1
-    return simple and faults <= _UNCHANGED and bool(faults & _CAUSE_RETRIES)
+    scripted = scenario.workload.steps is not None and bool(faults)  # an incident, whose cause is in its requests
+    return simple and faults <= _UNCHANGED and (scripted or bool(faults & _CAUSE_RETRIES))
 
 
 class RecordingProxies:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from types import MappingProxyType
 
 from cluster import quantities
@@ -37,9 +38,10 @@ def read_nemesis(item: Item) -> tuple[FaultSpec, ...]:
 def _fault(item: Item) -> FaultSpec:
     fields = item.fields(FAULT_FIELDS + FAULT_OPTIONS)
     kind = fields.need("fault", one_of(tuple(KINDS)), "", f"one of {', '.join(KINDS)}")
+    read_target = _client_target if _hits_clients(kind) else partial(_target, kind)
     return FaultSpec(
         fault=kind,
-        target=fields.get("target", _client_target if _hits_clients(kind) else _target, None) if kind else None,
+        target=fields.get("target", read_target, None) if kind else None,
         shape=fields.get("shape", one_of(tuple(SHAPES)), None),
         at_ns=fields.get("at", value_parsers.time_ns, None),
         every_ns=fields.get("every", value_parsers.duration_ns, None),
@@ -100,11 +102,13 @@ def _client_target(item: Item) -> str | tuple[str, ...]:
     return match_name(item.text(remedy), CLIENT_TARGETS) or item.text(remedy)
 
 
-def _target(item: Item) -> str | tuple[str, ...]:
+def _target(kind: str, item: Item) -> str | tuple[str, ...]:
     choices = f"one of {', '.join(TARGETS)}, or a list of nodes"
     if item.is_list() or _NODE.match(item.text(choices)):
         return item.each("nodes", _node)
     name = item.text(choices)
+    if CLIENT.match(name) and f"client-{kind}" in KINDS:
+        raise InvalidValueError(item.found(), f"{choices}; for a client, use the fault client-{kind}")
     meant = match_name(name, (*TARGETS, *ROLES))
     if meant is None:
         raise InvalidValueError(item.found(), f"{choice(name, tuple(TARGETS))}, or a list of nodes")

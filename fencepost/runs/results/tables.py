@@ -12,6 +12,7 @@ from rich.text import Text
 from checker.verdict import Verdict
 from fencepost import command_hints
 from fencepost.console import verdicts
+from fencepost.report import bug_entry
 from fencepost.runs.provenance import code_copy
 from fencepost.runs.results.outcome import Outcome
 from fencepost.store.index import Run
@@ -41,7 +42,11 @@ def outcome_table(outcome: Outcome) -> RenderableType:
         else:
             line = verdicts.verdict_line(results)
             parts.append(Text.from_ansi(verdicts.summary_line(results)))
-        lines = [*verdicts.results_lines(results, outcome.scenario.coverage), "", line]
+        lines = [*verdicts.results_lines(results, outcome.scenario.coverage), ""]
+        for entry in bug_entry.read(outcome.folder.path):
+            if entry.cause:  # any other would only repeat the table
+                lines += [*entry.lines(), ""]
+        lines.append(line)
         parts.append(Text.from_ansi("\n".join(lines)))
     if outcome.scenario.expect.invalid:
         expected = ", ".join(outcome.scenario.expect.invalid)

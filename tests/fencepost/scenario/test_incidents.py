@@ -2,11 +2,19 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from rich.console import Console
 
+from checker import Verdict
+from fencepost.report import bug_entry
+from fencepost.run_folder import RunFolder
+from fencepost.runs import recording_proxies
+from fencepost.runs.results import tables
 from fencepost.scenario import Scenario, ScenarioError, dump, load
+from tests.fencepost.outcomes import outcome, results
 from tests.fencepost.typed import fencepost
 
 ADAPTER = """
@@ -127,3 +135,17 @@ def test_the_final_phase_uses_the_keys_of_the_steps() -> None:
     history = Path("store/latest/history.jsonl").read_text()
     assert history.count('"billing run"') > 4
     assert '"k1"' not in history
+
+
+def test_the_requests_of_an_incident_are_recorded_unless_it_says_otherwise() -> None:
+    paused = INCIDENT.replace("client-disconnect, mode: reset", "client-pause")
+    assert recording_proxies.are_needed(loaded(paused))
+    assert not recording_proxies.are_needed(loaded(paused.replace("workload:", "workload:\n  wire: false")))
+
+
+def test_a_run_prints_the_cause_and_the_fix(tmp_path: Path) -> None:
+    entry = bug_entry.BugEntry("fencing", "A stale token", cause="it is drawn early", fix="draw it later")
+    bug_entry.write(tmp_path, [entry])
+    console = Console(record=True)
+    console.print(tables.outcome_table(replace(outcome(results(Verdict.INVALID)), folder=RunFolder(tmp_path))))
+    assert "\n".join(entry.lines()) in console.export_text()
