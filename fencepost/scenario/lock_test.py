@@ -9,7 +9,7 @@ from typing import Any
 
 from cluster.quantities import NS_PER_MS, format_duration
 from fencepost.scenario.syntax import value_parsers
-from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, one_of
+from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, one_of
 from nemesis.walk.moves import MOVES
 
 FIELDS = ("thorough", "lease", "only", "fork", "for", "search")
@@ -92,7 +92,10 @@ class LockTestSpec:
 def read(item: Item) -> LockTestSpec:
     if not item.is_mapping():
         return LockTestSpec(thorough=one_of(("standard", "thorough"))(item) == "thorough")
-    fields = item.fields(FIELDS)
+    return of_fields(item.fields(FIELDS))
+
+
+def of_fields(fields: Fields) -> LockTestSpec:
     return LockTestSpec(
         fields.get("thorough", Item.boolean, False),
         fields.get("lease", _lease_ms, LEASE_MS),

@@ -26,7 +26,7 @@ from cluster import places
 from cluster.places.networks.selection import NAMES as NETWORKS
 from cluster.quantities import A_DURATION, A_RANGE, format_duration, parse_duration_ns, parse_numbers
 from fencepost import scenario as scenarios
-from fencepost.scenario import container_fields, release_artefacts, shipped
+from fencepost.scenario import container_fields, lock_test, release_artefacts, shipped
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.model import NODES_MAX
 from fencepost.scenario.reader import for_test, load_for
@@ -37,7 +37,7 @@ from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, I
 FIELDS = ("suite", "description", "scenarios", "planted")
 VARIED = ("place", "network", "seed", "nodes", "time_limit", "server_version")
 ENTRY_FIELDS = ("scenario", *VARIED, "seeds", "matrix", "weight", "library", "compose")
-TEST_FIELDS = ("test", "thorough", "weight", "compose")
+TEST_FIELDS = ("test", "thorough", "lease", "only", "fork", "for", "weight", "compose")
 FUZZ_FIELDS = ("fuzz", "weight", "compose")
 
 #: The maximum number of runs that one entry may expand to.
@@ -125,6 +125,10 @@ class SuiteEntry:
             "version": self.version,
             "server": self.server_version,
         }
+        if self.test is not None:
+            given["only"] = "+".join(self.test[1].only)
+            if (lease_ms := self.test[1].lease_ms) != lock_test.LEASE_MS:
+                given["lease"] = format_duration(lease_ms * 10**6)
         thorough = {"thorough": "thorough"} if self.test and self.test[1].thorough else {}
         return {name: f"{name} {value}" for name, value in given.items() if value} | thorough
 
@@ -221,7 +225,7 @@ def _test(item: Item, suite: Path) -> SuiteEntry:
     fields = item.fields(FUZZ_FIELDS if fuzz else TEST_FIELDS)
     library = fields.need("fuzz" if fuzz else "test", value_parsers.text("an adapter"), "", "an adapter")
     weight = fields.get("weight", lambda entry: entry.integer(1, WEIGHT_MAX), 1)
-    spec = LockTestSpec(fields.get("thorough", Item.boolean, False))
+    spec = lock_test.of_fields(fields)
     return SuiteEntry(suite, weight=weight, test=(library, spec), compose=_compose(fields, suite), fuzz=fuzz)
 
 

@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from fencepost.job_dispatch import Dispatcher
+from fencepost.scenario import suite_file
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.suites.planning import Job, Plan
@@ -168,3 +169,11 @@ def test_a_test_starts_with_the_cases_of_its_open_findings(night):
     example = replace(night[1].load(), name="release.GET.hold-reply")
     job = Plan(night, seed=1, budget_s=60, red={"long"}, examples={"long": [example]}).next(0)
     assert job.entry.load().test.first == (example.name,)
+
+
+def test_a_test_entry_takes_the_options_of_a_test(tmp_path):
+    file = tmp_path / "night.yaml"
+    file.write_text("scenarios: [{test: redis-py, only: [release], lease: 24s, for: 1m}, {test: redis-py}]")
+    plan = Plan(suite_file.load(file).entries, seed=1, budget_s=3600)
+    assert plan.next(0).entry.load().test == LockTestSpec(only=("release",), lease_ms=24_000, budget_ns=60 * 10**9)
+    assert plan.variant(0) != plan.variant(1)
