@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from cluster import systems
@@ -43,6 +43,8 @@ class Scope:
     exercised: tuple[str, ...] = ()
     #: The kinds of fault that the machine could not inject.
     unsupported: tuple[str, ...] = ()
+    #: For a search, how many faults and calls it made. Its cases are only the few periods that it kept.
+    searched: str = ""
 
     @staticmethod
     def of(entry: Entry) -> Scope | None:
@@ -57,7 +59,7 @@ class Scope:
             [*test.guarantees, *test.left_out, *(fault.row for fault in FAULTS if has_cluster(scenario))]
         )
         decided = {case.fault for case in cases if case.state in (State.HELD, State.NOT_PROMISED, State.BROKEN)}
-        return Scope(
+        scope = Scope(
             entry.name,
             scenario.test.only if scenario.test else (),
             bool(scenario.test and scenario.test.thorough),
@@ -71,9 +73,15 @@ class Scope:
             tuple(fault for fault in faults if fault in decided and fault not in test.unexercised),
             test.unsupported,
         )
+        if test.search is None:
+            return scope
+        untried = tuple(kind for kind in test.not_tested if kind not in test.unsupported)
+        return replace(scope, untried=untried, exercised=tuple(test.search.faults), searched=test.search.tally)
 
     @property
     def extent(self) -> str:
+        if self.searched:
+            return f"{self.name}: a search with {self.searched}"
         selection = "the thorough test" if self.thorough else "the standard test"
         if self.only:
             selection += f", filtered to {', '.join(self.only)}"
@@ -84,7 +92,8 @@ class Scope:
     @property
     def gaps(self) -> Iterator[str]:
         if self.untried:
-            yield f"{self.name}: no case ran for: {', '.join(self.untried)}"
+            what = "the search did not inject" if self.searched else "no case ran for"
+            yield f"{self.name}: {what}: {', '.join(self.untried)}"
         if self.unsupported:
             yield f"{self.name}: the machine could not inject: {', '.join(self.unsupported)}"
         if self.unexercised:

@@ -18,6 +18,7 @@ from checker.claims.catalog import EXCLUSION, of_family
 from checker.claims.claim import Family
 from fencepost.report import explanation
 from fencepost.run_folder import RunFolder
+from nemesis.kinds import RANDOM
 
 NO_FAULT = "no fault"
 #: The `kind` of a failure of `fencepost test`, whose cases can show several kinds of violation.
@@ -83,6 +84,8 @@ class Signature:
         """The signature in words, without the lock."""
         at = " in ".join(filter(None, (self.request, self.call)))
         faults = " + ".join(self.faults) or NO_FAULT * (not self.situation)
+        if faults == RANDOM and RANDOM in self.situation:
+            faults = ""
         kind = "" if self.kind in TEST_KINDS else self.kind
         return " · ".join(filter(None, (self.claim, kind, at, self.situation, faults)))
 

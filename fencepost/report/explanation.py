@@ -292,10 +292,16 @@ def _explain_calls(
 
 
 def _nearest(faults: Sequence[plot_data.Fault], start: int, end: int, moment: int) -> list[plot_data.Fault]:
-    """Return the faults between `start` and `end`. The first `FAULTS_MAX` include those active at `moment`."""
+    """Return the faults between `start` and `end`. The first `FAULTS_MAX` are those nearest before `moment`."""
     faults = [one for one in faults if one.state != "skipped"]
     within = [one for one in faults if one.start <= end and (one.healed is None or one.healed >= start)]
-    shown = sorted(within, key=lambda one: not one.covers(moment))[:FAULTS_MAX]
+
+    def distance(fault: plot_data.Fault) -> tuple[bool, int]:
+        if fault.start > moment:
+            return True, fault.start - moment
+        return False, 0 if fault.covers(moment) else moment - (fault.healed or 0)
+
+    shown = sorted(within, key=distance)[:FAULTS_MAX]
     return sorted(within, key=lambda one: one not in shown)
 
 

@@ -30,6 +30,7 @@ from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.suites.findings_update import SuiteFindings
 from fencepost.suites.leads import Lead
+from fencepost.suites.lock_test_failures import caveats_of
 from fencepost.suites.summary import Summary, claims_with, violated
 
 _ELEMENTS: dict[Status, type[Failure] | type[Error] | type[Skipped]] = {
@@ -84,8 +85,8 @@ def _case(suite: str, entry: Entry, leads: Sequence[Lead]) -> TestCase:
         again = command_hints.command(["repro", str(folder.repro)])
         report = f"report {folder.report}\n" if folder.report.exists() else ""
         case.system_out = xml_safe(f"seed {seed}\n{report}again {again}")
-    if entry.caveats:
-        case.system_err = xml_safe("\n".join(f"caveat: {caveat}" for caveat in entry.caveats))
+    if caveats := caveats_of(entry):
+        case.system_err = xml_safe("\n".join(f"caveat: {caveat}" for caveat in caveats))
     return case
 
 

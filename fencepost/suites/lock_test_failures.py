@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -14,6 +14,7 @@ from msgspec import structs
 
 from checker import Finding, Verdict
 from checker.verdict import ClaimResult
+from cluster.plurals import counted
 from fencepost.atomic_files import document, write_json, write_text
 from fencepost.findings.lock_tests import FailureRecord
 from fencepost.findings.sightings import BASIC_CHECKS
@@ -22,6 +23,7 @@ from fencepost.locktest.results.result import CaseResult, Failure, LockTestResul
 from fencepost.locktest.results.verdict import decide
 from fencepost.report import bug_entry
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results.caveats import caveats
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.store import layout
@@ -50,14 +52,41 @@ def test_of(entry: Entry) -> LockTestResult | None:
     return None if entry.folder is None else result.read(entry.folder)
 
 
+def caveats_of(entry: Entry) -> tuple[str, ...]:
+    """Return an entry's caveats. A failure has those of its test, which say what else may have been missed."""
+    if (folder := _whole(entry)) is None or folder == entry.folder:
+        return entry.caveats
+    return caveats(document(RunFolder(folder).results) or entry.results)
+
+
+def _whole(entry: Entry) -> Path | None:
+    """Return the directory of the test that an entry is a failure of, or else its own."""
+    if entry.folder is None or (failure := FailureRecord.of(entry)) is None:
+        return entry.folder
+    return entry.folder.parent.parent / failure.test
+
+
+def _not_tested(tests: Sequence[LockTestResult]) -> dict[str, str]:
+    """Return the faults that tests could not inject. Those of a search are only counted: a case may have them."""
+    named: dict[str, str] = {}
+    unsearched: dict[str, str] = {}
+    for test in tests:
+        searches = (other.search for other in tests if other.search and other.library == test.library)
+        searched = {kind for search in searches for kind in search.faults}
+        for fault, reason in test.not_tested.items():
+            if test.search is None or fault in test.unsupported:
+                named[fault] = reason
+            elif fault not in searched:
+                unsearched[fault] = reason
+    if unsearched:
+        named[f"{counted(len(unsearched), 'kind')} of fault in the search"] = next(iter(unsearched.values()))
+    return named
+
+
 def combined(entries: Iterable[Entry]) -> LockTestResult | None:
     """Return the tests behind the entries as one, whose summary speaks for all; None if there is no test."""
-    folders = (
-        entry.folder if (failure := FailureRecord.of(entry)) is None else entry.folder.parent.parent / failure.test
-        for entry in entries
-        if entry.folder is not None and not entry.planted
-    )
-    tests = list(filter(None, map(result.read, dict.fromkeys(folders))))
+    folders = (_whole(entry) for entry in entries if not entry.planted)
+    tests = list(filter(None, map(result.read, filter(None, dict.fromkeys(folders)))))
     if len(tests) < 2:
         return next(iter(tests), None)
 
@@ -75,7 +104,7 @@ def combined(entries: Iterable[Entry]) -> LockTestResult | None:
         problems=[one for test in tests for one in test.problems],
         left_out={row: [name for test in tests for name in test.left_out.get(row, ())] for row in rows},
         limits=list({one.reason: one for test in tests for one in test.limits}.values()),
-        not_tested={row: reason for test in tests for row, reason in test.not_tested.items()},
+        not_tested=_not_tested(tests),
         unsupported=tuple(sorted({row for test in tests for row in test.unsupported})),
         only=tuple(pattern for test in tests for pattern in test.only),
         summary="",

@@ -13,6 +13,7 @@ from fencepost.report.bug_entry import escaped
 from fencepost.runs.results.outcome import Status
 from fencepost.suites import leads
 from fencepost.suites.findings_update import SuiteFindings
+from fencepost.suites.lock_test_failures import caveats_of
 from fencepost.suites.summary import Summary
 
 CAVEATS_MAX = 5
@@ -58,7 +59,7 @@ def _caveats(summary: Summary) -> list[str]:
     """Return one line for the caveats that differ only in their numbers, the most important ones first."""
     alike: defaultdict[str, list[tuple[str, str]]] = defaultdict(list)
     for entry in summary.entries:
-        for caveat in entry.caveats:
+        for caveat in caveats_of(entry):
             alike[_NUMBER.sub("", caveat)].append((entry.name, caveat))
     groups = sorted(alike.values(), key=lambda group: _rank(group[0][1]))
     lines = []

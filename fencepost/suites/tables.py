@@ -16,6 +16,7 @@ from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.tables import row
 from fencepost.suites import leads
 from fencepost.suites.findings_update import SuiteFindings
+from fencepost.suites.lock_test_failures import caveats_of
 from fencepost.suites.summary import Summary
 from fencepost.terminal_escaping import escape_controls
 
@@ -82,7 +83,7 @@ def headline(summary: Summary, news: str | None = None) -> Text:
 
 
 def _caveats(entry: Entry) -> list[str]:
-    lines = [escape_controls(caveat) for caveat in entry.caveats if caveat not in entry.message]
+    lines = [escape_controls(caveat) for caveat in caveats_of(entry) if caveat not in entry.message]
     more = len(lines) - CAVEATS_MAX
     return lines if more <= 1 else [*lines[:CAVEATS_MAX], f"and {more} more caveats in the run's report"]
 

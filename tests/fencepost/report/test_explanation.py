@@ -11,7 +11,7 @@ import pytest
 import checker
 from checker import severity
 from checker.promises import Promises
-from fencepost.report import RunInfo, explanation, operation_diagram, render, timeline_drawing
+from fencepost.report import RunInfo, explanation, operation_diagram, plot_data, render, timeline_drawing
 from fencepost.report.call_pairing import pair
 from fencepost.report.phrases import format_seconds
 from tests.fencepost.pages import HOSTILE, Page
@@ -340,3 +340,10 @@ def test_a_notice_of_loss_does_not_end_the_call_that_it_interrupts():
     script.at(2, 0, "info", "lost", key="b")
     script.at(3, 0, "ok", "acquire", {"token": 1}, key="a")
     assert [(call.invoke.f, call.ending.name) for call in pair(script.events())] == [("acquire", "OK"), ("lost", "OK")]
+
+
+def test_of_many_faults_the_active_and_the_latest_ones_are_told():
+    spans = [(0, 70), (10, 15), (20, 25), (30, 35), (40, 45), (51, 55)]
+    faults = [plot_data.Fault(str(start), "kill", start, end, "n1", "", "", "", "healed") for start, end in spans]
+    shown = explanation._nearest(faults, 0, 60, moment=50)[: explanation.FAULTS_MAX]
+    assert [fault.start for fault in shown] == [0, 30, 40]

@@ -7,9 +7,12 @@ import pytest
 
 from checker import Verdict
 from fencepost import api
+from fencepost.audit import gaps
 from fencepost.audit.result import AuditedRun, Result
+from fencepost.audit.scope import Scope
 from fencepost.locktest.results.merged_outcome import merged
 from fencepost.locktest.results.result import BASICS, CaseResult, Failure, KnownLimit, LockTestResult, State
+from fencepost.locktest.results.search_figures import SearchFigures
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.suites import lock_test_failures
@@ -58,3 +61,31 @@ def test_a_doubt_leads_a_suite_beside_a_clean_test_and_a_lesser_failure(tmp_path
     test, entry = stored(tmp_path / "mine/1", Status.VIOLATION, DOUBTED, failures=[late])
     headline = Summary("suite", (clean, *lock_test_failures.split(entry, tmp_path))).headline
     assert (headline.startswith(test.suspicion), "5 cases" in headline) == (True, True)
+
+
+def searched(folder, injected, missed):
+    figures = SearchFigures(0, 9, 1, 500, 3, 0, 0, 0, dict.fromkeys(injected, 3), {})
+    return stored(folder, Status.PASSED, search=figures, not_tested=dict.fromkeys(missed, "too short"))[1]
+
+
+def test_a_fault_that_one_search_missed_is_not_called_untested(tmp_path):
+    _, test = stored(tmp_path / "test/1", Status.PASSED, not_tested={"error reply": "TLS"})
+    first = searched(tmp_path / "fuzz/1", ["kill"], ["partition", "pause"])
+    second = searched(tmp_path / "fuzz/2", ["partition", "pause"], ["kill"])
+    assert lock_test_failures.combined([test, first]).untested == ["error reply", "2 kinds of fault in the search"]
+    assert lock_test_failures.combined([test, first, second]).untested == ["error reply"]
+
+
+def test_an_audit_counts_the_faults_of_the_periods_that_a_search_deleted(tmp_path):
+    entry = searched(tmp_path / "fuzz/1", ["kill"], ["pause"])
+    scope = Scope.of(entry)
+    assert (scope.exercised, scope.untried, "500 calls" in scope.extent) == (("kill",), ("pause",), True)
+    assert gaps._injected_kinds(entry) == {"kill"}
+
+
+def test_a_failure_has_the_caveats_of_its_whole_test(tmp_path):
+    late = Failure("timely", None, "", "", ("acquire",), "cases/acquire")
+    _, entry = stored(tmp_path / "mine/1", Status.VIOLATION, failures=[late], limits=[LIMIT])
+    stored(tmp_path / "mine/1/cases/acquire", Status.VIOLATION)
+    (failure,) = lock_test_failures.split(entry, tmp_path)
+    assert lock_test_failures.caveats_of(failure) == entry.caveats != failure.caveats
