@@ -104,6 +104,9 @@ LOST = "lost"
 #: Set in the value of a successful release by an elected leader that can resign.
 RESIGNED = "resigned"
 
+#: In the value of a leader's `lost` or release: the exception that ended its campaign without the stop callback.
+CAMPAIGN_RAISED = "campaign_raised"
+
 #: Set in the value of a successful release if the library does not say whether the lock was still held.
 UNCONFIRMED = "unconfirmed"
 

@@ -56,6 +56,7 @@ FIXES = {
     "a deleted lock file": "keep the file; or delete it only while locked, and compare inodes after locking",
     "blind retry": "turn the client's retries off, or make a retry recognize its own first attempt",
     "failing open": "let the error propagate, and report success only after an explicit yes",
+    "an election that ends silently": "call the stop callback in a `finally` block around the renewal loop",
     "no local deadline": "keep a local monotonic deadline, one lease after the last successful renewal was sent",
     "client clocks": "let the server's clock decide when a lease has expired",
     "a token drawn outside the lock": "draw the token in the same server step that grants the lock",

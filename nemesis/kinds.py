@@ -104,6 +104,8 @@ CLIENT_DISCONNECT = "client-disconnect"
 DROP_REQUEST = "drop-request"
 DROP_REPLY = "drop-reply"
 ERROR_REPLY = "error-reply"
+#: The `sender` of an error reply that does not come from the server.
+GATEWAY = "gateway"
 HOLD_REQUEST = "hold-request"
 HOLD_REPLY = "hold-reply"
 CLOCK = "clock"
@@ -288,7 +290,12 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
         ERROR_REPLY: Kind(
             Capability.LOSE_REPLIES,
             TargetType.CLIENTS,
-            _MESSAGE,
+            {
+                **_MESSAGE,
+                "sender": Parameter(
+                    Form.CHOICE, choices=("server", GATEWAY), about="a gateway answers HTTP/1 with a 502 page in HTML"
+                ),
+            },
             about="One request fails with an error that its server can send. Needs no `for`.",
         ),
         HOLD_REQUEST: Kind(

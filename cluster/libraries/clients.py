@@ -28,7 +28,7 @@ from typing import Any
 import psutil
 
 from checker.error_reasons import DECLARES_NONE, EXPECTED, GAVE_UP, HELD, NOT_HELD, RAISED, REASON, Reason
-from checker.operations import UNCONFIRMED, UNLIMITED
+from checker.operations import CAMPAIGN_RAISED, UNCONFIRMED, UNLIMITED
 from cluster import local_modules, pip_requirements, venvs
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
@@ -45,9 +45,11 @@ from cluster.places.processes.reaper import Reaper
 from cluster.places.proxies.streams import ProxyListener
 from cluster.proxy_bypass import bypassing
 from cluster.reaping import MARK_VARIABLE
+from cluster.redaction import redact
 from cluster.systems.base import UNABLE, Address, NodeUnreachable, Outcome
 from cluster.systems.credentials import Access
 
+CAMPAIGN_ERROR_CHARACTERS_MAX = 200
 DRIVER = Path(__file__).with_name("client_main.py")
 #: The time that an adapter may take to connect on a busy machine.
 OPEN_BUDGET_S = 60.0
@@ -460,7 +462,7 @@ class LibraryClient:
         answer = await self._ask(self._timeout, "held", lock=token)
         if isinstance(answer, Outcome) or "fail" in answer:
             return answer if isinstance(answer, Outcome) else Outcome("fail", error=answer["fail"])
-        return Outcome("fail", error=HELD) if answer["ok"]["held"] else Outcome("ok")
+        return Outcome("fail", _campaign(answer) or None, HELD) if answer["ok"]["held"] else Outcome("ok")
 
     async def inspect(self, key: str) -> Outcome:
         return Outcome("fail", error=UNABLE)
@@ -485,9 +487,10 @@ class LibraryClient:
             return answer
         if "fail" in answer:
             return Outcome("fail", error=answer["fail"])
+        value = answer["ok"] | _campaign(answer)
         if call == "release" and self._kept_alive and (answer.get(UNCONFIRMED) or not self._answers):
-            return Outcome("ok", {**answer["ok"], UNCONFIRMED: True})
-        return Outcome("ok", answer["ok"] or None)
+            return Outcome("ok", {**value, UNCONFIRMED: True})
+        return Outcome("ok", value or None)
 
     async def _ask(self, limit_s: float, call: str, **more: Any) -> dict[str, Any] | Outcome:
         self._busy = True
@@ -503,7 +506,7 @@ class LibraryClient:
         finally:
             self._busy = False
         if "unknown" in answer:
-            return Outcome("info", error=answer["unknown"])
+            return Outcome("info", _campaign(answer) or None, answer["unknown"])
         if "raised" not in answer:
             return answer
         if answer["certain"] and not call.startswith("acquire"):
@@ -511,6 +514,13 @@ class LibraryClient:
         marks = (EXPECTED, DECLARES_NONE) if call.startswith("acquire") else (EXPECTED,)
         value = {REASON: Reason.RAISED.value, **{mark: True for mark in marks if answer.get(mark)}}
         return Outcome("fail" if answer["certain"] else "info", value, _describe(answer))
+
+
+def _campaign(answer: Mapping[str, Any]) -> dict[str, str]:
+    """Return the field of an outcome's value that has the first line of a campaign's exception, if there was one."""
+    if CAMPAIGN_RAISED not in answer:
+        return {}
+    return {CAMPAIGN_RAISED: redact(answer[CAMPAIGN_RAISED]).partition("\n")[0][:CAMPAIGN_ERROR_CHARACTERS_MAX]}
 
 
 def _describe(answer: Mapping[str, Any]) -> str:

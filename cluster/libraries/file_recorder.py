@@ -10,14 +10,14 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from cluster.libraries.runtime.file_operations import INFALLIBLE
+from cluster.libraries.runtime.file_operations import INFALLIBLE, LOCKS
 from cluster.wire.log import Kind, Record, WireLog
 from cluster.wire.trap import Trap
 
 #: The errors that the calls' manual pages list for a full disk, lock table or descriptor table. Others get EIO.
 _ERRORS = {
     **dict.fromkeys(("write", "link", "symlink"), errno.ENOSPC),
-    **dict.fromkeys(("flock", "lockf"), errno.ENOLCK),
+    **dict.fromkeys(LOCKS, errno.ENOLCK),
     **dict.fromkeys(("open", "create", "list"), errno.EMFILE),
 }
 

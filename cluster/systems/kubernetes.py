@@ -45,6 +45,7 @@ class Kubernetes(Server):
     default_version = "1.34"
     usual_port = 6443
     schemes = ("https", "https")
+    self_signed = True
     #: Both kinds of node answer it: an API server with an error that the request is not TLS.
     hello = Etcd.hello
 

@@ -88,6 +88,8 @@ class Server:
     schemes = ("tcp", "tls")
     #: When probes start TLS: on connecting, after the server's first line, or never because the greeting suffices.
     tls_start: Literal["connect", "greeting", "never"] = "connect"
+    #: Whether it speaks TLS even without the scenario's `tls`, with a certificate that clients cannot verify.
+    self_signed = False
     #: Set from the scenario before the run.
     access = Access()
 

@@ -6,6 +6,8 @@ the reply is made up here.
 
 Each reply is one that the real server gives to that request, because clients choose what to do by its code or its
 text. A request to which the server has no such reply cannot be made to fail.
+
+An HTTP request can also get the error page of a gateway, such as a load balancer, which is not in the server's format.
 """
 
 from __future__ import annotations
@@ -46,6 +48,7 @@ _OF_TRANSACTION = (
 )
 _NO_LEADER = "etcdserver: no leader"
 _JSON = "application/json"
+_ERROR_PAGE = "<html><head><title>502 Bad Gateway</title></head><body><h1>502 Bad Gateway</h1></body></html>"
 _STREAM_ERROR = {"grpc_code": 14, "http_code": 503, "message": _NO_LEADER, "http_status": "Service Unavailable"}
 _FAILURE = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure"}
 #: Any Consul server answers such a read without a leader.
@@ -159,7 +162,16 @@ def _http1(label: str, data: bytes) -> Substitute | None:
     if not data.startswith(method.encode()) or _STALE_READ.match(data):
         return None
     head = data.partition(b"\r\n\r\n")[0]
-    status, kind, body = next(reply for server, reply in _HTTP_ERRORS.items() if re.search(server, head))
+    return _http_reply(method, *next(reply for server, reply in _HTTP_ERRORS.items() if re.search(server, head)))
+
+
+def gateway_page(label: str) -> Substitute | None:
+    """Return a gateway's error page for a request that has a `substitute`; None unless it is an HTTP request."""
+    method, is_http, _ = label.partition(" /")
+    return _http_reply(method, HTTPStatus.BAD_GATEWAY, "text/html", _ERROR_PAGE) if is_http else None
+
+
+def _http_reply(method: str, status: int, kind: str, body: str) -> Substitute:
     lines = f"HTTP/1.1 {status} {HTTPStatus(status).phrase}", "Connection: close", f"Content-Type: {kind}"
     reply = "\r\n".join((*lines, f"Content-Length: {len(body)}", "", "" if method == "HEAD" else body))
     return Substitute(b"", reply.encode(), last=True)

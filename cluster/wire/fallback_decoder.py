@@ -14,7 +14,7 @@ VOCABULARY = re.compile(
     "acquire|add|api|apis|auth|authenticate|busy|campaign|cas|connect|create|del|delete|deleterange|destroy|election"
     "|end|err|error|exists|extend|get|gets|grant|held|hmsg|hpub|info|keepalive|keys|kv|lease|leases|lock|locks|msg"
     "|namespaces|no|not_found|not_stored|ok|ping|pong|pub|put|range|release|renew|resign|revoke|session|set|status"
-    "|stored|deleted|sub|timetolive|touch|txn|unlock|unsub|value|version|watch|v[0-9](alpha|beta)?",
+    "|configmaps|stored|deleted|sub|timetolive|touch|txn|unlock|unsub|value|version|watch|v[0-9](alpha|beta)?",
     re.IGNORECASE | re.ASCII,
 )
 

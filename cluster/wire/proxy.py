@@ -11,7 +11,7 @@ import itertools
 import math
 import random
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import partial
 
 from cluster.errors import PlaceError
@@ -19,7 +19,7 @@ from cluster.places.base import Shaping
 from cluster.places.proxies.shaping import PLAIN
 from cluster.places.proxies.streams import Connection, Gate, ProxyListener
 from cluster.systems.base import Address
-from cluster.wire.error_replies import Substitute, substitute
+from cluster.wire.error_replies import Substitute, gateway_page, substitute
 from cluster.wire.log import Kind, Record, WireLog
 from cluster.wire.protocol_detection import AutoDecoder
 from cluster.wire.trap import Trap
@@ -65,6 +65,10 @@ class HeldMessage:
         self._waiting = False
         self._record("dropped")
         self._connection.close()
+
+    def fail_at_gateway(self) -> None:
+        """Make `error` a gateway's error page instead of the server's own reply; None if there is no such page."""
+        self.error = self.error and gateway_page(self.request.label)
 
     def reject(self) -> None:
         """Discard the request, and have its client receive an error reply."""
@@ -113,6 +117,11 @@ class WireProxy:
             self.addresses = {node: await listener.open() for node, listener in self._listeners.items()}
         except OSError as problem:
             raise PlaceError(f"the proxy for {self._client} could not listen: {problem}") from problem
+
+    def decrypt(self, nodes: Iterable[str]) -> None:
+        """Read the TLS connections to these nodes. The client must accept any certificate."""
+        for node in nodes:
+            self._listeners[node].decrypts = True
 
     def listeners(self) -> dict[Address, ProxyListener]:
         return {address: self._listeners[node] for node, address in self.addresses.items()}

@@ -11,6 +11,7 @@ from typing import ClassVar
 
 import msgspec
 
+from cluster.wire.fallback_decoder import UNLABELLED
 from fencepost.atomic_files import document
 from fencepost.findings.signature import (
     BROAD_TEST_FAILURE,
@@ -24,6 +25,9 @@ from fencepost.findings.violations import Violation
 from fencepost.report.bug_marks import Mark
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.result_entry import Entry
+
+#: The labels of the file operations that earlier releases did not see start with these.
+_UNSEEN = ("fcntl ", "getlk ", "fstat ", "access ", "chmod ", "getxattr ", "setxattr ", "removexattr ")
 
 
 class Trigger(msgspec.Struct, frozen=True):
@@ -63,7 +67,18 @@ def identify(
     faultless = {one for one in former if not one.faults}
     former = faultless if trigger.situation.startswith(NO_FAULT) else former - faultless or faultless
     by_run = sorted(former, key=lambda one: (one.claim != claim, one.id))
-    return Violation(signature(claim, trigger), (*(signature(*one) for one in earlier), *by_run))
+    named = [(claim, trigger), *earlier]
+    named += [(claim, seen) for claim, now in named if (seen := _as_seen_earlier(now, system)) != now]
+    own, *others = (signature(*one) for one in named)
+    return Violation(own, (*others, *by_run))
+
+
+def _as_seen_earlier(trigger: Trigger, system: str) -> Trigger:
+    """Return the trigger as it was in the releases that read no TLS, and saw fewer file operations."""
+    if trigger.request and system == "kubernetes":
+        return msgspec.structs.replace(trigger, request=UNLABELLED)
+    seen = [label for label in trigger.request.split(" and ") if not label.startswith(_UNSEEN)]
+    return msgspec.structs.replace(trigger, request=" and ".join(seen)) if seen else trigger
 
 
 class FailureRecord(msgspec.Struct, frozen=True):

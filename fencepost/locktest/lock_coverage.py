@@ -71,7 +71,7 @@ def measure(lines: Collection[Line], python: str | Path, library: str, root: Pat
     except (OSError, subprocess.SubprocessError, msgspec.DecodeError):
         logger.exception("the lines of the lock's code could not be listed, so there is no coverage")
         return []
-    return [file for file in files if file.ran]
+    return sorted((file for file in files if file.ran), key=lambda file: -file.ran)
 
 
 def _file(path: str, functions: Sequence[Function], lines: Collection[Line], root: Path) -> FileCoverage:

@@ -13,7 +13,7 @@ import msgspec
 
 from checker.claims import availability, fencing, lost_lock, mutual_exclusion, release_answers
 from checker.claims.catalog import EXCLUSION
-from checker.operations import LOST
+from checker.operations import CAMPAIGN_RAISED, LOST
 from checker.severity import is_safety
 from fencepost import vocabulary
 from fencepost.report.blame import AFTERMATH, Blame, end_of, start_of
@@ -43,6 +43,20 @@ class Mistake(msgspec.Struct, frozen=True):
         if self.on_files:
             fix = vocabulary.FILE_FIXES.get(self.name, fix)
         return replace(entry, cause=vocabulary.plain(self.seen), fix=fix, docs=self.page)
+
+
+def _silent_election(blame: Blame) -> str | None:
+    if blame.finding.claim not in (*EXCLUSION, lost_lock.CLAIM) or not blame.grants:
+        return None
+    grant = blame.grants[0]
+    leader = blame.client(grant)
+    later = (call for call in blame.history.by_key[grant.key] if call.index > grant.index)
+    for call in (call for call in later if blame.client(call) == leader):
+        if call.f == "acquire":  # another campaign
+            break
+        if call.completion and (error := (call.completion.value or {}).get(CAMPAIGN_RAISED)):
+            return f"client {leader}'s campaign ended without calling stopped(): it raised {error}"
+    return None
 
 
 def _no_deadline(blame: Blame) -> str | None:
@@ -203,6 +217,7 @@ RULES: dict[str, Callable[[Blame], str | None]] = {
     SPENT_WAIT: _spent_wait,
     "client clocks": _client_clocks,
     "an unreplicated grant": _unreplicated_grant,
+    "an election that ends silently": _silent_election,
     "no local deadline": _no_deadline,
     "failing open": _failing_open,
     "blind retry": _blind_retry,

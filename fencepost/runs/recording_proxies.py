@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from cluster.libraries.file_recorder import FileRecorder
 from cluster.places.proxies.streams import ProxyListener
-from cluster.systems.base import Address
+from cluster.systems.base import Address, System, client_nodes
+from cluster.systems.server import Server
+from cluster.wire.fallback_decoder import UNLABELLED
 from cluster.wire.log import WireLog
 from cluster.wire.proxy import WireProxy
 from fencepost.scenario import Scenario, fault_plan
@@ -33,6 +35,16 @@ def are_needed(scenario: Scenario) -> bool:
     return simple and faults <= _UNCHANGED and (scripted or bool(faults & _CAUSE_RETRIES))
 
 
+def decrypted_nodes(scenario: Scenario, system: System) -> Sequence[str]:
+    """Return the nodes whose TLS connections the proxies read. A client that verifies its server would refuse that."""
+    if not isinstance(system, Server) or not system.self_signed or system.access.tls is not None:
+        return ()
+    # The scenarios that earlier releases stored count encrypted records.
+    if any(fault.given().get("request") == UNLABELLED for fault in fault_plan.faults(scenario)):
+        return ()
+    return client_nodes(system, scenario.node_names())
+
+
 class RecordingProxies:
     """The proxies that record a run's client traffic, one per client, and their shared log. `open` starts them."""
 
@@ -40,9 +52,12 @@ class RecordingProxies:
         self.log = WireLog()
         self.proxies: dict[str, WireProxy] = {}
 
-    async def open(self, clients: int, nodes: Mapping[str, Address], latency_ms: int = 0) -> None:
+    async def open(
+        self, clients: int, nodes: Mapping[str, Address], latency_ms: int = 0, decrypted: Sequence[str] = ()
+    ) -> None:
         for name in map(client_name, range(clients)):
             self.proxies[name] = WireProxy(name, nodes, self.log, latency_ms)
+            self.proxies[name].decrypt(decrypted)
             await self.proxies[name].open()
 
     def unconnected(self) -> set[int]:

@@ -142,7 +142,8 @@ class Service:
         if recording_proxies.are_needed(self._scenario):
             nodes = {node: self.client_address(node) for node in self.place.nodes}
             workload = self._scenario.workload
-            await self.wiretap.open(workload.clients, {**nodes, **self._others}, workload.latency_ms)
+            decrypted = recording_proxies.decrypted_nodes(self._scenario, self.system)
+            await self.wiretap.open(workload.clients, {**nodes, **self._others}, workload.latency_ms, decrypted)
         if self.clients.processes is not None:
             self.clients.processes.proxies = self.wiretap.listeners()
         if self._scenario.system == "files" and self.clients.processes is not None:

@@ -10,7 +10,7 @@ from cluster.wire.proxy import HeldMessage, WireProxy
 from cluster.wire.trap import Held, Trap
 from nemesis.faults.clients import ClientControl, ClientFaults, client_number
 from nemesis.injector import Fault, Inapplicable, Skipped
-from nemesis.kinds import CLIENT_DISCONNECT, DROP_REPLY, DROPS, ERROR_REPLY, HOLD_REPLY
+from nemesis.kinds import CLIENT_DISCONNECT, DROP_REPLY, DROPS, ERROR_REPLY, GATEWAY, HOLD_REPLY
 from nemesis.schedule import PlannedFault
 from nemesis.step_signals import Signals
 
@@ -90,6 +90,10 @@ class MessageFaults(_ProxyFaults):
             held.drop()
             return f"{message} was dropped and the connection reset"
         if self.kind == ERROR_REPLY:
+            if fault.explicit.given().get("sender") == GATEWAY:
+                if not isinstance(held, HeldMessage):
+                    raise Inapplicable(f"{message} passes no gateway, since it is a file operation")
+                held.fail_at_gateway()
             if held.error is None:
                 raise Inapplicable(f"the proxy knows no error reply to {message}")
             held.reject()

@@ -75,7 +75,12 @@ def blocks() -> Iterator[str]:
     yield from _section("## Calls", baseline_cases, _rows(baseline_cases.situations_of, locks))
     at_requests = [
         (one.name, one.title.format("the request") + THOROUGH * (one in request_cases.THOROUGH_FAULTS))
-        for one in (*request_cases.FAULTS, request_cases.KILL_ELSEWHERE, *request_cases.THOROUGH_FAULTS)
+        for one in (
+            *request_cases.FAULTS,
+            request_cases.KILL_ELSEWHERE,
+            request_cases.ERROR_PAGE,
+            *request_cases.THOROUGH_FAULTS,
+        )
     ]
     yield from _section("## Faults at each request", request_cases, at_requests, "CALL.REQUEST.{}")
     combined = {

@@ -22,6 +22,7 @@ import traceback
 from typing import Any, Callable, Iterator
 
 from . import line_trace
+from .file_operations import fcntl_waits
 from .interception import intercept
 
 
@@ -37,6 +38,7 @@ def _calls() -> Iterator[tuple[Any, str, Callable[..., bool]]]:
     yield select, "select", lambda read, _write, _errors, timeout=None: _waits(read, timeout)
     for name in ("flock", "lockf"):
         yield fcntl, name, lambda _file, how, *_: not how & (fcntl.LOCK_NB | fcntl.LOCK_UN)
+    yield fcntl, "fcntl", fcntl_waits
     for name in ("recv", "recv_into"):
         yield socket.socket, name, _receives
     with contextlib.suppress(ImportError):  # Python can be built without it

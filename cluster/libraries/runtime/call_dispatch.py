@@ -69,16 +69,17 @@ class Client:
 
         The only exception that escapes is NeedsEventLoopError.
         """
+        about = self._about(call)
         try:
             with delayed(call.get("slow_files_ms", 0) / 1000), during(call):
                 answer: Message = await getattr(self, call["call"])(call)
-            return answer
+            return {**answer, **about}
         except NeedsEventLoopError:
             raise
         except UnsupportedError:
             return {"fail": UNABLE}
         except UnknownOutcomeError as reason:
-            return {"unknown": str(reason)}
+            return {"unknown": str(reason), **about}
         except BaseException as error:
             if call.get("cancelled") and isinstance(error, asyncio.CancelledError):
                 return {"unknown": "gave up" if call["call"].startswith("acquire") else "cancelled"}
@@ -89,6 +90,13 @@ class Client:
             declared = any(isinstance(one, type) and isinstance(error, one) for one in expected)
             bare = bool(self._instances) and not (certain or expected or self._instances[0].exceptions("refused"))
             return {**raised(error, certain=isinstance(error, certain)), "expected": declared, "declares_none": bare}
+
+    def _about(self, call: Message) -> Message:
+        """Return what the answer reports about the call's grant besides: the exception that has ended its campaign."""
+        grant = self._grants.get(call.get("lock", -1))
+        if grant is None or not isinstance(grant.form, Election) or grant.lock.error is None:
+            return {}
+        return {"campaign_raised": grant.lock.error[:ERROR_CHARACTERS_MAX]}  # checker.operations.CAMPAIGN_RAISED
 
     async def open(self, call: Message) -> Message:
         nodes = [SimpleNamespace(**node) for node in call["server"]["nodes"]]

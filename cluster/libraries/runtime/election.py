@@ -36,6 +36,10 @@ WAIT_S_MIN = 3.0
 WITHDRAW_S = 2.0
 
 
+def _text(error: BaseException) -> str:
+    return f"{type(error).__name__}: {error}"
+
+
 class Candidate:
     """One campaign for leadership, which lasts until the leadership is first lost.
 
@@ -47,8 +51,11 @@ class Candidate:
         self.elected: Future[None] = Future()
         self.leading = False
         self.withdrawn = False
+        #: What the campaign raised while it led.
+        self.error: str | None = None
         self.terminate: Callable[[], Any] = lambda: None
         self._lost = request.lost
+        self._work_fails = request.raises
 
     def started(self, *_: object) -> None:
         if not self.elected.done():
@@ -60,14 +67,18 @@ class Candidate:
         if was_leading and not self.withdrawn:
             self._lost()
 
-    def crashed(self, error: BaseException) -> None:
-        """Fail the pending acquire with `error`, or report the leadership as lost.
+    def crashed(self, error: BaseException | str) -> None:
+        """Fail the pending acquire with `error`.
 
-        An exception from the election would end the user's program, and with it the leader's work.
+        A leader leads on: its work runs in another thread or task, which only `stopped` ends. The exception is a
+        leader whose own callback has raised, since that was its work.
         """
         if not self.elected.done():
-            self.elected.set_exception(error)
-        self.stopped()
+            self.elected.set_exception(RuntimeError(error) if isinstance(error, str) else error)
+        elif self._work_fails:
+            self.stopped()
+        elif self.leading:
+            self.error = error if isinstance(error, str) else _text(error)
 
 
 class Election(AcquireReleaseForm):
@@ -161,7 +172,7 @@ def _start_process(campaign: Callable[..., Any], candidate: Candidate) -> None:
 
     def crashed(error: BaseException) -> None:
         # As text, because a library's exceptions need not survive pickling.
-        sender.send(("crashed", RuntimeError(f"{type(error).__name__}: {error}")))
+        sender.send(("crashed", _text(error)))
 
     def run() -> None:
         _run(campaign, lambda *_: sender.send(("started", None)), lambda *_: sender.send(("stopped", None)), crashed)

@@ -11,6 +11,7 @@ Only calls that the client's own process makes through Python are seen. Those of
 
 from __future__ import annotations
 
+import abc
 import builtins
 import errno
 import io
@@ -19,6 +20,7 @@ import json
 import os
 import re
 import socket
+import sys
 import tempfile
 import time
 from collections import deque
@@ -26,13 +28,15 @@ from functools import partial
 from queue import SimpleQueue
 from typing import Any, Callable, Sequence
 
-from .interception import intercept
+from .interception import intercept, update_references
 
 #: Set for the clients of a file lock.
 VARIABLE = "FENCEPOST_FILE_LOCK"
 #: The calls that change nothing, and those that can store an owner's name.
-READS = ("stat", "open", "read", "readlink", "list")
-STORES = ("write", "link", "symlink", "rename")
+READS = ("stat", "open", "read", "readlink", "list", "fstat", "access", "getlk", "getxattr")
+STORES = ("write", "link", "symlink", "rename", "setxattr")
+#: The calls that take one of the kernel's locks.
+LOCKS = ("flock", "lockf", "fcntl")
 #: These take effect even if they report an error.
 INFALLIBLE = ("close", "unlock")
 #: The label of the reply to a call that succeeded. Any other reply is named after its errno.
@@ -45,16 +49,24 @@ NAMES_MAX = 64
 #: The functions of `os`, by the call that stands for them in a label.
 _FUNCTIONS = {
     "stat": ("stat", "lstat"),
-    "read": ("read", "pread"),
+    "read": ("read", "pread", "readv", "preadv", "readinto"),
     "list": ("listdir", "scandir"),
-    "write": ("write", "pwrite"),
-    "truncate": ("truncate", "ftruncate"),
+    "write": ("write", "pwrite", "writev", "pwritev", "sendfile"),
+    "fsync": ("fsync", "fdatasync"),
+    "create": ("mknod", "mkfifo"),
+    "chmod": ("chmod", "fchmod"),
+    "truncate": ("truncate", "ftruncate", "posix_fallocate"),
     "unlink": ("unlink", "remove"),
     "rename": ("rename", "replace"),
-    **{name: (name,) for name in ("readlink", "link", "symlink", "mkdir", "rmdir", "utime", "fsync")},
+    **{name: (name,) for name in ("readlink", "link", "symlink", "mkdir", "rmdir", "utime", "fstat")},
+    **{name: (name,) for name in ("getxattr", "setxattr", "removexattr")},
 }
+#: Linux's commands of fcntl(2), for a process's lock and for an open file's. Python 3.8 does not name the latter.
+_GETLK, _SETLK, _SETLKW = (5, 36), (6, 37), (7, 38)
+_UNLCK = 2
 _VARYING = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[^\W_]*\d[^\W_]*|[0-9a-f]{6,}")
 _readlink, _write = os.readlink, os.write
+_FileIO = io.FileIO
 
 
 def _matches(pattern: str, label: str) -> bool:
@@ -144,7 +156,10 @@ def install() -> None:
 
     for call, functions in _FUNCTIONS.items():
         for function in functions:
-            intercept(os, function, partial(_plain, call))
+            if hasattr(os, function):  # it depends on Python's version and build
+                intercept(os, function, partial(_plain, call))
+    intercept(os, "access", _access)
+    intercept(fcntl, "fcntl", _fcntl)
     intercept(os, "open", _open_descriptor)
     intercept(os, "close", lambda real, fd: _close(fd, partial(real, fd)))
     intercept(os, "lockf", partial(_lock, os.F_ULOCK))
@@ -152,6 +167,8 @@ def install() -> None:
         intercept(fcntl, function, partial(_lock, fcntl.LOCK_UN))
     for module in (builtins, io):
         intercept(module, "open", _open)
+    vars(io)["FileIO"] = _DirectFile
+    update_references("glob", "pathlib", "tempfile")
     # One of tempfile's names in twelve has no digit that would give it away.
     intercept(tempfile, "_get_candidate_names", lambda real: map(_remembered, real()))
 
@@ -170,16 +187,60 @@ def _plain(call: str, real: Callable[..., Any], *arguments: Any, **options: Any)
     return reporter.run(call, name, partial(real, *arguments, **options))
 
 
+def _access(real: Callable[..., Any], *arguments: Any, **options: Any) -> bool:
+    """Call `os.access`, which returns False for any error."""
+
+    def checked(*arguments: Any, **options: Any) -> None:
+        if not real(*arguments, **options):
+            raise OSError
+
+    try:
+        _plain("access", checked, *arguments, **options)
+    except OSError:
+        return False
+    return True
+
+
 def _open_descriptor(real: Callable[..., Any], path: Any, flags: int, *rest: Any, **options: Any) -> Any:
     call = "create" if flags & os.O_CREAT else "truncate" if flags & os.O_TRUNC else "open"
     return reporter.run(call, reporter.name(path, options.get("dir_fd")), partial(real, path, flags, *rest, **options))
 
 
 def _lock(unlock: int, real: Callable[..., Any], file: Any, how: int, *rest: Any) -> Any:
-    descriptor = file.fileno() if hasattr(file, "fileno") else file
     call = "unlock" if how == unlock or how & unlock else real.__name__
-    result = reporter.run(call, reporter.name(descriptor), partial(real, file, how, *rest))
-    (reporter.locked.discard if call == "unlock" else reporter.locked.add)(descriptor)
+    return _locking(call, file, partial(real, file, how, *rest))
+
+
+def fcntl_call(command: int, argument: Any = 0) -> str | None:
+    """Return what a label calls this use of `fcntl.fcntl`; None if it has nothing to do with locks."""
+    if command in _GETLK:
+        return "getlk"
+    if command not in (*_SETLK, *_SETLKW):
+        return None
+    try:
+        kind = int.from_bytes(memoryview(argument).tobytes()[:2], sys.byteorder)  # the first field of `struct flock`
+    except TypeError:  # an address
+        return "fcntl"
+    return "unlock" if kind == _UNLCK else "fcntl"
+
+
+def fcntl_waits(_file: object, command: int, argument: Any = 0) -> bool:
+    return command in _SETLKW and fcntl_call(command, argument) in LOCKS
+
+
+def _fcntl(real: Callable[..., Any], file: Any, *arguments: Any) -> Any:
+    if (call := fcntl_call(*arguments)) is None:
+        return real(file, *arguments)
+    return _locking(call, file, partial(real, file, *arguments))
+
+
+def _locking(call: str, file: Any, operation: Callable[[], Any]) -> Any:
+    descriptor = file.fileno() if hasattr(file, "fileno") else file
+    result = reporter.run(call, reporter.name(descriptor), operation)
+    if call in LOCKS:
+        reporter.locked.add(descriptor)
+    elif call == "unlock":
+        reporter.locked.discard(descriptor)
     return result
 
 
@@ -191,6 +252,11 @@ def _close(descriptor: int, close: Callable[[], None]) -> None:
 
 class _File(io.FileIO):
     """The layer below a file object's buffer, so that a write is reported when it reaches the file."""
+
+    def __init__(self, file: Any, mode: str = "r", closefd: bool = True, opener: Any = None) -> None:
+        reported = opener is not None or isinstance(file, int)  # by `os.open`
+        opening = partial(super().__init__, file, mode, closefd, opener)
+        reporter.run("open" if "r" in mode else "create", None if reported else reporter.name(file), opening)
 
     def _run(self, call: str, method: Callable[..., Any], *arguments: Any) -> Any:
         return reporter.run(call, reporter.name(self.fileno()), partial(method, *arguments))
@@ -214,16 +280,23 @@ class _File(io.FileIO):
         _close(self.fileno() if self.closefd and not self.closed else -1, super().close)
 
 
+class _LikeFileIO(abc.ABCMeta):
+    def __subclasscheck__(cls, other: type) -> bool:
+        return issubclass(other, _FileIO) if cls is _DirectFile else super().__subclasscheck__(other)
+
+
+class _DirectFile(_File, metaclass=_LikeFileIO):
+    """Replaces `io.FileIO`. It is a class, because libraries derive from it and pass it to `isinstance`."""
+
+
 def _open(real: Callable[..., Any], file: Any, *arguments: Any, **options: Any) -> Any:
     """Open a file as the built-in `open` does, with `_File` as its lowest layer if it is a lock file."""
-    if (name := reporter.name(file)) is None:
+    if reporter.name(file) is None:
         return real(file, *arguments, **options)
     options.update(zip(("mode", "buffering", "encoding", "errors", "newline", "closefd", "opener"), arguments))
     mode, buffering, opener = options.pop("mode", "r"), options.pop("buffering", -1), options.pop("opener", None)
     file = file if isinstance(file, int) else os.fspath(file)
-    opening = partial(_File, file, mode.replace("t", ""), options.pop("closefd", True), opener)
-    reported = opener is not None or isinstance(file, int)  # by `os.open`
-    raw = reporter.run("open" if "r" in mode else "create", None if reported else name, opening)
+    raw = _File(file, mode.replace("t", ""), options.pop("closefd", True), opener)
     if buffering == 0:
         return raw
     layer: Any = io.BufferedRandom if "+" in mode else io.BufferedReader if "r" in mode else io.BufferedWriter

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import functools
 import os
-import pathlib
+import sys
+from types import FunctionType
 from typing import Any, Callable
 
 
@@ -34,6 +35,19 @@ def intercept(module: Any, name: str, handler: Callable[..., Any]) -> None:
     for functions in (os.supports_dir_fd, os.supports_fd, os.supports_follow_symlinks, os.supports_effective_ids):
         if original in functions:
             functions.add(replacement)
-    if accessor := getattr(pathlib, "_NormalAccessor", None):  # up to Python 3.10
-        for alias in [alias for alias, value in vars(accessor).items() if value is original]:
-            setattr(accessor, alias, replacement)
+
+
+def update_references(*modules: str) -> None:
+    """Make those of the modules that are already imported use the replacements of the `os` functions that they keep.
+
+    They keep them as attributes of classes, and as the default arguments of methods.
+    """
+    replacements = {id(vars(new)["__wrapped__"]): new for new in vars(os).values() if isinstance(new, _Replacement)}
+    members = (member for name in modules if name in sys.modules for member in vars(sys.modules[name]).values())
+    for owner in [member for member in members if isinstance(member, type)]:
+        for name, value in list(vars(owner).items()):
+            function = value.__func__ if isinstance(value, staticmethod) else value
+            if id(function) in replacements:
+                setattr(owner, name, replacements[id(function)])
+            elif isinstance(function, FunctionType) and function.__defaults__:
+                function.__defaults__ = tuple(replacements.get(id(old), old) for old in function.__defaults__)

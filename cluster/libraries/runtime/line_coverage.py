@@ -10,6 +10,7 @@ run. That takes the library's interpreter, whose syntax and line tables may diff
 
 from __future__ import annotations
 
+import atexit
 import contextlib
 import dis
 import inspect
@@ -49,6 +50,8 @@ class LineCoverage:
             return
         if self._file >= 0:
             os.close(self._file)
+        else:
+            atexit.register(_stop)  # before the library's hooks, so it runs after them
         self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
         if _MONITORING is None:
             threading.settrace(self._tracer())  # the import may start threads
@@ -107,6 +110,14 @@ class LineCoverage:
             return step
 
         return call
+
+
+def _stop() -> None:
+    """Stop recording. While the interpreter takes its modules apart, a callback would raise in the lock's `__del__`."""
+    sys.settrace(None)
+    if _MONITORING is not None:
+        _MONITORING.register_callback(_TOOL, _MONITORING.events.PY_START, None)
+        _MONITORING.register_callback(_TOOL, _MONITORING.events.LINE, None)
 
 
 def _body(code: CodeType, library: frozenset[str]) -> set[int]:

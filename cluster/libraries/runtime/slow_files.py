@@ -13,6 +13,8 @@ import threading
 import time
 from typing import Any, Iterator
 
+from .file_operations import LOCKS, fcntl_call
+
 _CHANGES = frozenset(
     ("os.remove", "os.rename", "os.link", "os.symlink", "os.mkdir", "os.rmdir", "os.truncate", "os.utime")
 ) | {"fcntl.flock", "fcntl.lockf"}
@@ -35,5 +37,6 @@ def delayed(seconds: float) -> Iterator[None]:
 
 
 def _delay(event: str, arguments: tuple[Any, ...]) -> None:
-    if event in _CHANGES or (event == "open" and arguments[2] & (os.O_WRONLY | os.O_RDWR | os.O_CREAT)):
+    locks = event == "fcntl.fcntl" and fcntl_call(*arguments[1:]) in (*LOCKS, "unlock")
+    if locks or event in _CHANGES or (event == "open" and arguments[2] & (os.O_WRONLY | os.O_RDWR | os.O_CREAT)):
         time.sleep(getattr(_call, "delay_s", 0))

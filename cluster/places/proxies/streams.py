@@ -33,6 +33,7 @@ import math
 import random
 import select
 import socket
+import ssl
 import struct
 import time
 from collections.abc import Awaitable, Callable
@@ -42,6 +43,7 @@ from typing import Protocol
 from cluster.address import LOOPBACK, Address
 from cluster.places.fault_values import Shaping
 from cluster.places.proxies.shaping import PLAIN, Flow, LinkCounters
+from cluster.places.proxies.tls import Session
 
 with contextlib.suppress(ImportError):  # POSIX only; checks and simulations do not use it
     import fcntl
@@ -125,6 +127,7 @@ class _End(asyncio.Protocol):
         self._connection = connection
         self._gate = gate
         self.other: _End | None = None
+        self.tls: Session | None = None
         self._transport: asyncio.Transport | None = None
         self._other_full = False
         self._ended = False  # EOF was read
@@ -153,6 +156,21 @@ class _End(asyncio.Protocol):
         self.steer()
 
     def data_received(self, data: bytes) -> None:
+        if self.tls is None:
+            self._forward(data)
+            return
+        try:
+            content = self.tls.decrypt(data)
+        except ssl.SSLError:
+            self._connection.close()
+            return
+        self._send(self.tls.outgoing())
+        if content:
+            self._forward(content)
+        if self.tls.ended:
+            self.eof_received()
+
+    def _forward(self, data: bytes) -> None:
         assert self.other is not None
         gate = self._gate
         assert not gate.cut
@@ -210,7 +228,13 @@ class _End(asyncio.Protocol):
             self.steer()
 
     def write(self, data: bytes) -> None:
-        if self._transport is not None and not self._transport.is_closing():
+        if self.tls is not None:
+            self.tls.encrypt(data)
+            data = self.tls.outgoing()
+        self._send(data)
+
+    def _send(self, data: bytes) -> None:
+        if data and self._transport is not None and not self._transport.is_closing():
             self._transport.write(data)
 
     def pause_writing(self) -> None:
@@ -234,6 +258,9 @@ class _End(asyncio.Protocol):
         """Forward the other side's EOF to this socket."""
         if self._transport is None or self._transport.is_closing():
             return
+        if self.tls is not None:
+            self.tls.finish()
+            self._send(self.tls.outgoing())
         with contextlib.suppress(OSError):  # the peer has reset the connection; reading reports that later
             self._transport.write_eof()
         if self._finished:
@@ -363,7 +390,9 @@ class Connection:
         try:
             async with asyncio.timeout(DIAL_TIMEOUT_S):
                 sock = await self._listener.dial(self.front.dialled_port() if self._listener.transparent else None)
-                await asyncio.get_running_loop().create_connection(lambda: self.back, sock=sock)
+            if self._listener.decrypts:
+                await self._start_tls(sock)
+            await asyncio.get_running_loop().create_connection(lambda: self.back, sock=sock)
         except OSError:  # includes TimeoutError
             self.close()
             return
@@ -372,6 +401,16 @@ class Connection:
             return
         self.back.join(self.front)
         self.front.join(self.back)
+
+    async def _start_tls(self, sock: socket.socket) -> None:
+        """Shake hands with the target first, so that a paused one keeps the client's handshake waiting too."""
+        try:
+            self.front.tls = Session(server_side=True)
+            self.back.tls = Session(server_side=False)
+            await self.back.tls.connect(sock)
+        except BaseException:
+            sock.close()
+            raise
 
     def end_lost(self, end: _End, abrupt: bool) -> None:
         """Propagate the close of the socket `end` to the opposite one, once no cut or queued data delays it."""
@@ -412,6 +451,8 @@ class ProxyListener:
         self.target = target
         #: Whether the packet filter redirects connections here, to be forwarded to their original port.
         self.transparent = False
+        #: Whether its connections use TLS, and the gates and the observer get their content.
+        self.decrypts = False
         self._make = make
         self.observe = observe
         self.refusing = False

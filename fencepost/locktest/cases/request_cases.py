@@ -16,6 +16,7 @@ from functools import partial
 from checker.bounds import CALL_S, STUCK_S
 from checker.claims import availability
 from cluster.libraries.runtime.file_operations import READS, STORES
+from cluster.wire.error_replies import gateway_page
 from fencepost.locktest.cases.baseline_cases import BLOCKER, CALL, QUEUE_S, WAIT_S, Situation
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.cases.case_scenario import (
@@ -36,6 +37,7 @@ from nemesis.kinds import (
     DROP_REQUEST,
     ERROR_REPLY,
     FAILURES,
+    GATEWAY,
     HOLD_REPLY,
     HOLD_REQUEST,
 )
@@ -62,7 +64,8 @@ def intercept(script: Script, situation: Situation, request: Request, fault: Req
         script.detach()
     script.last = script.last if request.woken else armed
     step = None if situation.do is None else CALL
-    script.fault(FAULT, fault.kind, step=step, options={"request": request.label, "nth": request.nth})
+    sender = {"sender": GATEWAY} if fault is ERROR_PAGE else {}
+    script.fault(FAULT, fault.kind, step=step, options={"request": request.label, "nth": request.nth, **sender})
 
 
 def _lost(script: Script, situation: Situation) -> None:
@@ -79,6 +82,8 @@ def _lost(script: Script, situation: Situation) -> None:
         script.acquire("takeover", RIVAL, retry_s=script.expiry_s + slack_s)
         script.holder = "takeover"
         script.refill()
+        if script.subject.adapter.form == "election":  # a deposed leader's callback is due only after a lease
+            script.sleep(script.lease_s + EXPIRY_SLACK_S)
         script.give_back(situation.grant)
     elif situation.do == "release":
         script.probe("witness", RIVAL)
@@ -143,6 +148,8 @@ class RequestFault:
         return self.kind in (DROP_REPLY, HOLD_REPLY)
 
     def applies(self, subject: LockUnderTest, request: Request) -> bool:
+        if self is ERROR_PAGE:
+            return request.can_fail and gateway_page(request.label) is not None
         if self.kind == ERROR_REPLY:
             return request.can_fail
         if self is KILL_ELSEWHERE:
@@ -182,6 +189,7 @@ FAULTS = (
 KILL_ELSEWHERE = RequestFault(
     "kill-elsewhere", "killed at a request", "a client on another host is killed after {}", HOLD_REPLY, _killed
 )
+ERROR_PAGE = RequestFault("error-page", REJECTED, "{} is answered with a gateway's HTML page", ERROR_REPLY, _lost)
 THOROUGH_FAULTS = (
     RequestFault("request-timeout", "request stalled", "{} stalls", HOLD_REQUEST, _lost),
     RequestFault("drop-twice", PAIRS_ROW, "{} and its retry are lost", DROP_REQUEST, _lost, DROP_REQUEST),
@@ -207,7 +215,7 @@ def suspect(situation: Situation, request: Request, fault: RequestFault) -> Susp
 
 
 def faults(subject: LockUnderTest, request: Request) -> list[RequestFault]:
-    known = (*FAULTS, KILL_ELSEWHERE, *(THOROUGH_FAULTS if subject.thorough else ()))
+    known = (*FAULTS, KILL_ELSEWHERE, ERROR_PAGE, *(THOROUGH_FAULTS if subject.thorough else ()))
     return [one for one in known if one.applies(subject, request)]
 
 

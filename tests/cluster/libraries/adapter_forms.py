@@ -96,6 +96,8 @@ class Blocking(Base):
             time.sleep(lease_s)
         if key != "busy":
             started()
+        if key == "crashes":
+            raise ValueError("not JSON")
         if key == "deposed":
             stopped()
         time.sleep(3600)

@@ -7,13 +7,13 @@ from pathlib import Path
 import psutil
 import pytest
 
-from checker.operations import RESIGNED, STEPPED_DOWN
+from checker.operations import CAMPAIGN_RAISED, RESIGNED, STEPPED_DOWN
 from cluster.errors import PlaceError
 from cluster.libraries import adapter_metadata
 from cluster.libraries.clients import LibraryClients
 from cluster.libraries.fork_launcher import shared_launcher
 from tests.cluster.libraries.connected import HERE, SERVERS, connect, ended
-from tests.patience import eventually
+from tests.patience import PATIENCE_S, eventually
 
 
 @pytest.fixture
@@ -124,6 +124,20 @@ async def test_elections(start, name, released):
     grant = (await client.acquire("deposed", 1000, 60_000)).value["grant"]
     await eventually(lambda: lost == [grant], "the notice")
     assert (await client.lost("deposed", grant)).type == "ok"
+
+
+@pytest.mark.parametrize("name", ["Blocking", "Resigns", "AsyncElection"])
+async def test_a_leader_outlives_its_campaign_unless_its_own_callback_raised(start, name):
+    _, client = await start(name)
+    lost = []
+    client.report_losses(lost.append)
+    grant = (await client.acquire("crashes", 1000, 60_000)).value["grant"]
+    async with asyncio.timeout(PATIENCE_S):
+        while not (outcome := await client.lost("crashes", grant)).value:
+            assert outcome.error == "held"
+    assert (await client.release("crashes", grant)).value[CAMPAIGN_RAISED] == "ValueError: not JSON"
+    grant = (await client.using(raises=True).acquire("k", 1000, 60_000)).value["grant"]
+    await eventually(lambda: lost == [grant], "the notice")
 
 
 @pytest.mark.slow

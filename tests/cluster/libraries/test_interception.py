@@ -17,7 +17,7 @@ from tests.patience import PATIENCE_S
 
 #: The acquire of the key `kN` runs line N of the test, which is line N + FIRST_LINE of the file.
 ADAPTER = """import asyncio, fcntl, os, pathlib, platform, shutil, socket, subprocess, tempfile, threading, time, uuid
-from os import unlink
+from os import unlink; import io, struct; WRITE, UNLOCK = (struct.pack("hhqqi4x", kind, 0, 0, 0, 0) for kind in (1, 2))
 from time import sleep
 class Lock:
     locker = fcntl.flock
@@ -38,6 +38,21 @@ FILES = {
     "os.mkdir(f'{key}.{socket.gethostname()}.{os.getpid()}.{uuid.uuid4()}')": "mkdir KEY.ID",
     "assert os.mkdir in os.supports_dir_fd; os.mkdir(key, dir_fd=os.open('.', 0))": "open DIR,mkdir KEY",
     "open(__file__).read(); assert socket.getfqdn() == platform.node() == os.uname()[1] == 'host-of-client-0'": "",
+    "fcntl.fcntl(open(key, 'a'), fcntl.F_OFD_SETLK, WRITE)": "create KEY,fcntl KEY,close KEY",
+    "f = open(key, 'a'); fcntl.fcntl(f, fcntl.F_SETLKW, WRITE); fcntl.fcntl(f.fileno(), fcntl.F_SETLK, UNLOCK)": (
+        "create KEY,fcntl KEY,unlock KEY"
+    ),
+    "f = open(key, 'a'); fcntl.fcntl(f, fcntl.F_GETFD); fcntl.fcntl(f, fcntl.F_GETLK, WRITE)": "create KEY,getlk KEY",
+    "f = os.open(key, os.O_CREAT | os.O_RDWR); os.writev(f, [b'x']); os.fdatasync(f); os.fstat(f)": (
+        "create KEY,write KEY,fsync KEY,fstat KEY"
+    ),
+    "assert not os.access(key, 0); os.mkfifo(key); assert os.access(key, 0)": "access KEY,create KEY,access KEY",
+    "io.FileIO(key, 'x').write(b'x'); type('Mine', (io.FileIO,), {})(key).read()": (
+        "create KEY,write KEY,open KEY,read KEY"
+    ),
+    "assert isinstance(open(__file__, 'rb').raw, io.FileIO) and not isinstance(io.BytesIO(), io.FileIO)": "",
+    "tempfile.NamedTemporaryFile(dir='.').close()": "create tmpID,unlink tmpID",
+    "list(pathlib.Path().glob('*.lock'))": "list DIR",
     "tempfile._name_sequence = iter([f'ab{key}_cde']); tempfile.mkdtemp(dir='.')": "mkdir tmpID",
 }
 BLOCKING = {
@@ -45,6 +60,8 @@ BLOCKING = {
     "sleep(0.001)": "time.sleep",
     "a, b = socket.socketpair(); a.send(b'x'); b.recv(1)": "socket.recv",
     "fcntl.flock(open(key, 'a'), fcntl.LOCK_EX)": "fcntl.flock",
+    "fcntl.fcntl(open(key, 'a'), fcntl.F_OFD_SETLKW, WRITE)": "fcntl.fcntl",
+    "fcntl.fcntl(open(key, 'a'), fcntl.F_OFD_SETLK, WRITE)": None,
     "threading.Event().wait(0.001)": "Condition.wait",
     "subprocess.run('true')": "Popen.wait",
     "time.sleep(0); sum(range(10**6)); await asyncio.sleep(0.001)": None,
@@ -93,6 +110,13 @@ async def test_a_client_waits_at_an_operation_until_it_is_delivered_or_failed(re
     assert (made(), call.done()) == (reply, False)
     (held.reject if fails else held.deliver)()
     assert ((await call).type, made()) == (("info", False) if fails else ("ok", True))
+
+
+async def test_a_failed_access_returns_false(start):
+    trap = Trap("access", 1, reply=False)
+    trap.caught.add_done_callback(lambda caught: caught.result().reject())
+    _, client = await start(["assert os.access('.', os.F_OK) is False"], traps=[trap], stops=["access"])
+    assert (await client.acquire("k0", 1000, 0)).type == "ok"
 
 
 @pytest.mark.parametrize("prefix", ["async ", ""])

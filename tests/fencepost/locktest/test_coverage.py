@@ -123,3 +123,19 @@ def test_a_file_with_a_private_key_is_not_quoted(tmp_path):
 def test_without_sources_there_is_no_figure(tmp_path):
     assert lock_coverage.measure({(str(tmp_path / "gone.py"), 1)}, sys.executable, "", tmp_path) == []
     assert "Coverage" not in "".join(terminal.details(result_with([])))
+
+
+def test_an_exit_hook_counts_and_the_interpreter_shuts_down_untraced(tmp_path):
+    source = """
+import atexit, os, sys
+class Lock:
+    def acquire(self):
+        atexit.register(self.hook)
+        sys.kept = self
+    def hook(self):
+        return
+    def __del__(self, kill=os.kill, pid=os.getpid(), traced=sys.gettrace):
+        traced() or kill(pid, 9)
+"""
+    (file,) = covered(tmp_path, source)
+    assert [gap.function for gap in file.gaps] == ["Lock.__del__"]

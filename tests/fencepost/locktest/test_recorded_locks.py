@@ -23,6 +23,7 @@ BUGS = {
     "soft-read-write": {"answers"},
     "async-file-lock": {"errors", "timely"},
     "UnlinksFirst": {EXCLUSION},
+    "UnlinksWithFcntl": {EXCLUSION},
     "ChecksPath": {EXCLUSION},
     "UnlinksLast": {EXCLUSION},
     "ReleasesUnguarded": {EXCLUSION},
@@ -39,6 +40,7 @@ CORRECT = {
     "CorrectRenew": "renew.EVAL",
     "odd": "error-reply",
     "k8s-correct": "contend",
+    "k8s-survives-errors": ".error-",
     "Flock": "-KEY.",
     "Lease": "-KEY",
     "Atomic": "er-lease",
@@ -108,3 +110,12 @@ def test_a_lock_with_one_lease_per_client_is_not_blamed_for_ignoring_another(tmp
 
 def test_a_sleep_in_the_event_loop_is_noted_with_its_line(tmp_path):
     assert [note for note in replayed("aioredis_1016", tmp_path).notes if "time.sleep at aioredis/lock.py:" in note]
+
+
+def test_only_a_gateways_page_ends_a_campaign_that_parses_errors(tmp_path):
+    result = replayed("k8s-error-page", tmp_path)
+    states = {case.name.rpartition(".")[2]: case.state for case in result.cases if ".error-" in case.name}
+    assert states == {"error-reply": "held", "error-page": "broken"}
+    (failure,) = result.failures
+    assert (failure.claim, failure.mistake.name) == (EXCLUSION, "an election that ends silently")
+    assert "JSONDecodeError" in failure.mistake.seen

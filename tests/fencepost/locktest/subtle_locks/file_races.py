@@ -2,6 +2,7 @@
 
 import contextlib
 import fcntl
+import struct
 import time
 import uuid
 from pathlib import Path
@@ -93,3 +94,15 @@ class ReleasesUnguarded(Lease):
 
 class RenewsUnguarded(Lease):
     unguarded = "renew"
+
+
+class UnlinksWithFcntl(UnlinksFirst):
+    """The same mistake, with an open file description lock."""
+
+    def attempt(self, path, _):
+        file = path.open("a")
+        try:
+            fcntl.fcntl(file, fcntl.F_OFD_SETLK, struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, 0, 0, 0))
+        except BlockingIOError:
+            return file.close()
+        return file

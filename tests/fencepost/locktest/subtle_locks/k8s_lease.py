@@ -1,6 +1,7 @@
 """Leader election on a Kubernetes Lease, through the REST API."""
 
 import datetime
+import json
 import math
 import time
 import uuid
@@ -61,3 +62,14 @@ class PatchWithoutVersion(Correct):
     def replace(self, key, old, spec, timeout):
         headers = {"Content-Type": "application/merge-patch+json"}
         return self.http.patch(f"{self.url}/{key}", json={"spec": spec}, headers=headers, timeout=timeout).ok
+
+
+class ParsesErrors(Correct):
+    """Mistake: an error is taken to be JSON, so a gateway's page ends the campaign, and the leader is not stopped."""
+
+    def attempt(self, *arguments):
+        try:
+            return super().attempt(*arguments)
+        except requests.HTTPError as error:
+            print(json.loads(error.response.text)["message"])
+            return False

@@ -1,0 +1,24 @@
+"""An accepted bug stays accepted when Fencepost sees more of its lock's requests."""
+
+import pytest
+
+from fencepost.findings import lock_tests
+from fencepost.run_folder import RunFolder
+
+
+@pytest.mark.parametrize(
+    ("system", "then", "now", "accepted"),
+    [
+        ("kubernetes", "data", "GET /api/v1 and PUT /api/v1", True),
+        ("files", "stat KEY and write KEY", "fstat KEY and stat KEY and write KEY", True),
+        ("files", "stat KEY", "fstat KEY", False),
+        ("redis", "data", "SET", False),
+    ],
+)
+def test_a_bug_keeps_the_id_of_its_earlier_labels(system, then, now, accepted, tmp_path, monkeypatch):
+    monkeypatch.setattr(lock_tests, "lock_of", lambda _: (system, "mine"))
+    old, new = (
+        lock_tests.identify(RunFolder(tmp_path), "told", lock_tests.Trigger("request lost", "acquire", label, ""), ())
+        for label in (then, now)
+    )
+    assert (old.signature in new.former) == accepted
