@@ -1,6 +1,6 @@
-"""The violations that random workloads and faults find in the newest release of each library that has an adapter.
+"""The violations that random sequences of actions find in the newest release of each library that has an adapter.
 
-python -m bench.libraries [ADAPTER...] [--seeds 5] [--jobs 16] [--store store]
+python -m bench.libraries [ADAPTER...] [--seeds 20] [--jobs 16] [--store store]
 
 It installs every library and takes half an hour, so it has no `main` and is not part of `make bench`.
 """
@@ -61,9 +61,7 @@ def _say(line: str) -> None:
 def search() -> int:
     parser = argparse.ArgumentParser(prog="python -m bench.libraries", description=__doc__)
     parser.add_argument("adapters", nargs="*", metavar="ADAPTER", help="default: all")
-    parser.add_argument(
-        "--seeds", type=int, default=len(library_fuzz.PROFILES), help="the number of seeds, starting from 0"
-    )
+    parser.add_argument("--seeds", type=int, default=20, help="the number of seeds, starting from 0")
     parser.add_argument("--jobs", type=int, default=16, help="the number of parallel runs")
     parser.add_argument("--store", type=Path, default=Path("store"), help="the directory that stores runs")
     chosen = parser.parse_args()

@@ -29,6 +29,7 @@ ABANDONED = "abandoned"
 ENDED = "the process ended"
 NOT_CONNECTED = "not-connected"
 UNABLE = "unable"
+DROPPED = "its lock object was dropped"
 PROCESS_GONE = "its process is gone"
 KILLED, DIED, REQUEST_LOST, REPLY_LOST = "killed", "died", "request-lost", "reply-lost"
 #: Prefixes, followed by the limit and by the exception.
@@ -76,7 +77,7 @@ SPELLINGS: Mapping[str, Reason] = {
     ABANDONED: Reason.ABANDONED,
     ENDED: Reason.ENDED,
     NOT_CONNECTED: Reason.NOT_CONNECTED,
-    **dict.fromkeys((UNABLE, PROCESS_GONE, KILLED, DIED, REQUEST_LOST, REPLY_LOST), Reason.STAGED),
+    **dict.fromkeys((UNABLE, PROCESS_GONE, DROPPED, KILLED, DIED, REQUEST_LOST, REPLY_LOST), Reason.STAGED),
 }
 PREFIXES: Mapping[str, Reason] = {NO_ANSWER: Reason.NO_ANSWER, RAISED: Reason.RAISED}
 

@@ -257,7 +257,15 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
         CLIENT_KILL: Kind(
             Capability.HAVE_CLIENT_PROCESSES,
             TargetType.CLIENTS,
-            about="A library's client is killed, and replaced when the fault ends.",
+            {
+                "by": Parameter(
+                    Form.CHOICE,
+                    "sigkill",
+                    choices=("sigkill", "sigterm", "exit"),
+                    about="`exit` ends the program normally, which runs its exit hooks and destructors",
+                )
+            },
+            about="A library's client is ended, and replaced when the fault ends. One that lingers for 2 s is killed.",
         ),
         CLIENT_CLOCK: Kind(
             Capability.HAVE_CLIENT_PROCESSES,

@@ -468,6 +468,8 @@ async def _ask(client: LockClient, op: Op) -> Outcome:
     match op.f:
         case call_options.FORK if isinstance(client, call_options.SupportsUsage):
             return await client.fork(key, _grant(value))
+        case call_options.DROP if isinstance(client, call_options.SupportsUsage):
+            return await client.drop(key)
         case "acquire":
             acquire = client.acquire
             if value.get(SHARED):

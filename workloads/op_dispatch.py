@@ -14,7 +14,7 @@ import msgspec
 
 from checker.history import Event, EventType
 from checker.operations import LOST
-from cluster.libraries.call_options import FORK
+from cluster.libraries.call_options import DROP, FORK
 from cluster.systems.base import Outcome
 from workloads.generators.generator import Context, Generator, Op, Wait, earliest
 
@@ -142,9 +142,9 @@ class Dispatcher:
 
     def _write(self, op: Op, type: EventType, value: dict[str, Any] | None, error: str | None = None) -> Event:
         process, node = self._processes[op.thread], self.node(op.thread)
-        if op.f == FORK:  # recorded under a name, which the checker ignores; generators still need the number
+        if op.f in (FORK, DROP):  # recorded under a name, which the checker ignores; generators still need the number
             event = self._record(
-                f"client-{op.thread % self._clients}", type, FORK, key=op.key, value=value, error=error
+                f"client-{op.thread % self._clients}", type, op.f, key=op.key, value=value, error=error
             )
             return msgspec.structs.replace(event, process=process)
         return self._record(process, type, op.f, key=op.key, value=value, error=error, node=node)

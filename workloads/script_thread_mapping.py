@@ -32,12 +32,14 @@ def assign(spec: WorkloadSpec) -> tuple[Step, ...]:
         elif step.thread is None and not child:
             thread, child = acquired_by.get((step.client, step.grant), (0, 0))
         holder, _ = acquired_by.get((step.client, step.grant), (thread, child))
+        drops = step.do == "drop" and step.grant is not None
         usage = {
             "thread": f"child-{child}" if child else thread,
             "child": child,
             "instance": step.instance,
             "reuse": step.reuse,
             "raises": step.do == "raise" or step.callback_raises,
+            "drops": drops,
             "slow_files_ms": step.slow_files_ms,
             HANDOVER: spec.handover and not child and thread != holder,
             STEP: step.id,
@@ -46,7 +48,8 @@ def assign(spec: WorkloadSpec) -> tuple[Step, ...]:
         if step.cancel_ms is not None:
             value = (*value, ("cancel_ms", step.cancel_ms))
         client = step.client + lanes.setdefault((thread, child), len(lanes)) * spec.clients
-        assigned.append(replace(step, client=client, do="release" if step.do == "raise" else step.do, value=value))
+        do = "release" if step.do == "raise" or drops else step.do
+        assigned.append(replace(step, client=client, do=do, value=value))
     return tuple(assigned)
 
 

@@ -22,7 +22,7 @@ from workloads.generators.generator import PENDING, Answer, CallFault, Context, 
 from workloads.spec import ANSWER, Step
 
 #: What a step may do.
-ACTIONS = ("acquire", "release", "renew", "lost", "inspect", "write", "read", "die", "raise", "fork")
+ACTIONS = ("acquire", "release", "renew", "lost", "inspect", "write", "read", "die", "raise", "fork", "drop")
 #: The event that reports whether a step's `when` trigger fired or was missed. It names the step by its index.
 MOMENT = "moment"
 #: The event that passes a fault's signal to the script; see `nemesis.step_signals`.

@@ -87,7 +87,7 @@ class Adapter:
         known = self.asynchronous if asynchronous is None else asynchronous
         by_mode = {True: ["cancel"], False: ["fork"], None: ["cancel", "fork"]}[known]
         by_form = ["reuse", "raise"] if self.form == "context" else ["raise"] * ("failing_body" in self.can)
-        return frozenset(["thread", "instance", "slow_files", *by_mode, *by_form])
+        return frozenset(["thread", "instance", "slow_files", "drop", *by_mode, *by_form])
 
 
 def find(name: str, folders: Sequence[Path]) -> Adapter:

@@ -8,9 +8,11 @@ from typing import Any, Protocol, runtime_checkable
 from cluster.systems.base import LockClient, Outcome
 
 #: The fields of an operation's value that describe its usage. The driver receives them unchanged.
-FIELDS = ("thread", "child", "instance", "reuse", "raises", "cancel_ms", "slow_files_ms")
+FIELDS = ("thread", "child", "instance", "reuse", "raises", "drops", "cancel_ms", "slow_files_ms")
 #: The step that forks inside a critical section. It is not an operation on the lock.
 FORK = "fork"
+#: The step that leaves lock objects to the garbage collector. With a grant, it counts as a release of unknown outcome.
+DROP = "drop"
 
 
 @runtime_checkable
@@ -20,6 +22,9 @@ class SupportsUsage(Protocol):
 
     async def fork(self, key: str, token: int) -> Outcome:
         """Fork the client's process. The child releases the lock that its parent holds, and exits."""
+
+    async def drop(self, key: str) -> Outcome:
+        """Discard the lock objects of the client's earlier calls, except those that hold a grant."""
 
 
 def from_value(value: Mapping[str, Any] | None) -> dict[str, Any]:

@@ -69,6 +69,7 @@ def main(fd: str, *adapter: str) -> None:
         importlib.import_module(f"{RUNTIME}.{name}")
         for name in ("call_dispatch", "fork_server", "call_routing", "subreaper", "private_network", "line_trace")
     )
+    request_sites = importlib.import_module(f"{RUNTIME}.request_sites")
     file_operations = importlib.import_module(f"{RUNTIME}.file_operations")
     if file_operations.VARIABLE in os.environ:
         file_operations.install()
@@ -100,6 +101,10 @@ def main(fd: str, *adapter: str) -> None:
         file_operations.reporter.mark = tracer.mark_request
         tracer.on_line = coverage.add
         tracer.start()
+    elif record := os.environ.pop(request_sites.VARIABLE, None):
+        sites = request_sites.RequestSites(record, library)
+        file_operations.reporter.mark = sites.mark
+        sites.start()
     call_routing.send(channel, {"id": 0, "ok": {}})
     call_routing.Scheduler(channel, factory).run()
 

@@ -36,6 +36,8 @@ from cluster.ticks import TICK_S, each_tick
 
 #: Enough to import a large library on a busy machine.
 START_BUDGET_S = 60.0
+#: For exit hooks. A thread of the library may keep the process alive for good.
+EXIT_BUDGET_S = 2.0
 LOG_BYTES_MAX = 16 * 1024 * 1024
 READ_BYTES = 64 * 1024
 #: A program that owes an answer but reads its input for this long has not flushed. If it has other threads they may
@@ -84,6 +86,8 @@ class ClientProcess:
         self._calls: dict[int, _OpenCall] = {}
         self._failure: Exception | None = None
         self._paused = self._killed = False
+        #: Whether it was told to exit.
+        self.exiting = False
         #: Whether it executes other programs to acquire a lock. Those start with the true time.
         self.starts_programs = False
         #: So many more acquires are watched to find that out. The first alone may include one-time setup.
@@ -253,7 +257,7 @@ class ClientProcess:
         with each_tick(self._check):
             await process.ended(None)
         self._read()
-        if self.opened and not self._killed:
+        if self.opened and not (self._killed or self.exiting):
             self._log.append(self._redactor.finish())
             self.on_exit(await process.account())
         self._fail(ClientGoneError(ENDED, Reason.ENDED))
@@ -338,6 +342,20 @@ class ClientProcess:
     async def reset_clock(self) -> None:
         if self._process is not None:
             await self._process.restore_wall_clock()
+
+    async def exit(self, *, sigterm: bool) -> bool:
+        """Let the program end by itself, and return whether it did in time. `kill` must follow."""
+        if self._process is None or (pid := self._live_pid()) is None:
+            return True
+        self.exiting = True
+        if sigterm:
+            process_tree.send([pid], signal.SIGTERM)
+        elif self._protocol.uses_stdio:
+            with Path(os.devnull).open("wb") as null:  # noqa: ASYNC230 (it cannot block)
+                os.dup2(null.fileno(), self._input, inheritable=False)  # ends its input, and keeps our descriptor
+        else:
+            self._tell({"call": "exit"})
+        return await self._process.ended(EXIT_BUDGET_S)
 
     async def kill(self) -> None:
         """Kill the process tree. It is stopped first, so that no member can react to the death of another."""

@@ -38,7 +38,7 @@ from cluster.libraries.client_process import CHANNEL, ClientGoneError, ClientPro
 from cluster.libraries.file_recorder import FileRecorder
 from cluster.libraries.message_formats import ClientProtocol, JsonProtocol, LineProtocol
 from cluster.libraries.program_adapter import Program, prepare
-from cluster.libraries.runtime import file_operations, host_name, line_coverage, line_trace
+from cluster.libraries.runtime import file_operations, host_name, line_coverage, line_trace, request_sites
 from cluster.places import ownership_markers
 from cluster.places.base import Directory, HostsClients, Place, Process, SupportsClientAdoption
 from cluster.places.processes.reaper import Reaper
@@ -281,6 +281,7 @@ class LibraryClients:
         if launcher.traces:
             variables[line_trace.VARIABLE] = record + line_trace.SUFFIX
         if launcher.covers:
+            variables[request_sites.VARIABLE] = record + request_sites.SUFFIX
             variables[line_coverage.VARIABLE] = record + line_coverage.SUFFIX
             variables[line_coverage.IMPORTS_VARIABLE] = "1" * launcher.covers_imports
             launcher.covers_imports = False
@@ -428,6 +429,10 @@ class LibraryClient:
     async def fork(self, key: str, token: int) -> Outcome:
         return await self._about("fork", token)
 
+    async def drop(self, key: str) -> Outcome:
+        answer = await self._ask(self._timeout, "drop")
+        return answer if isinstance(answer, Outcome) else Outcome("ok")
+
     async def acquire(self, key: str, lease_ms: int, wait_ms: int) -> Outcome:
         return await self._acquire("acquire", key, lease_ms, wait_ms)
 
@@ -478,7 +483,7 @@ class LibraryClient:
 
     async def close(self) -> None:
         """Kill the process if it was marked for that (`kill_on_close`), or is in the middle of this client's call."""
-        if self._busy or self._process.doomed:
+        if (self._busy or self._process.doomed) and not self._process.exiting:
             await self._process.kill()
 
     async def _about(self, call: str, lock: int) -> Outcome:

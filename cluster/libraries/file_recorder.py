@@ -74,9 +74,10 @@ class FileRecorder:
             record = self._log.add("reply", self._route, label, self._open.pop(number, None), **marks)
         if not report["waits"]:
             return
-        for trap in self._traps:
-            if trap.catches(record):
-                assert trap.request is not None
-                trap.caught.set_result(HeldOperation(record, trap.request, self._log, proceed))
-                return
-        proceed(0)
+        # Every trap has to count the operation, even if an earlier one catches it.
+        if catching := [trap for trap in self._traps if trap.catches(record)]:
+            trap = catching[0]
+            assert trap.request is not None
+            trap.caught.set_result(HeldOperation(record, trap.request, self._log, proceed))
+        else:
+            proceed(0)

@@ -1,4 +1,4 @@
-"""The part of `fencepost fuzz` that searches real clusters."""
+"""The part of `fencepost fuzz` that searches real clusters, and libraries on a shared server."""
 
 from __future__ import annotations
 
@@ -42,13 +42,13 @@ def run(
 def _as_tally(
     results: Sequence[tuple[Scenario, LockTestResult]], code: Exit, *, interrupted: bool
 ) -> dict[str, object]:
-    """Return the fields that every `fuzz --json` has. A period counts as a run."""
+    """Return the fields that every `fuzz --json` has. A period counts as a run, and so does a library's search."""
     verdicts: Counter[str] = Counter()
     found = []
     failed = []
     for search, result in results:
         source = {"scenario": search.name, "seed": search.seed}
-        verdicts.update(result.search.verdicts if result.search else {})
+        verdicts.update(result.search.verdicts if result.search else [result.verdict])
         found += [{**source, "claims": [part.violated for part in one.parts]} for one in result.failures]
         failed += [{**source, "failure": case.error} for case in result.runs if case.error]
     return Tally().to_dict() | {

@@ -86,6 +86,9 @@ def fuzz(
     mutant: Annotated[
         str | None, typer.Option(metavar="NAME", help="Test this mutant, a lockd with a deliberate bug.")
     ] = None,
+    sequences: Annotated[
+        bool, typer.Option("--sequences", help="Search a library's sequences of actions, even if it has a cluster.")
+    ] = False,
     compose: ComposeOption = None,
     folder: StoreOption = Path("store"),
     quiet: QuietOption = False,
@@ -98,9 +101,11 @@ def fuzz(
     run, or 3 if no run reached the minimum coverage. Ctrl-C stops the search and reports the violations so far; without
     any, the verdict is unknown.
 
-    Library scenarios run in real time, several in parallel. Only their library and server are kept; the workload and
-    faults are random. Clusters, such as a Compose project, keep running under load while one node fault follows the
-    other. A bug is then reduced to the fewest kinds of fault. There, --seeds gives one period of 20 s for each seed.
+    A library runs in real time: first the cases of `test`, and then random sequences of actions and faults, above all
+    like those that reached new lines. A bug is reduced to its fewest actions. --seeds gives 20 sequences for each seed.
+
+    Clusters, such as a Compose project, keep running under load while one node fault follows the other. A bug is then
+    reduced to the fewest kinds of fault. There, --seeds gives one period of 20 s for each seed.
 
     With --for, part of the time goes to short variants whose workload, faults and settings are all random, and every
     second run mutates an earlier one that reached new coverage in the nodes. With --seeds, this guidance needs --guide
@@ -132,12 +137,14 @@ def fuzz(
         if all(map(seeded_runs.is_searched_whole, loaded)):
             spec = SearchSpec(periods=None if chosen is None else len(chosen), keep_going=keep_going)
             each_ns = None if for_s is None else max(BUDGET_NS_MIN, round(for_s / len(loaded)) * 10**9)
-            searches = [seeded_runs.search(one, seed, each_ns, spec) for one in loaded]
+            searches = [seeded_runs.search(one, seed, each_ns, spec, sequences=sequences) for one in loaded]
             raise Finished(cluster_fuzz.run(searches, folder, console, jobs, engine, as_json=as_json))
         console.print(f"seed        {seed}", highlight=False)
         numbers = itertools.count(seed) if chosen is None else chosen
         search = library_fuzz.Search(loaded, numbers, keep_going=keep_going, for_s=for_s)
         raise Finished(_libraries(search, jobs, console, folder, as_json=as_json))
+    if sequences:
+        raise UserError("--sequences needs an adapter or a library scenario")
     if seed is not None:
         raise UserError("--seed is for real servers; a simulation takes --seeds")
     guided = (seeds is None or corpus is not None) if guide is None else guide

@@ -10,7 +10,7 @@ from typing import NamedTuple
 import msgspec
 
 from checker.history import Operation
-from cluster.libraries.runtime import line_trace
+from cluster.libraries.runtime import line_trace, request_sites
 from cluster.wire.fallback_decoder import UNLABELLED
 from cluster.wire.log import Record
 from fencepost.run_folder import RunFolder
@@ -76,5 +76,6 @@ class Traces:
 
 def discard(test: RunFolder) -> None:
     """Delete the traces of a test's cases, which are large and name this machine's paths."""
-    for file in test.cases.glob(f"*/clients/*{line_trace.SUFFIX}"):
-        file.unlink()
+    for file in test.cases.glob("*/clients/*"):
+        if file.suffix in (line_trace.SUFFIX, request_sites.SUFFIX):
+            file.unlink()

@@ -29,6 +29,7 @@ from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.client_traces import Traces
 from fencepost.locktest.results.result import BASICS, Failure
 from fencepost.locktest.run_log import BasicCheck, Findings, Run
+from fencepost.locktest.sequences.added_faults import RARE
 from fencepost.report import bug_marks, mistakes
 from fencepost.report.blame import Blame
 from workloads.script_thread_mapping import STEP
@@ -73,11 +74,13 @@ def entries(findings: Findings, folder: Path, root: Path) -> tuple[list[Failure]
         entry.failure = _narrowed(entry.failure, entry.cause)
     bugs: list[list[_Entry]] = []
     for entry in sorted((one for one, confirmed in zip(found, sure, strict=True) if confirmed), key=_rank):
-        near = (bug for bug in bugs if not any(_differ(one.failure, entry.failure) for one in bug))
+        possible = [bug for bug in bugs if not _is_other_race(entry, bug)]
+        near = (bug for bug in possible if not any(_differ(one.failure, entry.failure) for one in bug))
         alike = (bug for bug in near if _same_bug(bug[0], entry) or any(_same_symptom(one, entry) for one in bug))
-        marked = (bug for bug in bugs if bug_marks.same_bug(_marks(bug), entry.failure.marks))
+        marked = (bug for bug in possible if bug_marks.same_bug(_marks(bug), entry.failure.marks))
         if (bug := next(marked, None) or next(alike, None)) is None:
             bugs.append(bug := [])
+        entry.failure = replace(entry.failure, former=(*entry.failure.former, *_accepted_with(entry, bug)))
         bug.append(entry)
     unconfirmed = [one.failure for one, confirmed in zip(found, sure, strict=True) if not confirmed]
     return [replace(first.failure, also=tuple(one.failure for one in rest)) for first, *rest in bugs], unconfirmed
@@ -99,7 +102,26 @@ def _rank(entry: _Entry) -> tuple[object, ...]:
     vague = cause.origin == CONTENTION, cause.late is None, cause.origin != NO_FAULT
     unrepeated = not any(run.confirms for run in entry.runs)
     names = cause.origin, cause.fault, cause.circumstance, cause.ending
-    return worst_first(cause.claim), not entry.runs, not entry.faultless, vague, unrepeated, names
+    return worst_first(cause.claim), not entry.runs, _is_generated(entry), not entry.faultless, vague, unrepeated, names
+
+
+def _is_generated(entry: _Entry) -> bool:
+    return bool(entry.runs) and all(run.attempt.case.generated for run in entry.runs)
+
+
+def _is_other_race(entry: _Entry, bug: Sequence[_Entry]) -> bool:
+    """Return whether rarely run code is unsafe at a delayed request that has no part in the bug, itself a race."""
+    races = [one for one in bug if one.cause.late and one.cause.safety]
+    if not (races and entry.cause.late and entry.cause.safety and entry.cause.origin.startswith(RARE)):
+        return False
+    return all(one.labels.isdisjoint(entry.labels) for one in races)
+
+
+def _accepted_with(entry: _Entry, bug: Sequence[_Entry]) -> Iterator[tuple[str, Trigger]]:
+    """Yield the triggers of the bug that a generated case shows again. Another route to an accepted bug is no news."""
+    for known in bug if _is_generated(entry) else ():
+        if known.failure.trigger is not None:
+            yield known.failure.claim, known.failure.trigger
 
 
 def _marks(bug: Sequence[_Entry]) -> list[bug_marks.Mark]:
@@ -188,6 +210,7 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
     repeating = {run.name for run in runs if run.confirms is None}
     # The faults of the cases that only repeat a trace's failure must not become part of its ID.
     runs = [run for run in runs if not run.inherits(cause)] or runs
+    runs = [run for run in runs if not run.attempt.case.generated] or runs  # nor those that depend on the seed
     # A confirming run has the lines of the lock's code, but one under another fault is no example of this cause.
     example = findings.confirmation(cause)
     if example is None or (cause not in example.causes and example.confirms != cause):

@@ -49,7 +49,7 @@ def of_search(claim: str, *, safety: bool) -> Mark:
 
 def is_repeatable(cause: Cause, example: Run, runs: Sequence[Run]) -> bool:
     """Return whether a rerun repeated the failure, and one of its cases leaves nothing to chance or to the seed."""
-    cases = (run.attempt.case for run in runs)
+    cases = (run.attempt.case for run in runs if not run.attempt.case.generated)
     scripted = any(case.event != CONTENTION and not case.name.startswith(combined_cases.PREFIX) for case in cases)
     return scripted and example.confirms is not None and cause.fault != RANDOM
 

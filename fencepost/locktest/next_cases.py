@@ -57,6 +57,8 @@ class Job:
     confirms: Cause | None = None
     #: Whether it must wait until few other cases run.
     quiet: bool = False
+    #: Whether its violations are to be confirmed in a shorter case instead.
+    shrinks: bool = False
 
 
 class Done(NamedTuple):
@@ -113,8 +115,11 @@ def _reruns(
     own = [one for one in history if one.job.confirms is None]
     last, attempt, starved = own[-1], own[-1].run.attempt, history[-1].run.attempt.starved
     examples = [steps for one in own for steps in one.confirmations if not is_repeated(steps[0][0])]
+    if examples and job.shrinks and not findings.disturbed:
+        examples = []
     if not (examples or attempt.gap or attempt.doubts or starved or job.outdated or len(own) > 1):
         return
+    random = job.value is Value.LAST  # another draw is worth as much as its repeat
     job = replace(job, value=min(job.value, Value.RERUN))
     for steps in examples:
         question: Hashable = steps[0][0].kin
@@ -137,5 +142,5 @@ def _reruns(
         doubts = findings.doubts(own[0].run) + attempt.doubts
         if not again or any(starved or one.data.get("kind") == STARVATION for one in doubts):  # also the servers'
             yield replace(job, question=(job.kind, attempt.state, again), quiet=again)
-    elif starved and not (repeats or job.on_cluster or last.run.causes):
+    elif starved and not (repeats or job.on_cluster or last.run.causes or random):
         yield replace(job, question=STARVED, value=Value.LAST)

@@ -12,10 +12,13 @@ from fencepost.locktest.run_log import Findings
 
 
 class CaseProgress(Status):
-    def __init__(self, findings: Findings, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(
+        self, findings: Findings, clock: Callable[[], float] = time.monotonic, *, explores: bool = False
+    ) -> None:
         super().__init__(clock=clock)
         self.bugs, self._findings = 0, findings
         self._done, self._advanced_s = 0, 0.0
+        self._explores = explores
         self._announced = (0, 0.0, False)
 
     def line(self) -> str:
@@ -25,7 +28,10 @@ class CaseProgress(Status):
         done, total = (len(self._findings.basics) + number for number in (agenda.done, agenda.total))
         count = f"{bar(done, total)} {done}/{total}" if agenda.complete else f"{done} done"
         parts = [count * bool(agenda.total), counted(self.bugs, "bug") * bool(self.bugs), super().line()]
-        if not self.doing:
+        if self._explores and agenda.complete and not agenda.open:
+            parts[0] = f"{counted(done, 'case')} and {self._findings.explored} random ones"
+            parts.append(f"{about(agenda.spare_s)} left" if math.isfinite(agenda.spare_s) else "")
+        elif not self.doing:
             if agenda.needed_s is not None and agenda.open:
                 limited = agenda.spare_s < agenda.needed_s
                 parts.append(f"limit in {about(agenda.spare_s)}" if limited else f"{about(agenda.needed_s)} left")
@@ -39,7 +45,7 @@ class CaseProgress(Status):
     def forecast(self) -> str | None:
         """Return how long the whole test takes and what its limit leaves out; None unless that is news."""
         agenda, (total, earlier_s, limited) = self._findings.agenda, self._announced
-        if agenda.needed_s is None:
+        if agenda.needed_s is None or self._explores:
             return None
         whole_s, cut = self.elapsed_s + agenda.needed_s, {case.name: case.row for case in agenda.beyond_limit}
         alike = math.isclose(total, agenda.total, rel_tol=0.1) and math.isclose(earlier_s, whole_s, rel_tol=0.3)

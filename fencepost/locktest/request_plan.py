@@ -1,6 +1,7 @@
 """Plans and runs the cases that need no cluster of their own.
 
 The fault-free traces come first. The cases that target a call's requests follow as soon as a trace has recorded them.
+`sequences.explorer` adds the generated cases.
 
 A failure without a fault must not hide another bug, and must not be blamed on every fault either. So the cases that
 start like a failed trace run with all their checks, and inherit the trace's cause for what they merely repeat.
@@ -11,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
+import shutil
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
@@ -34,6 +36,8 @@ from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.next_cases import RUNS_MAX, Done, Job, Value
 from fencepost.locktest.results.result import State
 from fencepost.locktest.run_log import Findings, Run
+from fencepost.locktest.sequences import named_cases
+from fencepost.locktest.sequences.explorer import Explorer
 
 
 class RequestPlan:
@@ -53,11 +57,17 @@ class RequestPlan:
         #: The claims that each trace violates.
         self._broken: dict[str | None, set[str]] = {}
         self._symptoms: dict[str | None, list[tuple[Symptom, Cause]]] = {}
+        self._explorer = Explorer(subject, findings, self._add_generated)
+        #: The settled runs that the explorer has yet to see, and the cases whose first run has not begun, or not ended.
+        self._unseen: list[Run] = []
+        self._unstarted: set[str] = set()
+        self._unfinished: set[str] = set()
         for situation in self._unplanned:
             self._add(situation.traced(subject), Value.URGENT)
 
     async def run(self, job: Job) -> Done:
         case, traced = job.case, job.confirms is not None
+        self._unstarted.discard(job.name)
         async with contextlib.AsyncExitStack() as stack:
             if traced:
                 await stack.enter_async_context(shared_launcher(fork=False, trace=True))
@@ -87,11 +97,15 @@ class RequestPlan:
         findings, subject = self._findings, self._subject
         disputed = (one.answer.claim for one in findings.basics if one.wrong and one.again and not one.confirmed)
         unrepeated = any(map(is_safety, disputed))
+        self._unfinished -= self.new.keys()
         for name in [one for one in self.new if one not in unsettled]:
             run = self.new.pop(name)
             later = self.jobs[name].case.then
+            self._unseen.append(run)
             shared = (one for each in findings.of(name) if not each.attempt.case.own_server for one in each.causes)
-            unrepeated |= any(one.safety and not findings.is_repeated(one) for one in shared)
+            unrepeated |= not self.jobs[name].shrinks and any(
+                one.safety and not findings.is_repeated(one) for one in shared
+            )
             if name in self._situations and name not in self._traces:
                 self._read_trace(self._situations[name], run)
             for case in (one for one in later if one.name not in self.jobs):
@@ -110,9 +124,26 @@ class RequestPlan:
                 findings.unusable = reason
                 return
             self.works = True
-            self._add_all([*standard_cases.cases(subject), *server_cases.cases(subject)])
+            self._add_all([*standard_cases.cases(subject), *named_cases.cases(subject), *server_cases.cases(subject)])
         if self.works and self._unplanned:
             self._plan_faults()
+        if self.works and not self._unplanned:
+            self._explore(unsettled)
+
+    def _explore(self, unsettled: Collection[str]) -> None:
+        explorer, findings = self._explorer, self._findings
+        for run in self._unseen:
+            explorer.observe(run)
+        self._unseen = []
+        for run in explorer.advance(self._unfinished, len(self._unstarted)):
+            self.jobs[run.name] = replace(self.jobs[run.name], shrinks=False)
+            self.new.setdefault(run.name, run)
+        for name in explorer.spent(unsettled):
+            for run in findings.of(name):
+                if run.attempt.history is not None:  # otherwise it may name the test's own directory
+                    shutil.rmtree(run.attempt.outcome.folder.path, ignore_errors=True)
+            findings.forget(name)
+            del self.jobs[name]
 
     def _plan_faults(self) -> None:
         """Plan the cases for which the traces so far suffice."""
@@ -126,6 +157,7 @@ class RequestPlan:
         if all(run and not set(run.attempt.violated).isdisjoint(EXCLUSION) for run in pending):
             self._combine()
         if not self._unplanned:
+            self._explorer.start()
             findings.agenda.complete = True
             requests = [request for trace in findings.protocol.values() for request in trace]
             if self._subject.networked and requests and not any(request.can_fail for request in requests):
@@ -139,6 +171,7 @@ class RequestPlan:
         if attempt.history is not None:
             wire, clients = attempt.evidence.wire, attempt.case.scenario.workload.clients
             findings.protocol[situation] = baseline_requests.requests(situation, attempt.history, wire, clients)
+            self._explorer.read_trace(situation, run)
         # A violation that no rerun repeats is a race, which other cases may expose better.
         sure = any(map(findings.is_repeated, run.causes))
         self._broken[situation.name] = set(attempt.violated if sure else ())
@@ -169,16 +202,27 @@ class RequestPlan:
     def _add_all(self, cases: Iterable[Case]) -> None:
         spec = self._subject.spec
         for case in cases:
-            if case.name in self.jobs or not any(spec.selects(one.name) for one in (case, *case.then)):
+            names = (one.name for one in (case, *case.then))
+            if case.name in self.jobs or not any(
+                spec.selects(one) or self._explorer.leads_to_added(one) for one in names
+            ):
                 continue
             inherited = (*self._symptoms.get(case.situation, ()), *self._symptoms[ACQUIRE.name])
             self._add(replace(case, inherited=inherited))
 
+    def _add_generated(self, case: Case, value: Value) -> None:
+        # A sequence has the calls of every trace, so it repeats whatever they were late in or refused.
+        lesser = (one for symptoms in self._symptoms.values() for one in symptoms if not is_safety(one[0].claim))
+        self._add(replace(case, inherited=(*case.inherited, *self._symptoms[ACQUIRE.name], *lesser)), value)
+
     def _add(self, case: Case, value: Value = Value.USUAL) -> None:
         value = Value.URGENT if case.then or case.name in self._subject.spec.first else value
-        self.jobs[case.name] = Job(case.name, case, case.row, _seconds(case), value)
+        self.jobs[case.name] = Job(case.name, case, case.row, _seconds(case), value, shrinks=case.generated)
+        self._unstarted.add(case.name)
+        self._unfinished.add(case.name)
         self._findings.selected += self._subject.spec.selects(case.name)
-        self._findings.agenda.add(case)
+        if value in (Value.URGENT, Value.USUAL):  # a test is whole without random cases, and without shrinking
+            self._findings.agenda.add(case)
 
 
 def _seconds(case: Case) -> float:

@@ -72,6 +72,7 @@ def summarize(
         unsupported=tuple(sorted(findings.unsupported)),
         not_tested={row: reason for row, (reason, _) in findings.impossible.items()},
         unusable=findings.unusable is not None,
+        explored=findings.explored,
         only=subject.spec.only,
         limits=_known_limits(subject, findings),
         left_out={row: [case.name for case in cases] for row, cases in _left_out(findings).items()},
@@ -243,6 +244,8 @@ def _notes(subject: LockUnderTest, findings: Findings) -> Iterator[str]:
         elif check.wrong and not failure_entries.counts(check, findings):
             yield f"{check.answer.tried}: {check.answer.found}; but not in a second round, on a server of its own"
     yield from findings.notes
+    if subject.spec.explore is not None and findings.agenda.open and not findings.explored:
+        yield "the search ended within the cases of `test`, before any random sequence"
     if not subject.networked and findings.protocol.get(baseline_cases.ACQUIRE) == []:
         yield "an acquire used no file in `server.folder` through Python, so no file operation was tested"
     yield from _not_run(findings, blocking=False)

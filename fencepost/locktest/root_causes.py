@@ -13,7 +13,7 @@ from checker.claims import client_exits, mutual_exclusion, node_exits
 from checker.explain.finding_messages import FINDINGS_MAX
 from checker.severity import is_safety
 from fencepost.locktest.attempt import Attempt
-from fencepost.locktest.cases.baseline_cases import NO_FAULT, PAUSED, USAGE
+from fencepost.locktest.cases.baseline_cases import NO_FAULT, PAUSED, SEQUENCES, USAGE
 from fencepost.locktest.cases.case_scenario import Cause, Suspect, Symptom
 from fencepost.locktest.cases.client_fault_cases import CLOCK_JUMP, DISCONNECTED
 from fencepost.locktest.cases.contention_cases import CONTENTION
@@ -178,7 +178,7 @@ def _cause(attempt: Attempt, finding: Finding) -> Cause:
     if case.event == CONTENTION:  # any request may have raced, so none is blamed
         won = blame.intrusion if event == CONTENTION else None
         return Cause(finding.claim, event, faultless=faultless, won_by=won.label if won else "")
-    if case.row != USAGE and precedes_faults(attempt, finding):
+    if case.row not in (USAGE, SEQUENCES) and precedes_faults(attempt, finding):
         return Cause(finding.claim, case.event if case.row == NO_FAULT and case.event else NO_FAULT, faultless=True)
     if not faultless and blame.short_lease:
         return Cause(finding.claim, NO_FAULT, faultless=True)

@@ -7,6 +7,9 @@ result from all of it. A later run changes what an earlier one means only by the
 2. A violation is cleared only if an experiment shows its innocent cause. Failing to recur is not enough. If such a
    cause exists, but was not shown for this violation, the violation is a doubt.
 3. A doubt is settled only by a repeat that exercised the case and lacked the doubt's cause.
+4. A generated case's violation takes the cause of the shortest case that shows it (`sequences.shrinking`).
+
+A search only counts the random cases that show nothing new.
 """
 
 from __future__ import annotations
@@ -33,7 +36,7 @@ from fencepost.locktest.cases.requirements import NEVER_WAITS
 from fencepost.locktest.results.result import State
 
 
-@dataclass(frozen=True, eq=False)
+@dataclass(eq=False)
 class Run:
     """A run of a case, with the first finding of each cause that it shows.
 
@@ -49,6 +52,10 @@ class Run:
     @cached_property
     def name(self) -> str:
         return self.attempt.case.name
+
+    def attribute(self, cause: Cause, root: Cause) -> None:
+        """Replace one of its causes by that of a shorter case with the same failure."""
+        self.causes = {root if one == cause else one: finding for one, finding in self.causes.items()}
 
     def inherits(self, cause: Cause) -> bool:
         """Return whether a trace had shown the cause before this run's case was planned."""
@@ -108,8 +115,16 @@ class Findings:
     impossible: dict[str, tuple[str, bool]] = field(default_factory=dict)
     #: Those of them that another machine could inject.
     unsupported: set[str] = field(default_factory=set)
+    #: How many cases a search has run and forgotten.
+    explored: int = 0
     #: By the name of a case: the cause that its latest run was started to confirm.
     confirming: dict[str, Cause | None] = field(default_factory=dict)
+
+    def forget(self, name: str) -> None:
+        """Count a case of a search, and drop its runs."""
+        self.explored += 1
+        self.log = [one for one in self.log if not (isinstance(one, Run) and one.name == name)]
+        self.confirming.pop(name, None)
 
     def add_cut_short(self, attempt: Attempt) -> None:
         """Add a run that the end of the test has cancelled. It may have confirmed its cause by then."""

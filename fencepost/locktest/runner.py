@@ -82,6 +82,10 @@ def run(
         nodes = ", ".join(searched_cluster(subject).node_names())
         console.print(Text(indented(f"{subject.adapter.name} on {nodes}; seed {scenario.seed}")), soft_wrap=True)
 
+    if (explore := subject.spec.explore) is not None:
+        console.print(Text(indented(f"{subject.adapter.name}; seed {scenario.seed}")), soft_wrap=True)
+        exit_first = exit_first or not explore.keep_going
+
     def work() -> tuple[LockTestResult, Outcome]:
         try:
             interrupted, folder = _prepare(subject.base, console), layout.create(store, subject.base.name)
@@ -148,7 +152,7 @@ class _Test:
         self._began = time.monotonic()
         self._searcher: Searcher | None = None
         self._findings.agenda.deadline_s = self._began + subject.spec.limit_s - ENDING_S
-        self.progress = CaseProgress(self._findings)
+        self.progress = CaseProgress(self._findings, explores=subject.spec.explore is not None)
         if subject.spec.search is not None:
             self._findings.forks = False  # no period is repeated without forks
             self.progress = SearchProgress(self._findings, subject.spec.limit_s, lambda: self._searcher)
@@ -162,7 +166,9 @@ class _Test:
         try:
             await interrupts.over(asyncio.wait_for(work, None))
         except* asyncio.CancelledError:
-            self._ended += [] if interrupts.first else [(Exit.UNKNOWN, "-x ended the test early")]
+            searching = self._subject.spec.explore is not None
+            why = "the search ended at its first bug; --keep-going goes on" if searching else "-x ended the test early"
+            self._ended += [] if interrupts.first else [(Exit.UNKNOWN, why)]
         except* Exception as problems:
             self._ended.append((Exit.HARNESS, f"Fencepost failed: {logged(problems, 'the test')}"))
         finally:

@@ -36,9 +36,10 @@ class Scheduler:
         self._subject, self._executor, self._findings, self._jobs = subject, executor, findings, jobs
         self._load, self._agenda = executor.load, findings.agenda
         self._requests = RequestPlan(subject, executor, findings)
-        base = cluster_of(subject)
+        base = None if subject.spec.explore else cluster_of(subject)  # a cluster has a search of its own
         plan = None if base is None else Plan(subject, base)
-        machine_gaps.record(subject, plan, findings)
+        if subject.spec.explore is None:
+            machine_gaps.record(subject, plan, findings)
         self._clusters = plan and ClusterPlan(plan, executor, findings)
         # A local server's namespaces end with it, and would take the processes of other clusters along.
         self._overlap = jobs != 1 and (subject.base.deployment is not None or not needs_namespaces(subject.base))
@@ -114,11 +115,12 @@ class Scheduler:
         """Return the jobs that wait, and that can finish in time."""
         requests, running, spare_s = self._requests, list(self._running.values()), self._agenda.spare_s
         while True:
-            before = len(requests.jobs), requests.works
+            before = [*requests.jobs.values()], requests.works
             planned = [*requests.jobs.values(), *(self._clusters.jobs() if self._clusters and requests.works else ())]
             waiting = next_cases(planned, self._done, running, self._findings, spare_s)
             requests.advance({job.name for job in (*waiting, *running) if job.question != STARVED})
-            if (len(requests.jobs), requests.works) == before:  # nothing new was planned
+            self._done = [one for one in self._done if one.job.on_cluster or one.job.name in requests.jobs]
+            if ([*requests.jobs.values()], requests.works) == before:  # nothing new was planned
                 break
         # A run that was too short showed too little, so its case is left out unless the repeat fits.
         self._agenda.open |= {job.name: job.case for job in waiting if job.outdated and not job.confirms}
@@ -185,7 +187,8 @@ class Scheduler:
             self._load.starting.discard(job.case.name)
         if done is not None:
             self._done.append(done)
-            self._agenda.close(job.name)
+            if job.name in self._agenda.open or not job.case.generated:
+                self._agenda.close(job.name)
             if not job.on_cluster and job.confirms is None:
                 self._requests.new[job.name] = done.run
 

@@ -1,23 +1,24 @@
-"""Draws the run that a search makes for a library and a seed. The same seed gives the same run on every machine."""
+"""Chooses what `fuzz` runs for a library and a seed."""
 
 from __future__ import annotations
 
+import random
 from dataclasses import replace
 
+from checker.claims import guarded_resource
 from cluster.places.base import Capability
-from fencepost.locktest import random_workloads
-from fencepost.locktest.cases import combined_cases
 from fencepost.locktest.cases.server_cases import is_clustered
 from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.search import periods
-from fencepost.scenario import Scenario, fault_plan
-from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
+from fencepost.locktest.sequences import generation, scripts
+from fencepost.locktest.sequences.model import traits_of
+from fencepost.scenario import Expectation, Scenario, adapters, fault_plan
+from fencepost.scenario.lock_test import ExploreSpec, LockTestSpec, SearchSpec
 from fencepost.scenario.workload import LIBRARY_PLACEHOLDER
 
-#: Timed faults rarely fall between two requests, so the last of every CYCLE seeds runs combined cases of a test. CYCLE
-#: is prime, so that each kind of run meets all its own rotations.
-CYCLE = 7
+#: How many random cases stand for one seed of `fuzz --seeds`.
+CASES_PER_SEED = 20
 
 
 def has_cluster(scenario: Scenario) -> bool:
@@ -26,31 +27,44 @@ def has_cluster(scenario: Scenario) -> bool:
 
 def is_searched_whole(scenario: Scenario) -> bool:
     """Return whether the scenario's lock gets one continuous search, instead of a run for each seed."""
-    return scenario.library is not None and has_cluster(scenario) and _can_be_tested(scenario)
+    return scenario.library is not None and _can_be_tested(scenario)
 
 
-def search(scenario: Scenario, seed: int, budget_ns: int | None, spec: SearchSpec) -> Scenario:
-    """Return the continuous search of the scenario's library and cluster."""
-    test = scenario.test or LockTestSpec()
+def search(
+    scenario: Scenario, seed: int, budget_ns: int | None, spec: SearchSpec, *, sequences: bool = False
+) -> Scenario:
+    """Return the continuous search of the scenario's cluster. Without one, or with `sequences`, that of its library."""
+    test = replace(scenario.test or LockTestSpec(), only=(), budget_ns=budget_ns)
+    if sequences or test.explore is not None or not has_cluster(scenario):
+        explore = ExploreSpec(spec.periods and spec.periods * CASES_PER_SEED, spec.keep_going)
+        return _as_test(without_expectations(scenario, seed), replace(test, search=None, explore=explore))
     nodes = None if scenario.deployment else scenario.nodes
     if test.search is not None:
         spec = replace(spec, kinds=test.search.kinds)
-    test = replace(test, only=(), budget_ns=budget_ns, search=replace(spec, nodes=nodes))
-    return _as_test(random_workloads.without_expectations(scenario, seed), test)
+    return _as_test(without_expectations(scenario, seed), replace(test, search=replace(spec, nodes=nodes)))
 
 
 def draw(scenario: Scenario, seed: int) -> Scenario:
-    """Return the seed's run for the scenario's library and servers: an ordinary scenario, or a part of a test.
+    """Return one run for the seed, for a place that cannot keep its servers between runs.
 
-    For a cluster it is one period of a search, for a place that cannot keep clusters between runs.
+    For a cluster it is one period of a search, and otherwise one sequence of actions.
     """
-    spec = scenario.test or LockTestSpec()
-    base = random_workloads.without_expectations(scenario, seed)
+    base = without_expectations(scenario, seed)
+    subject = subject_of(replace(base, test=scenario.test or LockTestSpec()))
     if has_cluster(base):
-        return periods.alone(Plan(subject_of(replace(base, test=spec)), base), seed)
-    if seed % CYCLE == CYCLE - 1 and _can_be_tested(base):
-        return _as_test(base, replace(spec, only=(combined_cases.PREFIX,)))
-    return random_workloads.variant(scenario, seed)
+        return periods.alone(Plan(subject, base), seed)
+    workload = replace(LIBRARY_PLACEHOLDER, asks=base.workload.asks, handover=base.workload.handover)
+    subject = replace(subject, base=replace(base, workload=workload), cannot_try=subject.may_block)
+    moves = generation.drawn(traits_of(subject), random.Random(f"{seed}/sequences"))
+    return replace(scripts.case(subject, moves).scenario, name=base.name, network=base.network)
+
+
+def without_expectations(scenario: Scenario, seed: int) -> Scenario:
+    """Return the scenario with this seed, its library's usual checks, and nothing that was meant for its own faults."""
+    usual = scenario.checks if scenario.path is None else adapters.defaults(scenario.library, scenario.path).checks
+    checks = tuple(claim for claim in usual if claim != guarded_resource.CLAIM)  # no client writes to the resource
+    coverage = scenario.waived_coverage()
+    return replace(scenario, seed=seed, checks=checks, coverage=coverage, expect=Expectation(), test=None)
 
 
 def _can_be_tested(scenario: Scenario) -> bool:

@@ -15,6 +15,8 @@ def describe_fault(kind: str, targets: str, shape: str = "") -> str:
     several = "," in targets
     verb = "are" if several else "is"
     named = targets.replace(", ", " and ") if targets.count(",") == 1 else targets
+    if shape == "exit":
+        return f"{named} {'exit' if several else 'exits'} normally."
     pattern = traits(kind).phrase
     if pattern is None or not targets:
         return f"{kind.replace('-', ' ').capitalize()}{f' of {named}' if targets else ''}."

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from fnmatch import fnmatchcase
 from typing import Any
 
@@ -12,7 +12,7 @@ from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, one_of
 from nemesis.walk.moves import MOVES
 
-FIELDS = ("thorough", "lease", "only", "fork", "for", "search")
+FIELDS = ("thorough", "lease", "only", "fork", "for", "search", "explore")
 SEARCH_FIELDS = ("kinds", "nodes", "periods", "keep_going")
 #: The scenario's fields that each case sets for itself.
 GENERATED = ("time_limit", "workload", "nemesis", "recovery", "coverage", "nodes")
@@ -48,6 +48,19 @@ class SearchSpec:
 
 
 @dataclass(frozen=True, slots=True)
+class ExploreSpec:
+    """The options of the random sequences of actions with which `fuzz` goes on after a test's cases."""
+
+    #: How many to run; None for as many as fit into the time.
+    cases: int | None = None
+    #: Whether it goes on after a bug.
+    keep_going: bool = False
+
+    def to_dict(self) -> dict[str, Any]:
+        return {name: value for name, value in asdict(self).items() if value is not None}
+
+
+@dataclass(frozen=True, slots=True)
 class LockTestSpec:
     """The options of `fencepost test`.
 
@@ -63,11 +76,12 @@ class LockTestSpec:
     #: The cases that go ahead of the others: in a suite, those that showed its open findings.
     first: tuple[str, ...] = ()
     search: SearchSpec | None = None
+    explore: ExploreSpec | None = None
 
     @property
     def usual_ns(self) -> int:
         """The estimated duration of the whole test, in ns, for a suite's time budget."""
-        if self.search is not None:
+        if self.search is not None or self.explore is not None:
             return self.budget_ns or SEARCH_NS
         return (600 if self.thorough else 60) * 10**9
 
@@ -76,7 +90,8 @@ class LockTestSpec:
         """The seconds that the test may take."""
         if self.budget_ns is not None:
             return self.budget_ns / 1e9
-        return SEARCH_NS / 1e9 if self.search is not None and self.search.periods is None else math.inf
+        endless = (self.search and self.search.periods is None) or (self.explore and self.explore.cases is None)
+        return SEARCH_NS / 1e9 if endless else math.inf
 
     def selects(self, case: str) -> bool:
         return not self.only or any(fnmatchcase(case.lower(), f"*{pattern.lower()}*") for pattern in self.only)
@@ -86,7 +101,8 @@ class LockTestSpec:
         budget = {} if self.budget_ns is None else {"for": format_duration(self.budget_ns)}
         if self.search is not None:
             return {"search": self.search.to_dict(), "lease": lease, "fork": self.fork, **budget}
-        return {"thorough": self.thorough, "lease": lease, "only": list(self.only), "fork": self.fork, **budget}
+        plain = {"thorough": self.thorough, "lease": lease, "only": list(self.only), "fork": self.fork, **budget}
+        return plain if self.explore is None else {**plain, "explore": self.explore.to_dict()}
 
 
 def read(item: Item) -> LockTestSpec:
@@ -103,6 +119,15 @@ def of_fields(fields: Fields) -> LockTestSpec:
         fields.get("fork", Item.boolean, True),
         fields.get("for", _budget_ns, None),
         search=fields.get("search", _search, None),
+        explore=fields.get("explore", _explore, None),
+    )
+
+
+def _explore(item: Item) -> ExploreSpec:
+    fields = item.fields(("cases", "keep_going"))
+    return ExploreSpec(
+        fields.get("cases", lambda number: number.integer(1, value_parsers.COUNT_MAX), None),
+        fields.get("keep_going", Item.boolean, False),
     )
 
 

@@ -41,7 +41,7 @@ METHODS = {
 _VERBS = (*ACTIONS, *METHODS)
 _SHARED = ("acquire_shared", "lock_shared")
 #: The actions that need no earlier acquire.
-WITHOUT_GRANT = ("acquire", "inspect", "read")
+WITHOUT_GRANT = ("acquire", "inspect", "read", "drop")
 
 
 def read_steps(item: Item, adapter: Adapter | None) -> tuple[Step, ...]:
@@ -82,7 +82,7 @@ def _with_times(step: Step, spec: WorkloadSpec) -> Step:
 
 def _acquire_of(step: Step, earlier: Sequence[Step]) -> int | None:
     """Return the position of the acquire whose grant the step uses, or None."""
-    if step.do in WITHOUT_GRANT:
+    if step.do in WITHOUT_GRANT and not (step.do == "drop" and step.grant):
         return None
     acquires = {position: one for position, one in enumerate(earlier) if one.do == "acquire" and not one.turns}
     if step.grant is not None:

@@ -1,4 +1,4 @@
-"""Fuzzes client libraries on real servers, with the runs that `fencepost.locktest.seeded_runs` draws for each seed."""
+"""Fuzzes client libraries with one run for each seed, in the places that cannot keep a server between runs."""
 
 from __future__ import annotations
 
@@ -11,29 +11,28 @@ from dataclasses import replace
 from pathlib import Path
 
 from checker.severity import proves_itself
-from checker.timeline import NANOSECONDS
 from checker.verdict import COVERAGE, Verdict
 from cluster.plurals import counted
-from fencepost.locktest import random_workloads, seeded_runs
-from fencepost.locktest.random_workloads import PROFILES as PROFILES
-from fencepost.locktest.random_workloads import variant as variant
+from fencepost.locktest import seeded_runs
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario
-from fencepost.scenario.lock_test import BUDGET_NS_MIN
 from fencepost.search.coverage_gaps import RunGaps
 from fencepost.search.fuzz import JobResult, Tally
 from fencepost.suites import local_workers
 from fencepost.suites.local_workers import WAITING_PER_CORE
-from fencepost.suites.planning import OVERHEAD_S, Job
 from fencepost.suites.planning import GeneratedEntry as GeneratedEntry
+from fencepost.suites.planning import Job
+
+#: How long a run is taken to last until one has ended.
+FIRST_GUESS_S = 30.0
 
 
 class Search:
     """A fuzzing search over library scenarios, which runs every scenario with each seed in turn.
 
     Unless `keep_going` is set, it starts no run after a violation or failure. A run that is cut off has no verdict, so
-    with `for_s` each is shortened to the time that is left, and only the first starts even if it does not fit.
+    with `for_s` only the first starts even if it does not fit.
     """
 
     def __init__(
@@ -49,8 +48,8 @@ class Search:
         self._repeats: list[Job] = []
         self._keep_going = keep_going
         self._for_s = for_s
-        #: By how many seconds the latest runs outlasted their workloads, for starting, recovering and checking.
-        self._overheads_s = deque([OVERHEAD_S], maxlen=self.jobs)
+        #: How long the latest runs took.
+        self._durations_s = deque([FIRST_GUESS_S], maxlen=self.jobs)
 
     def next(self, spent_s: float) -> Job | None:
         left_s = math.inf if self._for_s is None else self._for_s - spent_s
@@ -64,11 +63,8 @@ class Search:
         if scenario is None:
             return None
         plan = seeded_runs.draw(scenario, seed)
-        if self._for_s is not None:
-            left_ns = round(left_s - max(self._overheads_s)) * NANOSECONDS
-            plan = _shortened(plan, left_ns)
-            if self._number and _planned_ns(plan) > left_ns:
-                return None
+        if self._number and max(self._durations_s) > left_s:
+            return None
         self._number += 1
         return Job(self._number, seed, GeneratedEntry(scenario.path or Path(scenario.name), plan=plan), left_s)
 
@@ -77,10 +73,8 @@ class Search:
         began = time.monotonic()
 
         def ended(job: Job, entry: Entry) -> None:
-            self._overheads_s.append(max(0, entry.seconds - _planned_ns(job.entry.load()) / NANOSECONDS))
+            self._durations_s.append(entry.seconds)
             ran = _ran(job, entry)
-            if job.entry.load().test is not None:  # it has made its own reruns
-                ran = replace(ran, needs_repeat=False)
             undecided = self.tally.undecided
             self.tally.add(ran, twice=False)
             if ran.needs_repeat and self.tally.undecided > undecided:
@@ -97,17 +91,6 @@ class Search:
         failed = f", {len(tally.failed)} failed" if tally.failed else ""
         failed += f", {tally.undecided} without a verdict" if tally.undecided else ""
         return f"{counted(tally.runs, 'run')} in {tally.seconds:.0f} s: {len(tally.found)} with a violation{failed}"
-
-
-def _shortened(plan: Scenario, left_ns: int) -> Scenario:
-    if plan.test is not None:
-        budget_ns = max(BUDGET_NS_MIN, min(left_ns, plan.test.budget_ns or left_ns))
-        return replace(plan, test=replace(plan.test, budget_ns=budget_ns))
-    return random_workloads.shortened(plan, left_ns) if plan.workload.steps is None else plan
-
-
-def _planned_ns(plan: Scenario) -> int:
-    return (plan.test.budget_ns if plan.test else None) or plan.time_limit_ns
 
 
 def _ran(job: Job, entry: Entry) -> JobResult:

@@ -150,6 +150,7 @@ def _with_run(entry: Entry, failure: Failure, test: LockTestResult, folder: RunF
             scenario = yaml.safe_load(run.repro.read_text("utf-8"))
             scenario["test"] = {**scenario["test"], "only": [BASIC_CHECKS]}
             scenario["test"].pop("for", None)
+            scenario["test"].pop("explore", None)
             write_text(run.repro, yaml.safe_dump(scenario, sort_keys=False, allow_unicode=True))
         results = document(folder.results) | {"claims": _claims(failure)}
     violation = test.identify(failure, folder)

@@ -2,12 +2,12 @@
 
 Without a time budget, each entry runs once, in order. With one, the important work comes first:
 
-1. Entries with an open finding. A test starts with the case that showed it. A `fuzz` entry repeats the seed that
-   showed one, if that leaves time for the tests.
+1. Entries with an open finding. A test starts with the case that showed it, and so does a library's search in its
+   turn. A `fuzz` entry with a run for each seed repeats the seed that showed one, if that leaves time for the tests.
 2. Tests. Each gets a share of the time that the other scenarios leave, and runs the most valuable cases that fit.
 3. The other scenarios, once each.
 4. The search: `fuzz` entries, and then repeats with fresh seeds in proportion to the weights, while a run still fits.
-   A test is not repeated if a `fuzz` entry searches its adapter. A cluster is searched for up to half an hour a run.
+   A test is not repeated if a `fuzz` entry searches its adapter. One search lasts up to half an hour.
 
 A `fuzz` entry is for the time that is left, so the suite is complete without it if a test has run. All choices are
 drawn from the suite's seed.
@@ -32,7 +32,7 @@ from fencepost.scenario.syntax.value_parsers import SEED_MAX
 OVERHEAD_S = 6.0
 #: The weight multiplier for recently failing scenarios.
 RED_WEIGHT = 4
-#: The longest search on a cluster, and so the most that `--resume` has to repeat.
+#: The longest search, and so the most that `--resume` has to repeat.
 SEARCH_S_MAX = 1800
 
 
@@ -72,7 +72,7 @@ class _Outline(NamedTuple):
     usual_s: float
     library: str | None = None
     is_test: bool = False
-    #: Whether it is a search on a cluster, which runs for as long as it is given.
+    #: Whether it is a search that runs for as long as it is given.
     is_continuous: bool = False
 
 
@@ -219,16 +219,16 @@ class Plan:
         return max(share_s, self._least_s(place)) - self._overhead_s
 
     def _search_s(self, place: int, left_s: float) -> float:
-        """Return the time for a search on a cluster: its part of what is left, by weight."""
+        """Return the time for a continuous search: its part of what is left, by weight."""
         part = min(1.0, self._width * self._weight(place) / sum(map(self._weight, self._repeated)))
         return min(SEARCH_S_MAX, max(left_s * part, self._needs_s(place))) - self._overhead_s
 
     def _job(self, place: int, entry: SuiteEntry, left_s: float) -> Job:
+        first = tuple(case.name for case in self._examples.get(place, ()))
         if place in self._tests and self._budget_s is not None:
-            first = tuple(case.name for case in self._examples.get(place, ()))
             entry = replace(entry, budget_ns=round(self._share_s(place, left_s)) * 10**9, first=first)
         elif place in self._continuous and self._budget_s is not None:
-            entry = replace(entry, budget_ns=round(self._search_s(place, left_s)) * 10**9)
+            entry = replace(entry, budget_ns=round(self._search_s(place, left_s)) * 10**9, first=first)
         self.skip(self._count + 1, place)
         return Job(self._count, place, _drawn(entry) if entry.fuzz else entry)
 

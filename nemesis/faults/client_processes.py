@@ -2,27 +2,43 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from cluster.concurrency import all_of
 from cluster.places.base import ClockSetting, ProcessState
 from nemesis.faults.clients import ClientFaults, client_number
 from nemesis.injector import Fault, Inapplicable, Skipped
 from nemesis.kinds import CLIENT_CLOCK, CLIENT_KILL
+from nemesis.schedule import PlannedFault
 
 
 class ClientKills(ClientFaults):
-    """Kills clients with SIGKILL. Each restarts as a new process without state."""
+    """Ends clients, by default with SIGKILL. Each restarts as a new process without state."""
 
     kind = CLIENT_KILL
+
+    async def prepare(self, planned: PlannedFault) -> Fault:
+        fault = await super().prepare(planned)
+        by = planned.spec.given()["by"]
+        return fault if by == "sigkill" else replace(fault, detail={"shape": by})
 
     async def apply(self, fault: Fault) -> str:
         assert self._library is not None
         summary = self._take(fault)
+        by = fault.explicit.given()["by"]
+        for process in self._processes(fault.targets):
+            process.exiting = by != "sigkill"  # first, or the end of its open call would kill it
         self._clients.mark_killed(self._frozen[fault.id])
+        ending = "were killed"
+        if by != "sigkill":
+            exited = await all_of(one.exit(sigterm=by == "sigterm") for one in self._processes(fault.targets))
+            asked = "got SIGTERM" if by == "sigterm" else "were told to exit"
+            ending = f"{asked}, and {'exited' if all(exited) else 'were killed when they did not end'}"
         await self._library.kill(fault.targets)
         alive = [one.name for one in self._processes(fault.targets) if one.state() is not ProcessState.DEAD]
         if alive:
             raise Skipped(f"{', '.join(alive)} did not exit on SIGKILL")
-        return f"the processes of {', '.join(fault.targets)} were killed; {summary}"
+        return f"the processes of {', '.join(fault.targets)} {ending}; {summary}"
 
     async def undo(self, fault: Fault) -> None:
         assert self._library is not None

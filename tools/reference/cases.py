@@ -37,6 +37,7 @@ from fencepost.locktest.clusters import (
     upgrades,
 )
 from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
+from fencepost.locktest.sequences import actions, added_faults, named_cases, scripts
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tools.reference.markdown import code, table
@@ -47,6 +48,7 @@ TOPICS = {
     "Leases": lease_cases,
     "Client faults": client_fault_cases,
     "Usage": usage_cases,
+    "Named sequences": named_cases,
     "Server faults": server_cases,
 }
 CLUSTER_TOPICS = {
@@ -90,6 +92,15 @@ def blocks() -> Iterator[str]:
     yield from _section("## Combinations", combined_cases, [*combined.items(), (control.name, control.title)])
     for title, module in TOPICS.items():
         yield from _section(f"## {title}", module, _rows(module.cases, locks))
+    yield from _section(
+        "## Sequences of actions", scripts, ((one.code, one.phrase) for one in actions.ACTIONS.values())
+    )
+    yield (
+        "A name lists each action after its client, as in `sequence.0acq-1acq-1end`, and `-k` runs any sequence that "
+        "you name in full. Its client 2 has a higher number in the results, where 2 is the further client."
+    )
+    added = [("CASE+STEP.REQUEST.FAULT", "the case, with the fault at that request of its step")]
+    yield from _section("## Faults in rarely run code", added_faults, added)
     yield from _cluster_cases(locks[0])
 
 

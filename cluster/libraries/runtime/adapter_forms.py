@@ -74,6 +74,9 @@ class AcquireReleaseForm:
             raise UnsupportedError
         return found
 
+    def forget(self) -> None:
+        """Discard the lock objects that are kept for reuse."""
+
     def exceptions(self, attribute: str) -> tuple[type[BaseException], ...]:
         """Return the exception classes that the adapter lists in `attribute`.
 
@@ -135,6 +138,9 @@ class LockObjectForm(AcquireReleaseForm):
             hint = "; decorate the generator with contextlib.contextmanager" if inspect.isgenerator(lock) else ""
             raise TypeError(f"the adapter must return a context manager or a lock, not {type(lock).__name__}{hint}")
         return None if await maybe_await(lock.acquire()) is False else Grant(self, lock)
+
+    def forget(self) -> None:
+        self._previous.clear()
 
     async def _lock_object(self, request: Request) -> Any:
         if request.reuse and (request.key, request.shared) in self._previous:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import atexit
+import gc
 import inspect
 import os
 import traceback
@@ -40,6 +42,8 @@ ERROR_CHARACTERS_MAX = 20_000
 PROCESS_GONE = "its process is gone"
 #: The error for a call that the adapter does not support.
 UNABLE = "unable"
+#: Why it is unknown whether a grant has ended: only a destructor could have released it.
+DROPPED = "its lock object was dropped"
 
 
 def is_asynchronous(factory: Any) -> bool:
@@ -159,6 +163,10 @@ class Client:
 
     async def release(self, call: Message) -> Message:
         number = call["lock"]
+        if call.get("drops"):
+            self._grants.pop(number, None)
+            self._collect()
+            return {"unknown": DROPPED}
         grant = self._grants.get(number) or self._released.get(number)
         if grant is None:
             return {"fail": PROCESS_GONE}
@@ -170,6 +178,23 @@ class Client:
             self._released.popitem(last=False)
         value = {"resigned": True} if isinstance(grant.form, Election) else {}  # checker.operations.RESIGNED
         return {"ok": value, "unconfirmed": held is None}
+
+    async def drop(self, _call: Message) -> Message:
+        self._collect()
+        return {"ok": {}}
+
+    def _collect(self) -> None:
+        self._released.clear()
+        for form in self._instances.values():
+            form.forget()
+        gc.collect()
+
+    def leave(self) -> None:
+        """Discard every object, as a program's main function does when it returns."""
+        self._grants.clear()
+        self._collect()
+        self._instances.clear()
+        gc.collect()
 
     async def renew(self, call: Message) -> Message:
         self._instances[0].method("renew")
@@ -192,6 +217,7 @@ class Client:
         if (child := os.fork()) == 0:
             try:
                 await grant.form.release(grant, raises=False)
+                atexit._run_exitfuncs()
             except BaseException:
                 traceback.print_exc()
             finally:

@@ -72,6 +72,7 @@ class Scheduler:
         self._running: dict[int, Message] = {}
         self._loop: asyncio.AbstractEventLoop | None = None
         self._routing = threading.Lock()
+        self._exiting = False
         if is_asynchronous(factory):
             self._switch_to_event_loop()
 
@@ -83,11 +84,22 @@ class Scheduler:
         asyncio.set_event_loop(self._loop)
         self._client.in_event_loop = True
         blocking_calls.watch(lambda line: self._send({"blocked": line}))
-        while True:
+        while not self._exiting:
             try:
                 self._loop.run_forever()
             except KeyboardInterrupt:
                 traceback.print_exc()
+        self._loop.run_until_complete(self._shut_down())
+        raise SystemExit
+
+    async def _shut_down(self) -> None:
+        """End the program's tasks as `asyncio.run` does."""
+        self._client.leave()
+        tasks = asyncio.all_tasks() - {asyncio.current_task()}
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+        await asyncio.get_running_loop().shutdown_asyncgens()
 
     def _send(self, message: Message) -> None:
         if os.getpid() != self._pid:
@@ -153,6 +165,9 @@ class Scheduler:
                 self._serve(call)
 
     def _serve(self, call: Message) -> None:
+        if call["call"] == "exit":
+            self._client.leave()
+            raise SystemExit
         try:
             self._execute(call)
         except NeedsEventLoopError:
@@ -189,6 +204,9 @@ class Scheduler:
         if call["call"] == "cancel":
             for running in self._running.values():
                 self._cancel(running)
+        elif call["call"] == "exit":
+            self._exiting = True
+            asyncio.get_running_loop().stop()
         elif call.get("child"):
             self._send({"id": call["id"], "fail": UNABLE})  # an event loop does not survive a fork
         else:
@@ -198,10 +216,12 @@ class Scheduler:
 
     async def _serve_task(self, number: int) -> None:
         task, queue = self._tasks[number]
-        while True:
+        while not self._exiting:
             try:
                 call = self._running[number] = await queue.get()
             except asyncio.CancelledError:  # some libraries cancel the holder's task when its lock is lost
+                if self._exiting:
+                    return
                 traceback.print_exc()
             else:
                 if "cancel_ms" in call:

@@ -53,6 +53,23 @@ class Request:
         return re.sub(r"\W+", "-", self.name).strip("-")
 
 
+def of_protocol(records: Sequence[Record], skipped: Sequence[str]) -> list[Record]:
+    """Return the requests among one client's records that are worth a fault, except those with a `skipped` label."""
+    sent = [one for one in records if one.kind == "request" and one.label not in (*skipped, "MULTI")]
+    # Only the first client of a Redis server has to upload a script.
+    if misses := {one.of for one in records if one.label == "error NOSCRIPT"}:
+        sent = [one for one in sent if one.index not in misses and one.label != "SCRIPT"]
+    # A fault inside a Redis transaction has the same effect as one at its EXEC.
+    queued = {one.of for one in records if one.label == "QUEUED"}
+    return [one for one in sent if one.index not in queued]
+
+
+def request_of(record: Record, nth: int, reply: Record | None) -> Request:
+    call = record.label.split()[0] if record.file else None
+    changed = record.file and reply is not None and reply.label == DONE and call not in READS
+    return Request(record.label, nth, reply is not None, can_fail=record.can_fail, file_call=call, changed=changed)
+
+
 def requests(situation: Situation, history: History, wire: Sequence[Record], clients: int) -> list[Request]:
     def first(client: int, f: str) -> Operation | None:
         calls = (one for one in history.operations if one.process % clients == client and one.key.endswith(KEY))
@@ -68,18 +85,10 @@ def requests(situation: Situation, history: History, wire: Sequence[Record], cli
     unblock = first(RIVAL, "release") if situation.blocks else None
     woken = end if unblock is None else unblock.invoke.time
     own = [one for one in wire if one.client == client_name(VICTIM) and start <= one.time <= end]
-    replies = {one.of: one.time for one in own if one.kind == "reply"}
-    sent = [one for one in own if one.kind == "request" and (situation.do is None or one.label not in INCIDENTAL)]
-    # Only the first client of a Redis server has to upload a script.
-    if misses := {one.of for one in own if one.label == "error NOSCRIPT"}:
-        sent = [one for one in sent if one.index not in misses and one.label != "SCRIPT"]
-    # A fault inside a Redis transaction has the same effect as one at its EXEC.
-    queued = {one.of for one in own if one.label == "QUEUED"}
-    skipped = ("MULTI", *(HANDSHAKE if situation.warm else ()))
-    sent = [one for one in sent if one.index not in queued and one.label not in skipped]
+    replies = {one.of: one for one in own if one.kind == "reply"}
+    sent = of_protocol(own, (*(INCIDENTAL if situation.do else ()), *(HANDSHAKE if situation.warm else ())))
     polls = situation.do is None or situation.contended  # some libraries retry even an acquire that does not wait
     nodes = len({one.node for one in sent})
-    done = {one.of for one in own if one.label == DONE}
 
     def numbered(records: Sequence[Record]) -> Iterator[Request]:
         seen: Counter[str] = Counter()
@@ -90,11 +99,9 @@ def requests(situation: Situation, history: History, wire: Sequence[Record], cli
             seen[one.label] += 1
             looping = polls and (one.time > first_sleep or totals[one.label] > REPEATS_MAX)
             if seen[one.label] <= (max(POLLS_MAX * (not one.file), nodes) if looping else REPEATS_MAX):
-                late = one.time <= woken < replies.get(one.index, 0)
-                answered = one.index in replies
-                request = Request(one.label, seen[one.label], answered, one.time > woken, late, can_fail=one.can_fail)
-                call = one.label.split()[0] if one.file else None
-                yield replace(request, file_call=call, changed=one.file and one.index in done and call not in READS)
+                reply = replies.get(one.index)
+                late = reply is not None and one.time <= woken < reply.time
+                yield replace(request_of(one, seen[one.label], reply), woken=one.time > woken, answered_late=late)
 
     before, after = [one for one in sent if one.time <= woken], [one for one in sent if one.time > woken]
     # One more round of polling may or may not slip in while the rival releases.

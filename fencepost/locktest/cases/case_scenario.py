@@ -187,6 +187,8 @@ class Case:
     inherited: tuple[tuple[Symptom, Cause], ...] = ()
     #: Returns the cause of a violation of a claim on a key, for a case whose keys differ in their use.
     cause_of: Callable[[str, str | None], Cause] | None = None
+    #: Whether it is a generated sequence of actions, or has a fault at a request that another case revealed.
+    generated: bool = False
 
     @property
     def name(self) -> str:
@@ -248,8 +250,9 @@ class Script:
         self.latency_ms, self.host_names = 0, False
         self.steps: list[Step] = []
         self.faults: list[FaultSpec] = []
+        self._targets: set[int] = set()
         self.last: tuple[str, ...] = ()
-        self._delay_s = 0.0
+        self.delay_s = 0.0
         self._requires: list[Requirement] = [requirements.all_faults_took_effect]
         self.situation: str | None = None
         #: The last steps of the probes that block.
@@ -274,7 +277,7 @@ class Script:
         self._requires += requirements
 
     def sleep(self, seconds: float) -> None:
-        self._delay_s = seconds
+        self.delay_s = seconds
 
     def join(self, *signals: str) -> None:
         """Make the next step wait for these signals too."""
@@ -286,22 +289,22 @@ class Script:
 
     def in_parallel(self, count: int) -> Iterator[int]:
         """Yield `count` numbers. The steps added for each start together, and the next step waits for all of them."""
-        start, delay_s, ends = self.last, self._delay_s, list[str]()
+        start, delay_s, ends = self.last, self.delay_s, list[str]()
         for number in range(count):
-            self.last, self._delay_s = start, delay_s
+            self.last, self.delay_s = start, delay_s
             yield number
             ends += self.last
         self.last = tuple(dict.fromkeys(ends)) or start
 
     def add(self, step: Step) -> None:
         assert step.id is not None
-        self.steps.append(replace(step, after=self.last, at_ns=step.at_ns + to_ns(self._delay_s)))
-        self.last, self._delay_s = (step.id,), 0
+        self.steps.append(replace(step, after=self.last, at_ns=step.at_ns + to_ns(self.delay_s)))
+        self.last, self.delay_s = (step.id,), 0
 
     def _call(self, id: str, client: int, do: str, key: str, **fields: Any) -> None:
         """Add a step without making it twice, as `add` would. A test has thousands."""
-        self.steps.append(Step(to_ns(self._delay_s), client, do, key, id=id, after=self.last, **fields))
-        self.last, self._delay_s = (id,), 0
+        self.steps.append(Step(to_ns(self.delay_s), client, do, key, id=id, after=self.last, **fields))
+        self.last, self.delay_s = (id,), 0
 
     def acquire(
         self,
@@ -355,7 +358,7 @@ class Script:
 
     def unreleased(self, client: int | None = None) -> list[str]:
         """Return the grants, of one client or all, that no step releases yet. Their acquires may have failed."""
-        over = {step.grant for step in self.steps if step.do in ("release", "raise")}
+        over = {step.grant for step in self.steps if step.do in ("release", "raise", "drop")}
         over |= {*self._abandoned, *self._fillers.values()}
         grants = (step.grant for step in self.steps if step.do == "acquire" and client in (None, step.client))
         return [grant for grant in grants if grant is not None and grant not in over]
@@ -373,6 +376,10 @@ class Script:
             self._waiters += self.last
             self.last = (id + STARTED,)
             self.sleep(1 + (0 if "until" in options else retry_s))
+
+    def await_probes(self) -> None:
+        """Make the next step wait for the probes that block, which its acquire might overtake."""
+        self.join(*self._waiters)
 
     @property
     def _guarded(self) -> bool:
@@ -434,12 +441,14 @@ class Script:
         """Add a fault that lasts until `heal`, or for `for_s` seconds. An integer `target` is a client's number."""
         if kind == CLIENT_KILL and isinstance(target, int):
             self._abandoned.update(self.unreleased(target))
-        target = (client_name(target),) if isinstance(target, int) else target
+        if isinstance(target, int):
+            self._targets.add(target)
+            target = (client_name(target),)
         spec = FaultSpec(
-            kind, target, at_ns=to_ns(self._delay_s), for_ns=to_ns(for_s or self.timeout_s), id=id, after=self.last
+            kind, target, at_ns=to_ns(self.delay_s), for_ns=to_ns(for_s or self.timeout_s), id=id, after=self.last
         )
         self.faults.append(replace(spec, options=tuple(sorted((options or {}).items())), **fields))
-        self.last, self._delay_s = (id,), 0
+        self.last, self.delay_s = (id,), 0
 
     def heal(self, *ids: str) -> None:
         self.faults = [replace(one, until=self.last) if one.id in ids else one for one in self.faults]
@@ -473,7 +482,7 @@ class Script:
             if self.holder in held:
                 self.require(requirements.if_granted(self.holder, refused))
         self.release_all(held)
-        self.join(*self._waiters)  # or the next acquires may overtake them
+        self.await_probes()
         self.acquire_and_release("free-again", RIVAL, retry_s=self.expiry_s + STUCK_S)
         # No earlier grant is left, so a shorter lease can save time.
         short = subject.kept_alive and not self._fillers and subject.adapter.form != "election"
@@ -498,7 +507,7 @@ class Script:
         base = self.subject.base if nodes is None else with_nodes(self.subject.base, nodes)
         workload = replace(
             base.workload,
-            clients=1 + max(step.client for step in self.steps),
+            clients=1 + max(self._targets | {step.client for step in self.steps}),
             keys=max(int(step.key[1:]) for step in self.steps),
             lease_ms=round(self.lease_s * 1000),
             timeout_ms=round(self.timeout_s * 1000),

@@ -136,7 +136,7 @@ def space(subject: LockUnderTest, protocol: Mapping[Situation, Sequence[Request]
 def _possible(subject: LockUnderTest, one: Combination) -> bool:
     adapter, lease = subject.adapter, subject.promises.lease
     expires = lease in ("ends", "renewed")
-    if one.fault is not None and not _FAULTS[one.fault].frees(subject, one.situation):
+    if one.fault is not None and not _FAULTS[one.fault].frees(subject, one.situation.do):
         return False
     if one.reaction == ABANDON and one.situation.do == "release" and not expires:
         return False  # nothing else would end the grant
@@ -253,13 +253,14 @@ def build(subject: LockUnderTest, one: Combination) -> Case:
     event = None if fault else "threads" if threads else row
     if one.meanwhile == contention_cases.CONTENTION:
         row, event = row if fault else one.meanwhile, one.meanwhile
+    on_file = request is not None and request.file_call is not None
     return script.case(
         one.name,
         row,
         title,
         request=suspect,
         event=event,
-        waiver=fault.waiver(subject, situation) if fault and request and request.file_call else _waiver(subject, one),
+        waiver=fault.waiver(subject, situation.do) if fault and on_file else _waiver(subject, one),
         optional=one.meanwhile == "reacquires",
     )
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from checker.bounds import LATE_S, STUCK_S
+from checker.bounds import LATE_S
 from fencepost.locktest.cases import contention_cases, requirements
 from fencepost.locktest.cases.baseline_cases import (
     KILLED,
@@ -98,23 +98,6 @@ def _sharing(subject: LockUnderTest) -> Iterator[Case]:
         yield _never_free(subject)
     if not promises.shared:
         return
-    for name, title in (("first", "the first reader releases"), ("second", "the second reader releases")):
-        script = Script(subject, 0 if subject.kept_alive else LATE_S)
-        script.hold("first", VICTIM, "a reader", shared=True)
-        script.hold("second", RIVAL, "a second reader", shared=True, retry_s=STUCK_S)
-        script.release(name)
-        (script.holder,) = script.unreleased()
-        yield script.case(f"readers-{name}-leaves", NO_FAULT, f"{title}, and the other stays", event="readers")
-    if promises.lease == "ends":
-        script = Script(subject)
-        script.acquire(OWN, VICTIM, shared=True)
-        script.take_over()
-        script.release("takeover")
-        script.acquire("second", RIVAL, shared=True)
-        script.holder = "second"
-        script.give_back(OWN)
-        title = "a reader releases after its lease, when another client reads"
-        yield script.case("readers-late-release", NO_FAULT, title, event="readers")
     if promises.lease != "never":
         script = Script(subject, 2 * subject.lease_s)
         script.acquire("first", VICTIM, shared=True)

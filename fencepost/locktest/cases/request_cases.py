@@ -40,6 +40,7 @@ from nemesis.kinds import (
     GATEWAY,
     HOLD_REPLY,
     HOLD_REQUEST,
+    Value,
 )
 from nemesis.step_signals import HEALED, TIMEOUT
 
@@ -64,8 +65,7 @@ def intercept(script: Script, situation: Situation, request: Request, fault: Req
         script.detach()
     script.last = script.last if request.woken else armed
     step = None if situation.do is None else CALL
-    sender = {"sender": GATEWAY} if fault is ERROR_PAGE else {}
-    script.fault(FAULT, fault.kind, step=step, options={"request": request.label, "nth": request.nth, **sender})
+    script.fault(FAULT, fault.kind, step=step, options=fault.options(request))
 
 
 def _lost(script: Script, situation: Situation) -> None:
@@ -147,6 +147,15 @@ class RequestFault:
     def on_reply(self) -> bool:
         return self.kind in (DROP_REPLY, HOLD_REPLY)
 
+    @property
+    def delays(self) -> bool:
+        """Whether its request or its client is late, rather than lost."""
+        return self.course not in (_lost, _killed)
+
+    def options(self, request: Request) -> dict[str, Value]:
+        sender = {"sender": GATEWAY} if self is ERROR_PAGE else {}
+        return {"request": request.label, "nth": request.nth, **sender}
+
     def applies(self, subject: LockUnderTest, request: Request) -> bool:
         if self is ERROR_PAGE:
             return request.can_fail and gateway_page(request.label) is not None
@@ -162,16 +171,16 @@ class RequestFault:
         pauses = self.course is _paused and (subject.thorough or subject.promises.lease == "renewed")
         return request.changed and (pauses or self.course is _killed)
 
-    def frees(self, subject: LockUnderTest, situation: Situation) -> bool:
+    def frees(self, subject: LockUnderTest, call: str | None) -> bool:
         """Return whether the lock must become free after this fault. Only a lease ends an unreleased grant."""
-        if self is KILL_ELSEWHERE or (self.kind == ERROR_REPLY and situation.do == "release"):
+        if self is KILL_ELSEWHERE or (self.kind == ERROR_REPLY and call == "release"):
             return subject.promises.lease in ("ends", "renewed")
         return self.course is not _killed or subject.promises.lease != "never"
 
-    def waiver(self, subject: LockUnderTest, situation: Situation) -> Waiver:
-        if not subject.networked and self.course in (_overtaken, _paused) and situation.do == "release":
+    def waiver(self, subject: LockUnderTest, call: str | None) -> Waiver:
+        if not subject.networked and self.course in (_overtaken, _paused) and call == "release":
             return GUARDED  # the checker already allows for any other unfinished call
-        return STUCK.unless(self.frees(subject, situation))
+        return STUCK.unless(self.frees(subject, call))
 
 
 STALLED, PAIRS_ROW = "reply stalled", "two faults"
@@ -209,7 +218,7 @@ THOROUGH_FAULTS = (
 
 
 def suspect(situation: Situation, request: Request, fault: RequestFault) -> Suspect:
-    late = fault.course not in (_lost, _killed)
+    late = fault.delays
     contended = request.contended or (late and situation.blocks and not request.woken)
     return Suspect(request.label, "a contended acquire" if contended else situation.do or "the background", late)
 
@@ -245,6 +254,6 @@ def case(subject: LockUnderTest, situation: Situation, request: Request, fault: 
         fault.row,
         f"{title}: {fault.title.format(request.name)}",
         request=suspect(situation, request, fault),
-        waiver=fault.waiver(subject, situation),
+        waiver=fault.waiver(subject, situation.do),
         optional=fault.then is not None,  # the client need not retry
     )

@@ -1,7 +1,8 @@
-"""Test cases for the ways in which programs use a lock: names, several locks, threads, forks and reused objects."""
+"""Test cases for the ways in which programs use a lock: names, several locks, threads and cancelled calls."""
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Iterator
 from typing import Any
 
@@ -32,14 +33,17 @@ from fencepost.locktest.cases.case_scenario import (
 )
 from fencepost.locktest.lock_under_test import LockUnderTest
 from nemesis.kinds import CLIENT_PAUSE
-from workloads import usage_patterns
 
+#: The time that an acquire which has survived its cancellation gets to take the lock, at the end and in each round.
+SETTLE_S, ROUND_SETTLE_S = 0.7, 0.05
+#: When a call is cancelled, round by round. At 0 that is its first await, where it races with any helper thread.
+CANCEL_DELAYS_MS = (0, 0, 1, 0, 2, 0, 5, 0) * 3
 #: What a lock need not keep without each word in its adapter's `safe_for`.
 USAGE_WAIVERS = {
-    "nesting": Waiver(OF_CLIENTS, "a nested acquire", "safe_for: [nesting]", ("inner", "second", "again")),
-    "threads": Waiver(OF_CLIENTS, "a second thread", "safe_for: [threads]", ("inner", "second", "thread")),
-    "fork": Waiver(OF_CLIENTS, "a fork", "safe_for: [fork]", ("inner", "fork"), usual=True),
-    "cancellation": Waiver(STUCK.claims, "a cancelled call", "safe_for: [cancellation]", ("first-0",)),
+    "nesting": Waiver(OF_CLIENTS, "a nested acquire", "safe_for: [nesting]", ("second", "again")),
+    "threads": Waiver(OF_CLIENTS, "a second thread", "safe_for: [threads]", ("second", "thread")),
+    "fork": Waiver(OF_CLIENTS, "a fork", "safe_for: [fork]", ("fork",), usual=True),
+    "cancellation": Waiver(STUCK.claims, "a cancelled call", "safe_for: [cancellation]", ("s1",)),
 }
 
 
@@ -102,24 +106,12 @@ def _several_locks(subject: LockUnderTest) -> Iterator[Case]:
 
 
 def _usage(subject: LockUnderTest) -> Iterator[Case]:
-    def waiver(promise: str | None) -> Waiver:
-        return NO_WAIVER if promise is None or promise in adapter.safe_for else USAGE_WAIVERS[promise]
+    def waiver(promise: str) -> Waiver:
+        return NO_WAIVER if promise in adapter.safe_for else USAGE_WAIVERS[promise]
 
     adapter = subject.adapter
-    lease_s = max(LATE_S, subject.lease_s)
-    for usage in usage_patterns.cases(
-        adapter.usages(), adapter.safe_for, KEY, round(lease_s * 1000), blocks=subject.blocks
-    ):
-        script = Script(subject, lease_s)
-        for step in usage.steps:
-            if not subject.blocks or step.grant not in usage.contended:
-                script.add(step)
-            elif step.do == "acquire":  # the holder must go on while this call waits
-                how = {name: getattr(step, name) for name in ("thread", "child", "instance", "reuse")}
-                script.probe(step.grant, step.client, **how)
-        cancels = any(step.cancel_ms is not None for step in usage.steps)
-        script.require(*[requirements.cancelled] * cancels)
-        yield script.case(usage.name, USAGE, usage.title, waiver=waiver(usage.promise), optional=cancels)
+    if "cancel" in adapter.usages():
+        yield from (_cancelled(subject, call, waiver("cancellation")) for call in ("acquire", "release"))
     if "handover" in adapter.safe_for and "thread" in adapter.usages():
         yield _handover(subject)
     if not subject.kept_alive or subject.blocks:
@@ -147,6 +139,26 @@ def _usage(subject: LockUnderTest) -> Iterator[Case]:
         title = "a holder that has lost the lock acquires it again without a release"
         # To a reentrant lock this is a nested acquire.
         yield _after_loss(script, "again-after-loss", title, waiver=waiver("nesting"))
+
+
+def _cancelled(subject: LockUnderTest, call: str, waiver: Waiver) -> Case:
+    script = Script(subject, LATE_S)
+    ids = (f"s{number}" for number in itertools.count(1))
+
+    def turn(client: int, delay_ms: int | None = None) -> None:
+        script.acquire(grant := next(ids), client, cancel_ms=delay_ms if call == "acquire" else None)
+        script.use("release", grant, id=next(ids), cancel_ms=delay_ms if call == "release" else None)
+
+    for delay_ms in CANCEL_DELAYS_MS:
+        turn(VICTIM, delay_ms)
+        script.sleep(ROUND_SETTLE_S)
+        turn(RIVAL)  # a lock that was left held is refused here, before the client's next round can free it
+    script.sleep(SETTLE_S)
+    turn(RIVAL)
+    script.require(requirements.cancelled)
+    title = f"{'an' if call == 'acquire' else 'a'} {call} is cancelled at one of its awaits"
+    title += "" if waiver.claims else " (the adapter's `safe_for` has `cancellation`)"
+    return script.case(f"cancel-{call}", USAGE, title, waiver=waiver, optional=True)
 
 
 def _handover(subject: LockUnderTest) -> Case:

@@ -242,6 +242,8 @@ class LockTestResult(msgspec.Struct, frozen=True):
     search: SearchFigures | None = None
     #: Empty unless the clients are written in Python.
     coverage: list[FileCoverage] = []
+    #: How many random cases of a search showed nothing new. They are not among `cases`.
+    explored: int = 0
 
     def __post_init__(self) -> None:
         force_setattr(self, "summary", self.summary or "; ".join([self.news, *self.caveats]))
@@ -353,7 +355,8 @@ class LockTestResult(msgspec.Struct, frozen=True):
     def tally(self) -> str:
         if self.search is not None:
             return self.search.tally
-        return vocabulary.tally((case.state for case in self.cases), sum(map(len, self.left_out.values())))
+        tally = vocabulary.tally((case.state for case in self.cases), sum(map(len, self.left_out.values())))
+        return f"{tally}, {self.explored} random sequences with nothing new" if self.explored else tally
 
 
 def read(folder: Path) -> LockTestResult | None:

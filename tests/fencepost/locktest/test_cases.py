@@ -11,6 +11,7 @@ from fencepost.locktest.cases import baseline_cases, combined_cases, server_case
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.clusters.cases import cluster_of
 from fencepost.locktest.lock_under_test import subject_of
+from fencepost.locktest.sequences import named_cases
 from fencepost.scenario import ScenarioError, dump, load
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
@@ -33,7 +34,7 @@ OTHER_KINDS = (
 )
 def test_every_case_can_be_reproduced_from_its_yaml(library, tmp_path):
     subject = subject_of(for_test(library, LockTestSpec(thorough=True)))
-    cases = [*standard_cases.cases(subject), *server_cases.cases(subject)]
+    cases = [*standard_cases.cases(subject), *named_cases.cases(subject), *server_cases.cases(subject)]
     traces = {one: [Request("SET", 2, True, can_fail=True)] for one in baseline_cases.situations_of(subject)}
     traces[baseline_cases.WAIT] += [Request("SET", 1, True, woken=True), Request("BLPOP", 1, True, answered_late=True)]
     cases += [later for case in cases for later in case.then]
@@ -118,16 +119,17 @@ def test_a_mistake_is_reported(right, wrong, complaint, tmp_path):
 
 def test_no_usage_of_a_lock_that_can_only_block_waits_for_its_own_waiter():
     subject = replace(subject_of(for_test("celery-once", LockTestSpec())), cannot_try=True)
-    cases = {case.name: case.scenario.workload.steps for case in standard_cases.cases(subject)}
+    cases = {case.name: case.scenario.workload.steps for case in named_cases.cases(subject)}
     assert cases.keys().isdisjoint(("reuse", "nested", "second-object"))
     for name in ("threads", "fork-exit", "fork-acquire"):
         steps = {step.id: step for step in cases[name]}
-        awaited, signals = set(), [next(one.id for one in cases[name] if (one.do, one.grant) == ("release", "outer"))]
+        awaited, signals = set(), [next(one.id for one in cases[name] if (one.do, one.grant) == ("release", "s1"))]
         while signals:
             awaited.add(signal := signals.pop())
             signals += steps[signal.removesuffix(".started")].after
-        assert "rival.started" in awaited
-        assert awaited.isdisjoint(("rival", "inner"))
+        waiters = [one.id for one in cases[name] if one.do == "acquire" and one.id.startswith("s")][1:]
+        assert f"{waiters[-1]}.started" in awaited
+        assert awaited.isdisjoint(waiters)
 
 
 def test_a_call_that_waits_for_a_guard_file_outlasts_the_fault():

@@ -15,6 +15,7 @@ from fencepost.locktest.cases import baseline_cases, combined_cases, requirement
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.cases.case_scenario import KEY, VICTIM, WITNESS
 from fencepost.locktest.lock_under_test import subject_of
+from fencepost.locktest.sequences import named_cases
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from fencepost.scenario.rules.validation import rule_violations
@@ -39,6 +40,7 @@ def traces(subject):
 
 def all_cases(subject):
     yield from standard_cases.cases(subject)
+    yield from named_cases.cases(subject)
     yield from combined_cases.cases(subject, traces(subject))
     for situation in traces(subject):
         yield situation.traced(subject)

@@ -12,11 +12,13 @@ from bench import libraries as bench
 from checker.faults.exemptions import STARVATION
 from checker.verdict import ClaimResult, Finding, Results, Verdict
 from fencepost.findings_page.facts import FIELD
-from fencepost.locktest import random_workloads
+from fencepost.locktest import seeded_runs
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import dump, load
+from fencepost.scenario.lock_test import ExploreSpec, LockTestSpec, SearchSpec
+from fencepost.scenario.reader import for_test
 from fencepost.scenario.rules.validation import rule_violations
 from fencepost.search import library_fuzz
 from fencepost.search.fuzz import JobResult
@@ -27,22 +29,12 @@ ADAPTERS = ("redis-extend-retry-control", "redis-acquire-retry", "kazoo-timeout"
 
 
 @pytest.mark.parametrize("name", ADAPTERS)
-def test_each_seed_gives_a_scenario_that_can_run_and_a_few_meet_each_kind_of_fault(name: str) -> None:
+def test_each_seed_gives_another_scenario_that_can_run(name: str) -> None:
     scenario = load(FIELD / f"{name}.yaml")
-    kinds, leases = set(), set()
-    for seed in range(6):
-        found = library_fuzz.variant(scenario, seed)
-        assert found == library_fuzz.variant(scenario, seed)
-        assert not list(rule_violations(found))
-        longest = max(found.nemesis, key=lambda fault: fault.for_ns if fault.fault == "pause" else 0)
-        assert longest.for_ns >= 6_000_000_000
-        assert found.nemesis[-1] is not longest
-        assert not found.workload.overrun or found.workload.lease_ms <= 5_000, "holders would keep the keys for the run"
-        kinds |= {fault.fault for fault in found.nemesis}
-        leases.add(found.workload.lease_ms)
-    kills = {"client-kill"} if name != "redis-acquire-retry" else set()  # such a lock stays when its client is killed
-    assert kinds == {"pause", "kill", "client-pause", "lose-reply", *random_workloads.ANY_MESSAGE} | kills
-    assert leases == {work.lease_ms for work in random_workloads.PROFILES}
+    drawn = [seeded_runs.draw(scenario, seed) for seed in range(6)]
+    assert drawn == [seeded_runs.draw(scenario, seed) for seed in range(6)]
+    assert not [complaint for one in drawn for complaint in rule_violations(one)]
+    assert len({one.workload for one in drawn}) == len(drawn)
 
 
 def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -75,21 +67,9 @@ def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatc
     assert searched(keep_going=True, for_s=0) == []
 
 
-@pytest.mark.parametrize("for_s", [45, 110, 600])
-def test_a_search_uses_its_time_and_starts_no_run_that_would_outlast_it(for_s: int) -> None:
-    search = library_fuzz.Search([load(FIELD / "redis-acquire-retry.yaml")], range(999), keep_going=True, for_s=for_s)
-    ends_s = []
-    for spent_s in range(0, for_s, 5):
-        if (job := search.next(spent_s)) is not None:
-            plan = job.entry.load()
-            assert plan.test or (plan.nemesis and not list(rule_violations(plan)))
-            ends_s.append(spent_s + (plan.test.budget_ns if plan.test else plan.time_limit_ns) / 1e9)
-    assert for_s - 20 < max(ends_s) < for_s
-
-
-def test_a_search_with_too_little_time_makes_one_short_run() -> None:
+def test_a_search_with_too_little_time_makes_one_run() -> None:
     search = library_fuzz.Search([load(FIELD / "redis-acquire-retry.yaml")], range(9), keep_going=True, for_s=5)
-    assert 30 < search.next(0).entry.load().time_limit_ns / 1e9 < 45
+    assert search.next(0) is not None
     assert search.next(0) is None
 
 
@@ -106,18 +86,21 @@ def test_a_starved_run_is_repeated_only_if_there_is_time(
     assert run.call_count == attempts
 
 
-def test_every_adapter_can_be_searched_and_readers_come_where_it_has_some(tmp_path: Path) -> None:
-    drawn = {name: library_fuzz.variant(bench.entry(name, tmp_path).load(), 1) for name in bench.names()}
-    assert not [complaint for one in drawn.values() for complaint in rule_violations(one)]
-    assert (drawn["kazoo"].workload.kind, drawn["kazoo-read-write"].workload.kind) == ("worker", "read-write")
+def test_every_adapter_can_be_searched(tmp_path: Path) -> None:
+    drawn = [seeded_runs.draw(bench.entry(name, tmp_path).load(), 1) for name in bench.names()]
+    assert not [complaint for one in drawn for complaint in rule_violations(one)]
 
 
-def test_a_search_also_walks_through_the_combined_cases(tmp_path: Path) -> None:
-    search = library_fuzz.Search([load(FIELD / "kazoo-timeout.yaml")], range(14), keep_going=True, for_s=None)
-    tests = [plan for plan in (search.next(0).entry.load() for _ in range(14)) if plan.test is not None]
-    assert [(plan.seed, plan.test.only) for plan in tests] == [(6, ("combined",)), (13, ("combined",))]
-    (tmp_path / "repro.yaml").write_text(dump(tests[0]))
-    assert (load(tmp_path / "repro.yaml").seed, load(tmp_path / "repro.yaml").test) == (6, tests[0].test)
+@pytest.mark.parametrize(
+    ("adapter", "sequences", "explores"), [("redis-py", False, True), ("kazoo", False, False), ("kazoo", True, True)]
+)
+def test_a_library_gets_one_search_that_can_be_stored(adapter, sequences, explores, tmp_path: Path) -> None:
+    scenario = for_test(adapter, LockTestSpec())
+    assert seeded_runs.is_searched_whole(scenario)
+    search = seeded_runs.search(scenario, 7, None, SearchSpec(periods=2, keep_going=True), sequences=sequences)
+    assert search.test.explore == (ExploreSpec(2 * seeded_runs.CASES_PER_SEED, True) if explores else None)
+    (tmp_path / "repro.yaml").write_text(dump(search))
+    assert (load(tmp_path / "repro.yaml").seed, load(tmp_path / "repro.yaml").test) == (7, search.test)
 
 
 def test_a_row_of_the_table_counts_no_failure_of_the_harness(tmp_path: Path) -> None:

@@ -143,12 +143,15 @@ def test_tests_share_the_time(night, width, least_s, most_s):
 
 def test_a_long_night_runs_open_findings_then_the_test_once_then_the_search(night):
     name = night[0].load().name
-    plan = Plan(night, seed=1, budget_s=3000, red={name, "s1"}, examples={name: [replace(night[1].load(), seed=4711)]})
+    plan = Plan(
+        night, seed=1, budget_s=3000, red={name, "s1"}, examples={name: [replace(night[1].load(), name="seen")]}
+    )
     jobs = [plan.next(100 * number) for number in range(12)]
-    assert [job.place for job in jobs[:3]] == [1, 0, 2]
-    assert jobs[1].entry.seed == 4711
+    assert [job.place for job in jobs[:3]] == [1, 2, 0]
+    assert jobs[2].entry.load().test.first == ("seen",)
+    assert jobs[2].entry.load().test.explore.keep_going
     assert {job.place for job in jobs[3:]} == {0, 1}
-    assert 4711 not in [job.entry.seed for job in jobs[3:]]
+    assert jobs[2].entry.seed not in [job.entry.seed for job in jobs[3:]]
 
 
 def test_a_finding_of_the_search_does_not_displace_the_test(night):
