@@ -54,6 +54,7 @@ FIXES = {
     "renewal without an owner check": "extend only if the stored owner matches, in one step, and report a refusal",
     "a refused acquire that writes": "change the lock and its expiry only if this acquire got it",
     "a deleted lock file": "keep the file; or delete it only while locked, and compare inodes after locking",
+    "an empty lock file": "write the owner to a temporary file and link() it into place, so that it is never empty",
     "blind retry": "turn the client's retries off, or make a retry recognize its own first attempt",
     "failing open": "let the error propagate, and report success only after an explicit yes",
     "an election that ends silently": "call the stop callback in a `finally` block around the renewal loop",

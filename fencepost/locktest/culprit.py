@@ -43,8 +43,10 @@ def find(blame: Blame) -> Culprit | None:
     if blame.overlap is not None:
         return _of_mistake(blame) if mistake is not None else _of_overlap(blame, *blame.overlap)
     if blame.finding.claim == release_answers.CLAIM and not blame.faults:
-        # An answer that comes later may be true: the lock may have been lost.
-        return Culprit(last) if end_of(last) - end_of(blame.cited[0]) < ROUNDING_NS else None
+        # After a while, or after another call, the answer may be true: the lock may have been lost.
+        first = blame.cited[0]
+        undisturbed = not any(first.index < call.index < last.index for call in blame.history.operations)
+        return Culprit(last) if undisturbed and end_of(last) - end_of(first) < ROUNDING_NS else None
     return None
 
 

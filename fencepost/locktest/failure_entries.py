@@ -27,6 +27,7 @@ from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.client_traces import Traces
+from fencepost.locktest.observations.overlaps import OWN_LOCKS_ONLY
 from fencepost.locktest.results.result import BASICS, Failure
 from fencepost.locktest.run_log import BasicCheck, Findings, Run
 from fencepost.locktest.sequences.added_faults import RARE
@@ -143,16 +144,17 @@ def _same_bug(first: _Entry, other: _Entry) -> bool:
         return first.faultless and bool(first.runs) and cause.claim == claim and not other.failure.promise
     if cause.kin == first.cause.kin or (cause.fault and cause.claim == claim and set(first.runs) & set(other.runs)):
         return True
-    # One line of waiting can both overrun a limit and miss a wake-up, which are two bugs.
-    same_line = first.line is not None and first.line == other.line and cause.claim == claim
-    advice = first.failure.hint and first.failure.source and other.failure.source  # `_differ` has compared the lines
-    if advice and first.failure.hint == other.failure.hint:
-        return True
-    if same_line or (first.short_lease and other.short_lease):
-        return True
     names = [one.failure.mistake.name for one in (first, other) if one.failure.mistake is not None]
     if len(set(names)) > 1:
         return False
+    # One line of waiting can both overrun a limit and miss a wake-up, which are two bugs.
+    same_line = first.line is not None and first.line == other.line and cause.claim == claim
+    # `_differ` has compared the lines. A library has one exit hook, however many sequences lead to it.
+    placed = (first.failure.source and other.failure.source) or first.failure.hint == OWN_LOCKS_ONLY
+    if placed and first.failure.hint and first.failure.hint == other.failure.hint:
+        return True
+    if same_line or (first.short_lease and other.short_lease):
+        return True
     if names == [mistakes.SPENT_WAIT] and first.outwaited_lease and other.outwaited_lease:
         return True  # alone it proves nothing, but the proven mistake explains it fully
     if cause.claim != claim and cause.late is None:

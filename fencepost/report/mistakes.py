@@ -178,8 +178,25 @@ def _deleted_file(blame: Blame) -> str | None:
         verb, _, file = request.label.partition(" ")
         if request.kind != "request" or verb != "unlink" or file not in locked or blame.is_harmless(request):
             continue
-        if start < (blame.arrival(request) or 0) < end and (call := blame.sender(request)) and call.f == "release":
+        call = blame.sender(request)  # a label does not say which lock's file it is
+        if (
+            call
+            and (call.f, call.key) == ("release", blame.finding.key)
+            and start < (blame.arrival(request) or 0) < end
+        ):
             return f"{blame.named(call)} removed {file}, so the two holders locked different files of that name"
+    return None
+
+
+def _empty_file(blame: Blame) -> str | None:
+    late = blame.targeted
+    if late is None or blame.overlap is None or blame.call not in blame.overlap or not late.label.startswith("write "):
+        return None
+    file = late.label.removeprefix("write ")
+    for request in blame.wire:
+        meanwhile = request.kind == "request" and late.time < request.time < (blame.arrival(late) or 0)
+        if meanwhile and request.label in (f"unlink {file}", f"rename {file}") and not blame.is_harmless(request):
+            return f"{request.client.replace('-', ' ')} removed {file} before the client that created it wrote to it"
     return None
 
 
@@ -223,6 +240,7 @@ RULES: dict[str, Callable[[Blame], str | None]] = {
     "blind retry": _blind_retry,
     "a token drawn outside the lock": _token_outside_lock,
     "a deleted lock file": _deleted_file,
+    "an empty lock file": _empty_file,
     "check then act": _interleaved,
     "release without an owner check": _unchecked_release,
     "renewal without an owner check": _unchecked_renewal,

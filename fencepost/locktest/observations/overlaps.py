@@ -76,6 +76,21 @@ def _own_late_release(blame: Blame, holder: Operation, rival: Operation) -> Obse
     )
 
 
+def _release_by_other_thread(blame: Blame, holder: Operation, _rival: Operation) -> Observation | None:
+    if len(blame.interventions) != 1:
+        return None
+    (call,) = blame.interventions
+    if (call.f, call.key, blame.client(call)) != ("release", holder.key, blame.client(holder)):
+        return None
+    if thread_of(call) == thread_of(holder) or all(map(blame.is_harmless, blame.lock_requests(call))):
+        return None
+    return Observation(
+        f"the second grant followed a release by another thread or child of client {blame.client(holder)}",
+        "keep the owner with each acquire, and not in an object or a session that several holders share",
+        Culprit(call, why="after which another client got the lock"),
+    )
+
+
 def _renewals_stopped(blame: Blame, holder: Operation, rival: Operation) -> Observation | None:
     failed = blame.targeted
     sent = blame.sent_by(holder, end_of(holder), blame.decided(rival))
@@ -183,6 +198,7 @@ _RULES = (
     _recovery,
     _ignored_refusal,
     _own_late_release,
+    _release_by_other_thread,
     _renewals_stopped,
     _one_client,
     _race,

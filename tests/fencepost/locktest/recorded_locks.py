@@ -89,6 +89,8 @@ LOCKS = {
     "tooz_1708836": f"{SUBTLE}/tooz_1708836.py -k wait-unlimited -k wait-past-lease -k disk-stall",
     "mongolock_3": f"{SUBTLE}/mongolock_3.py -k wait-past -k no-fault -k disk-stall -k rolling-restart",
     "forked-flock": f"{SUBTLE}/forked_flock.py -k fork-",
+    "filelock_551-empty": f"{SUBTLE}/filelock_551.py -k write-KEY-lock.hold-request",
+    "redis_py_489": f"{REPORTS}/redis_py_489.py -k thread -k object",
     "coredis": f"{SUBTLE}/coredis_lock.py -k exception -k acquire.SET.drop-reply",
     "whole-seconds": f"{SUBTLE}/mysql_row.py:WholeSeconds",
     "portalocker_115": f"{REPORTS}/portalocker_115.py -k wait",

@@ -34,6 +34,11 @@ def test_a_lease_that_a_wait_used_up_is_one_bug_on_a_cluster_too(tmp_path):
     assert {part.id for part in failure.also} == {"f016ce68", "f3138d7a", "fc78c770", "f6c147fb"}
 
 
+def test_creating_a_file_is_no_check(tmp_path):
+    (failure,) = replayed("filelock_551-empty", tmp_path).failures
+    assert failure.mistake.name == "an empty lock file"
+
+
 def test_a_forked_child_s_release_is_blamed_and_not_the_next_acquire(tmp_path):
     (failure,) = (one for one in replayed("forked-flock", tmp_path).failures if "fork-exit" in one.cases)
     assert failure.source.frames[0].function == "_release"
@@ -63,6 +68,7 @@ def test_a_cluster_that_does_not_serve_again_is_no_stuck_lock(tmp_path):
         ("round2-lock08", "connection"),
         ("round2-lock16", "reply to each renewal"),
         ("round2-lock20", "durably"),
+        ("redis_py_489", "several holders share"),
         ("round2-lock12", "limit of 0"),
         ("round2-lock13", "new owner"),
     ],
