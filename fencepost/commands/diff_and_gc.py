@@ -21,6 +21,7 @@ from fencepost.store import index
 from fencepost.store.index import Run
 from fencepost.suites import comparison
 from fencepost.suites.comparison import Change
+from fencepost.suites.run_bugs import Bug
 from fencepost.terminal_escaping import escape_controls
 
 app = typer.Typer()
@@ -49,7 +50,8 @@ def diff(
         console.print(Text(escape_controls(f"{side:<8}{'; '.join(labels)}")), soft_wrap=True)
     for note in notes:
         bug_entry.show(bug_entry.wrapped("note    ", note), console)
-    bug_entry.show(["", *(line for row in rows for line in _bug_lines(row))], console)
+    all_new = [bug for row in rows for bug in row.new]
+    bug_entry.show(["", *(line for row in rows for line in _bug_lines(row, all_new))], console)
     table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False, header_style="dim")
     for column in ("scenario", "change", f"violated in {before}", f"in {after}"):
         table.add_column(Text(column), overflow="fold")
@@ -65,8 +67,11 @@ def diff(
     raise Finished(Exit.UNKNOWN if all(row.change is Change.MISSING for row in rows) else Exit.VALID)
 
 
-def _bug_lines(row: comparison.Row) -> Iterator[str]:
+def _bug_lines(row: comparison.Row, all_new: list[Bug]) -> Iterator[str]:
     for bug in row.new:
+        if tested := next((other for other in all_new if other.entails(bug)), None):
+            yield from bug_entry.wrapped(f"Like {tested.name}: ", f"{bug.sentence} ({bug.name}, in {row.scenario})")
+            continue
         stored = (entry for entry in bug_entry.read(bug.run.path) if bug.name in (entry.id, entry.claim))
         entry = next(stored, bug_entry.BugEntry(bug.claim, bug.sentence))
         replay = bug_entry.replay_command(bug.name if bug.cases else str(bug.run.repro), bug.run.path.parents[1])

@@ -31,6 +31,7 @@ from fencepost.report.bug_entry import escaped
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.result_entry import Entry
+from nemesis.kinds import RANDOM
 
 
 class Shown(NamedTuple):
@@ -153,7 +154,9 @@ def page(finding: Finding) -> str:
 
 def times_option(finding: Finding) -> str:
     """Return what to append to `fencepost repro` for a finding that one run may miss."""
-    return "" if finding.repeatable else " --times 20"
+    # The replay of a search goes on until the bug shows.
+    searched = any(RANDOM in one.faults and one.id == finding.shown.id for one in finding.signatures)
+    return "" if finding.repeatable or searched else " --times 20"
 
 
 def _file(result: Update, seen: Sequence[Seen]) -> dict[str, list[Seen]]:

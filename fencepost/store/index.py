@@ -68,7 +68,7 @@ class Run:
         if self.version is None:
             return None
         build = f"{self.version} ({self.revision})" if self.revision else self.version
-        return build if self.server is None or self.server in self.version else f"{build} on {self.server}"
+        return build if self.server is None or self.server in build else f"{build} on {self.server}"
 
     @property
     def violated(self) -> bool:

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from fencepost import vocabulary
 from fencepost.atomic_files import document
 from fencepost.exits import UserError
+from fencepost.findings.signature import lock_of
 from fencepost.locktest.results import result
 from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.report import bug_marks
@@ -36,6 +37,8 @@ class Bug:
     former: frozenset[str] = frozenset()
     cases: tuple[str, ...] = ()
     marks: tuple[Mark, ...] = ()
+    #: Whether a search found it. Its `cases` are then periods, whose names say nothing about their faults.
+    searched: bool = False
 
     def matches(self, other: Bug) -> bool:
         """Return whether both are the same mistake at the same place, or else share an ID and no evidence differs."""
@@ -47,6 +50,12 @@ class Bug:
     def covers(self, other: Bug) -> bool:
         """Return whether `other` is this bug again, and no more severe."""
         return self.matches(other) and gravity(other.claim) <= gravity(self.claim)
+
+    def entails(self, other: Bug) -> bool:
+        """Return whether `other` is a search's sighting that a suite would file under this bug of a test."""
+        if self.searched or not other.searched or lock_of(self.run) != lock_of(other.run):
+            return False
+        return bug_marks.same_bug(self.marks, other.marks, random_run=True)
 
     def to_dict(self) -> dict[str, str]:
         return {"id": self.name, "claim": self.claim, "message": self.sentence, "run": str(self.run.path)}
@@ -71,7 +80,7 @@ def is_fixed(bug: Bug, runs: Iterable[Run]) -> bool:
     All the bug's cases must pass. In a whole test that passed, one suffices, since a fix can remove the requests that
     the others aim at. A failure of a cluster can be a race, which one pass does not rule out.
     """
-    if not bug.cases or any(name.startswith("cluster.") for name in bug.cases):
+    if bug.searched or not bug.cases or any(name.startswith("cluster.") for name in bug.cases):
         return False
     for test in filter(None, map(_test_of, runs)):
         passed = {case.name for case in test.cases if case.state in (State.HELD, State.NOT_PROMISED)}
@@ -97,9 +106,12 @@ def _of_run(run: Run) -> Iterator[Bug]:
         for claim in results_of(document(folder.results)).violated:
             yield Bug(claim, claim, vocabulary.capitalized(vocabulary.bug(claim)), folder, frozenset([claim]))
         return
+    searched = test.search is not None
     for failure in test.failures:
         violations = [test.identify(part, folder) for part in failure.parts]
         ids = [part.id or found.signature.id for part, found in zip(failure.parts, violations, strict=True)]
         former = frozenset(name for found in violations for name in found.former_ids)
         marks = tuple(mark for part in failure.parts for mark in part.marks)
-        yield Bug(ids[0], failure.violated, failure.sentence, folder, frozenset(ids), former, failure.cases, marks)
+        yield Bug(
+            ids[0], failure.violated, failure.sentence, folder, frozenset(ids), former, failure.cases, marks, searched
+        )

@@ -10,6 +10,7 @@ from rich.table import Table
 from rich.text import Text
 
 from fencepost.exits import Exit
+from fencepost.findings.lock_tests import FailureRecord
 from fencepost.report import bug_entry
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
@@ -55,14 +56,17 @@ def runs_table(summary: Summary, entries: Sequence[Entry]) -> RenderableType:
     table.add_column("status")
     table.add_column("seconds", justify="right")
     table.add_column("found", overflow="fold")
+    shown: set[tuple[str, str]] = set()
     for entry in entries:
+        # The failures of one test share its caveats.
+        caveats = [line for line in _caveats(entry) if (entry.title, line) not in shown]
+        if FailureRecord.of(entry) is not None:
+            shown.update((entry.title, line) for line in caveats)
         table.add_row(
             Text(escape_controls(entry.title)),
             entry_status(entry),
             f"{entry.seconds:.1f}",
-            Text.assemble(
-                _shortened(escape_controls(entry.message)), *((f"\n{line}", "yellow") for line in _caveats(entry))
-            ),
+            Text.assemble(_shortened(escape_controls(entry.message)), *((f"\n{line}", "yellow") for line in caveats)),
         )
     statuses = Counter(entry.status for entry in entries)
     counts = ", ".join(f"{statuses[status]} {status}" for status in Status if statuses[status])

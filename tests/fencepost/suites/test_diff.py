@@ -10,6 +10,7 @@ import pytest
 
 from cluster.code_identity import Subject
 from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
+from fencepost.locktest.results.search_figures import SearchFigures
 from fencepost.report.bug_marks import Basis, Mark
 from tests.fencepost.typed import fencepost
 
@@ -27,9 +28,10 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
 
 
-def store(version: str, code: str, *bugs: Failure, cases=("hold", "release"), copy: bool = False) -> None:
+def store(version: str, code: str, *bugs: Failure, cases=("hold", "release"), copy: bool = False, search=None) -> None:
     """Store a test of a package whose code has the digest `code`, or a suite's `copy` of one of its failures."""
-    run = Path(f"store/night/2026-01-{len([*Path().glob('store/night/*')]) + 1:02}T00-00-00Z")
+    name = "fuzz" if search else "night"
+    run = Path(f"store/{name}/2026-01-{len([*Path().glob('store/*/*')]) + 1:02}T00-00-00Z")
     run.mkdir(parents=True)
     (run / "scenario.yaml").touch()
     wheel = Subject("wheel", "lease", version, f"{code}{run.name[8:10]}", code_sha256=code).to_dict()
@@ -41,7 +43,9 @@ def store(version: str, code: str, *bugs: Failure, cases=("hold", "release"), co
     failed = {name for one in bugs for name in one.cases}
     ran = [CaseResult(name, "", "", State.BROKEN if name in failed else State.HELD) for name in cases]
     if ran and not copy:
-        test = LockTestResult("lock", "", verdict, int(bool(bugs)), 1.0, str(run), {}, [*bugs], [], [], {}, ran)
+        test = LockTestResult(
+            "lock", "", verdict, int(bool(bugs)), 1.0, str(run), {}, [*bugs], [], [], {}, ran, search=search
+        )
         (run / "test.json").write_bytes(msgspec.json.encode(test))
 
 
@@ -97,3 +101,23 @@ def test_a_scenario_that_fails_another_check_got_worse():
     store("1.0.0", "a", UNNOTICED, cases=())
     store("1.1.0", "b", BLIND, cases=())
     assert compared()[0] == 1
+
+
+SEARCH = SearchFigures(0, 1, 1, 500, 3, 0, 0, 0, {"kill": 3}, {})
+RACE = Failure("fencing", None, "", "", ("search.1.1",), id="f0000004", marks=(Mark(Basis.WEAKNESS, "random"),))
+
+
+def test_a_period_of_the_same_name_shows_no_fix():
+    store("1.0.0", "a", RACE, cases=RACE.cases, search=SEARCH)
+    store("1.1.0", "b", cases=RACE.cases, search=SEARCH)
+    assert compared()[1]["change"] == "too few runs to say"
+
+
+@pytest.mark.parametrize(("entailed", "entries"), [("random", 1), ("something else", 2)])
+def test_a_regression_that_the_search_shows_too_is_one_entry(entailed, entries):
+    store("1.0.0", "a")
+    store("1.0.0", "a", search=SEARCH)
+    store("1.1.0", "b", msgspec.structs.replace(BLIND, marks=(Mark(Basis.ENTAILED, entailed),)))
+    store("1.1.0", "b", RACE, cases=RACE.cases, search=SEARCH)
+    shown = fencepost("diff", "1.0.0", "1.1.0").stdout
+    assert (shown.count("NEW "), RACE.id in shown) == (entries, True)

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import msgspec
 import pytest
+from rich.console import Console
 
 from checker import Verdict
 from fencepost import api
@@ -15,7 +16,7 @@ from fencepost.locktest.results.result import BASICS, CaseResult, Failure, Known
 from fencepost.locktest.results.search_figures import SearchFigures
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
-from fencepost.suites import lock_test_failures
+from fencepost.suites import lock_test_failures, tables
 from fencepost.suites.summary import Summary
 
 CLAIM = "mutual-exclusion"
@@ -89,3 +90,6 @@ def test_a_failure_has_the_caveats_of_its_whole_test(tmp_path):
     stored(tmp_path / "mine/1/cases/acquire", Status.VIOLATION)
     (failure,) = lock_test_failures.split(entry, tmp_path)
     assert lock_test_failures.caveats_of(failure) == entry.caveats != failure.caveats
+    console = Console(record=True, width=500)
+    console.print(tables.runs_table(Summary("suite"), [failure, failure]))
+    assert console.export_text().count(entry.caveats[0]) == 1
