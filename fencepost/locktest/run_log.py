@@ -115,6 +115,8 @@ class Findings:
     impossible: dict[str, tuple[str, bool]] = field(default_factory=dict)
     #: Those of them that another machine could inject.
     unsupported: set[str] = field(default_factory=set)
+    #: The causes of the generated cases that were reduced to their fewest actions, each with the topics of those.
+    reduced: dict[Cause, frozenset[str]] = field(default_factory=dict)
     #: How many cases a search has run and forgotten.
     explored: int = 0
     #: By the name of a case: the cause that its latest run was started to confirm.

@@ -35,6 +35,7 @@ from fencepost.locktest.scheduler import Scheduler
 from fencepost.locktest.search import bug_details
 from fencepost.locktest.search.progress import SearchProgress
 from fencepost.locktest.search.searcher import Searcher, searched_cluster
+from fencepost.locktest.sequences import shrinking
 from fencepost.locktest.tolerance import Tolerance
 from fencepost.run_folder import RunFolder
 from fencepost.runs import event_loop, userns_fork
@@ -182,6 +183,7 @@ class _Test:
             return
         for attempt in self._executor.cut_short() if self._executor and not interrupts.hurried else ():
             findings.add_cut_short(attempt)
+        shrinking.conclude(findings)
 
     async def _show_failures(self, console: Console, work: asyncio.Task[None]) -> None:
         """Print forecasts and each new bug. With `exit_first`, cancel `work` at one that is not tolerated."""

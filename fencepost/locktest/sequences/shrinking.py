@@ -6,6 +6,7 @@ One bug fails many sequences, and another seed finds others. So that it has one 
 2. So is one with the symptom of a reduced sequence, if it has all of that sequence's topics.
 3. Any other is reduced: first to a single action and what sets it up, and then by one action at a time. The candidates
    of a round run in parallel. Only one failure of a claim is reduced at a time, since it may explain the others.
+4. Those of a claim that are not reduced when the test ends share one cause, whatever their actions.
 
 Only the reduced case is confirmed by a rerun.
 """
@@ -15,6 +16,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 
+from fencepost.locktest.cases.baseline_cases import SEQUENCES
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.run_log import Findings, Run
 from fencepost.locktest.sequences import actions
@@ -36,6 +38,21 @@ class _Failed(NamedTuple):
 
 def _failures(recipe: Recipe, runs: Iterable[Run]) -> list[_Failed]:
     return [_Failed(recipe, run, cause, one.data.get("kind")) for run in runs for cause, one in run.causes.items()]
+
+
+def _listed(findings: Findings) -> set[Cause]:
+    return {cause for run in findings.runs if not run.attempt.case.generated for cause in run.causes}
+
+
+def conclude(findings: Findings) -> None:
+    """Give their causes to the failed sequences that the end of a test has cut short, or left no time to reduce."""
+    known = _listed(findings) | findings.reduced.keys()
+    for run in (one for one in findings.runs if one.attempt.case.generated and one.confirms is None):
+        own = actions.topics(actions.parse(run.name))
+        for cause in [one for one in run.causes if one.late is None and one not in known]:
+            alike = (one for one in findings.reduced if (one.claim, one.late) == (cause.claim, None))
+            roots = (one for one in alike if findings.reduced[one] <= own)
+            run.attribute(cause, next(roots, Cause(cause.claim, SEQUENCES)))
 
 
 class Shrinker:
@@ -61,7 +78,7 @@ class Shrinker:
         """Plan the next candidates, and return the runs that have now proved to have the fewest actions."""
         known = len(self._reduced)
         while self._waiting:
-            listed = {cause for run in self._findings.runs if not run.attempt.case.generated for cause in run.causes}
+            listed = _listed(self._findings)
             self._waiting = [one for one in self._waiting if one.cause not in listed and not self._attribute(one)]
             self._chains = {claim: chain for claim, chain in self._chains.items() if chain[0] in self._waiting}
             for failed in sorted(self._waiting, key=lambda one: one.recipe.size):
@@ -69,6 +86,7 @@ class Shrinker:
             if (chain := next(filter(self._reduce, self._chains.values()), None)) is None:
                 break
             self._reduced.append(chain[-1])
+            self._findings.reduced[chain[-1].cause] = actions.topics(chain[-1].recipe.moves)
             self._waiting = [one for one in self._waiting if one not in chain]
             for longer in chain:
                 longer.run.attribute(longer.cause, chain[-1].cause)

@@ -12,7 +12,7 @@ from fencepost.locktest import result_aggregation, runner
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.run_log import Findings
-from fencepost.locktest.sequences import actions, added_faults, generation, scripts
+from fencepost.locktest.sequences import actions, added_faults, generation, scripts, shrinking
 from fencepost.locktest.sequences.model import Role, traits_of
 from fencepost.locktest.sequences.recipes import Recipe
 from fencepost.locktest.sequences.sent_requests import BACKGROUND, KnownCode, Sent
@@ -121,6 +121,16 @@ def test_two_bugs_keep_their_own_ids(tmp_path):
     assert {part.trigger.situation for part in result.parts} == {"clean-up", "two locks"}
 
 
+def test_the_end_of_a_test_gives_no_sequence_an_id_of_its_own(tmp_path):
+    _, findings = result_with_bugs(tmp_path, {(Role.REFUSED, "end")}, only=("sequence.0acq-1acq-1end",))
+    for moves in ("0acq-0two-1giv-1trm", "0acq-0two-ttl", "0acq-1wai-1cut"):
+        case = scripts.case(lock_of("planted:Correct"), actions.parse(actions.PREFIX + moves))
+        findings.add_cut_short(scripted_lock.attempt(case, scripted_lock.TWO_HOLDERS, tmp_path / moves))
+    shrinking.conclude(findings)
+    origins = [cause.origin for run in findings.runs[-3:] for cause in run.causes]
+    assert origins == ["clean-up", "action sequences", "action sequences"]
+
+
 def test_a_search_counts_and_deletes_the_cases_that_pass(tmp_path):
     result, findings = result_with_bugs(tmp_path, set(), only=("sequence.0acq-0rel-0end",), explore=ExploreSpec(30))
     assert (result.explored, result.failures, result.left_out) == (30, [], {})
@@ -134,7 +144,7 @@ def test_a_search_counts_and_deletes_the_cases_that_pass(tmp_path):
     [
         ("Guarded", "sequence", None),
         ("EvictsUnguarded", "sequence", "a rare path of acquire"),
-        ("CleansUpAtExit", "sequence", "clean-up"),
+        ("CleansUpAtExit", "sequence.0acq-0two-1giv-1end-0rel", "clean-up"),
         ("CleansUpAtExitAsync", "sequence.0acq-1acq-1end", "clean-up"),
         ("CleansUpInDestructor", "sequence.0acq-0rel-1acq-0drp", "clean-up"),
     ],
