@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -36,6 +37,8 @@ COMMIT_DIGITS = 12
 #: Selects only the basic checks of a test. Their own name, "try", is part of every "retry" too.
 BASIC_CHECKS = "basic-checks"
 _BASIC_CASES = "try."
+#: The name of a rerun of a cluster's fault with one state of the lock.
+_ISOLATED = re.compile(r"(cluster\..+)\.[^.]+\.alone")
 #: Runs with these statuses are evidence of whether a bug still exists.
 _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.COVERAGE})
 
@@ -126,6 +129,13 @@ class Sighting:
         name = str(document(example.record).get("name", _BASIC_CASES))
         if name.startswith(_BASIC_CASES):  # their numbers vary
             return not any(case["name"].startswith(_BASIC_CASES) for case in test["cases"])
+        if isolated := _ISOLATED.fullmatch(name):
+            # No test plans such a rerun, so the cases of its fault stand for it.
+            of_fault = re.compile(rf"{re.escape(isolated[1])}(\..+)?").fullmatch
+            if any(of_fault(case) for names in test.get("left_out", {}).values() for case in names):
+                return True
+            if states := [case["state"] for case in test["cases"] if of_fault(case["name"])]:
+                return set(states) == {"not exercised"}
         if states := [case["state"] for case in test["cases"] if case["name"] == name]:
             return "not exercised" in states and finding.repeatable
         if not finding.repeatable:

@@ -155,3 +155,21 @@ def test_no_planted_bug_hides_another(tmp_path):
 def test_a_search_is_replayed_only_once(fault, repeated):
     finding = Finding(Signature("fencing", "violation", (fault,), "tcp"), "", (), (), Size(0, 0, 0))
     assert bool(storage.times_option(finding)) == repeated
+
+
+@pytest.mark.parametrize(
+    ("state", "fields", "fixed"),
+    [
+        (State.HELD, {"only": ("cluster.slow.a",)}, True),
+        (State.HELD, {"left_out": {"": ["cluster.slow-and-kill.a"]}}, True),
+        (State.HELD, {"left_out": {"": ["cluster.slow.b"]}}, False),
+        (State.NOT_EXERCISED, {}, False),
+    ],
+)
+def test_a_clusters_bug_is_fixed_only_if_the_cases_of_its_fault_ran(state, fields, fixed, failure, tmp_path):
+    night(tmp_path, failure("cluster.slow.held.alone", repeatable=True))
+    clean = built(Story().run(tmp_path), "2")
+    cases = [CaseResult("cluster.slow.a", "", "", state)]
+    test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], {"acquiring": ["SET"]}, cases, **fields)
+    write_json(clean.folder / "test.json", msgspec.to_builtins(test))
+    assert bool(night(tmp_path, clean)[1].fixed) is fixed
