@@ -40,7 +40,8 @@ class Filing:
         names: dict[int, str] = {}
         # Any failure of a test's entry can tie it to a stored finding, so none starts a finding before all were tried.
         for number, (sighting, violation) in enumerate(seen):
-            if sighting.failure is not None and (finding := self._find(sighting, violation)) is not None:
+            finding = None if sighting.failure is None else self._find(sighting, violation)
+            if finding is not None and not self._is_last_resort(finding, sighting):
                 names[number] = self._add(finding, sighting, violation)
         rest = (number for number in range(len(seen)) if number not in names)
         for number in sorted(rest, key=lambda number: _order(*seen[number])):
@@ -55,7 +56,14 @@ class Filing:
     def _find(self, sighting: Sighting, violation: Violation) -> Finding | None:
         candidates = self._candidates(sighting, violation)
         fitting = (finding for finding in candidates if not self._contradicts(finding, sighting, violation))
-        return next(fitting, None) or self.known.get(violation.signature.id)  # an ID names at most one directory
+        best = min(fitting, key=lambda finding: self._is_last_resort(finding, sighting), default=None)
+        return best or self.known.get(violation.signature.id)  # an ID names at most one directory
+
+    def _is_last_resort(self, finding: Finding, sighting: Sighting) -> bool:
+        """Return whether a search would reopen a fixed bug that a case can show. Its IDs fit any later bug as well."""
+        searched = sighting.failure is not None and sighting.by_chance
+        reopened = any(finding.id in names for names in self._of_entry.values())
+        return searched and finding.repeatable and finding.gone and not reopened
 
     def _candidates(self, sighting: Sighting, violation: Violation) -> Iterator[Finding]:
         known = list(self.known.values())

@@ -173,3 +173,21 @@ def test_a_clusters_bug_is_fixed_only_if_the_cases_of_its_fault_ran(state, field
     test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], {"acquiring": ["SET"]}, cases, **fields)
     write_json(clean.folder / "test.json", msgspec.to_builtins(test))
     assert bool(night(tmp_path, clean)[1].fixed) is fixed
+
+
+def test_a_search_reopens_a_fixed_bug_only_if_no_other_explains_its_violation(failure, tmp_path):
+    unsafe = Mark(Basis.WEAKNESS, "random faults", "safety")
+    names = []
+    for build, own in zip("abcde", (OUTAGE, DISK, DISK, OUTAGE, None), strict=True):
+        runs = [failure("search", unsafe, faults=("random",), repeatable=False, build=build)]
+        if own is not None:
+            runs.append(failure(own.what, own, replace(unsafe, basis=Basis.ENTAILED), build=build))
+        (new,) = night(tmp_path, *runs)[1].new
+        names.append(new.signature.situation)
+        clean = built(Story().run(tmp_path), "2")
+        test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], {"acquiring": ["SET"]}, [])
+        write_json(clean.folder / "test.json", msgspec.to_builtins(test))
+        # Each bug is fixed before the next appears.
+        for finding in night(tmp_path, clean)[1].known:
+            assert finding.gone or own is None
+    assert names[:4] == [OUTAGE.what, DISK.what, DISK.what, OUTAGE.what]
