@@ -212,7 +212,8 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
     repeating = {run.name for run in runs if run.confirms is None}
     # The faults of the cases that only repeat a trace's failure must not become part of its ID.
     runs = [run for run in runs if not run.inherits(cause)] or runs
-    runs = [run for run in runs if not run.attempt.case.generated] or runs  # nor those that depend on the seed
+    # Nor must generated cases, which depend on the seed. If there are no others, the shortest is the best example.
+    runs = [run for run in runs if not run.attempt.case.generated] or sorted(runs, key=lambda run: len(run.name))
     # A confirming run has the lines of the lock's code, but one under another fault is no example of this cause.
     example = findings.confirmation(cause)
     if example is None or (cause not in example.causes and example.confirms != cause):
