@@ -41,7 +41,8 @@ class Attempt:
 
     @cached_property
     def evidence(self) -> Evidence:
-        history, results = self.history or History((), (), {}), self.outcome.results or Results({}, {}, {}, 0)
+        history = self.history or History((), (), {})
+        results = self.outcome.results or Results({}, {}, {}, 0)
         return Evidence(history, results, self.outcome.folder.wire)
 
     @cached_property
@@ -166,7 +167,8 @@ class Attempt:
 
     @cached_property
     def guarantees(self) -> dict[str, State]:
-        steps, states = self.case.scenario.workload.steps or (), {}
+        steps = self.case.scenario.workload.steps or ()
+        states = {}
         asked = any(step.key == KEY for step in steps if step.do in ("lost", "renew"))  # not only in the warm-up
         for name, claim in self.evidence.results.claims.items():
             if claim.verdict is Verdict.NOT_PROMISED or claim.excused:

@@ -232,7 +232,9 @@ def _of_cause(cause: Cause, runs: Sequence[Run], findings: Findings, folder: Pat
     plainer = () if observations.observe(blame).hint else runs
     others = (mistakes.recognize(root_causes.blame_of(run.attempt, run.causes[cause])) for run in plainer)
     elsewhere = (replace(one, seen=f"in another run, {one.seen}") for one in others if one is not None)
-    title = attempt.case.title + " (this fault did not take effect)" * root_causes.missed_fault(attempt)
+    title = attempt.case.title
+    if root_causes.missed_fault(attempt):
+        title += " (this fault did not take effect)"
     if cause.origin == NO_FAULT != attempt.case.row and root_causes.precedes_faults(attempt, finding):
         title += " (before this fault)"
     elif cause.origin == NO_FAULT and not root_causes.is_faultless(attempt) and blame.short_lease:

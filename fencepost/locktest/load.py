@@ -43,20 +43,24 @@ class Load:
     def __init__(self, jobs: int | None = None, *, forks: bool = True) -> None:
         self._cores = cores = len(os.sched_getaffinity(0))
         usual = min(CASES_MAX, cores * (CASES_PER_CORE if forks else UNFORKED_CASES_PER_CORE))
-        self._cases_max, self._share = jobs or usual, usual // 4
+        self._cases_max = jobs or usual
+        self._share = usual // 4
         self._clusters_max = min(jobs or CLUSTERS_MAX, CLUSTERS_MAX, cores * CLUSTERS_PER_CORE)
         #: If set, each thread of its workers has room for one cluster.
         self.dask: DaskPool | None = None
         #: How many cases run even on a busy machine.
         self._minimum = self._share
-        self._calm, self._starved_s = True, -math.inf
+        self._calm = True
+        self._starved_s = -math.inf
         self._rested = True
         self._jobs = jobs
         self._busy_s = math.inf
-        self._idle_cores, self._sample = 0.0, (-math.inf, 0.0)
+        self._idle_cores = 0.0
+        self._sample = (-math.inf, 0.0)
         #: The names of the cases whose clients have not started yet.
         self.starting: set[str] = set()
-        self._entrance, self._users = asyncio.Lock(), 0
+        self._entrance = asyncio.Lock()
+        self._users = 0
 
     def stop_forking(self) -> None:
         self._cases_max = min(self._cases_max, self._cores * UNFORKED_CASES_PER_CORE)
@@ -64,13 +68,15 @@ class Load:
     async def wait(self, tasks: Collection[asyncio.Task[None]]) -> None:
         """Wait for one tick, or until one of the tasks ends, and measure the machine."""
         time = asyncio.get_running_loop().time
-        before_s, used_s = time(), process_time()
+        before_s = time()
+        used_s = process_time()
         await asyncio.wait(tasks, timeout=TICK_S, return_when=asyncio.FIRST_COMPLETED)
         self._calm = time() - before_s < 2 * TICK_S and time() - self._starved_s > CALM_S
         self._rested = process_time() - used_s < (time() - before_s) * OWN_CORES
         if (elapsed_s := time() - self._sample[0]) > 2 * CALM_S:
             idle_s = _idle_s()
-            self._idle_cores, self._sample = (idle_s - self._sample[1]) / elapsed_s, (time(), idle_s)
+            self._idle_cores = (idle_s - self._sample[1]) / elapsed_s
+            self._sample = (time(), idle_s)
 
     def has_room(self, cases: int, clusters: int, *, quiet: bool = False) -> bool:
         """Return whether a case without a cluster of its own may join those that run."""

@@ -55,5 +55,10 @@ class CaseProgress(Status):
         cases = (*agenda.open.values(), *(run.attempt.case for run in self._findings.runs))
         lost = ", ".join(sorted({*cut.values()} - {case.row for case in cases if case.name not in cut}))
         text = f"The whole test{' now' * bool(total)} takes {about(whole_s)}."
-        text += f" The number of cases changed by {agenda.total - total:+}." * (0 < total != agenda.total)
-        return text + f" --for will leave out about {len(cut)}." * bool(cut) + f" No time for: {lost}." * bool(lost)
+        if total and total != agenda.total:
+            text += f" The number of cases changed by {agenda.total - total:+}."
+        if cut:
+            text += f" --for will leave out about {len(cut)}."
+        if lost:
+            text += f" No time for: {lost}."
+        return text

@@ -50,7 +50,8 @@ def find(blame: Blame, traces: Traces) -> Line | None:
         return removal
     if (found := culprit.find(blame)) is None:
         return None
-    call, request = found.call, found.request
+    call = found.call
+    request = found.request
     client = request.client if request is not None else client_name(blame.client(call)) if call is not None else ""
     during = [] if call is None else _during(call, blame, traces)
     entry = None if request is None else traces.sender(request, blame.wire, call)
@@ -90,7 +91,8 @@ def _during(call: Operation, blame: Blame, traces: Traces) -> list[Entry]:
 def _removals(blame: Blame, traces: Traces) -> Iterator[Line]:
     """Yield the removals of a file that another client had opened or created for one of the overlapping grants."""
     for grant in blame.grants[-2:]:
-        holder, opened = client_name(blame.client(grant)), dict[str, int]()
+        holder = client_name(blame.client(grant))
+        opened = dict[str, int]()
         for one in _during(grant, blame, traces):
             if one.kind == line_trace.FILE and one.detail:
                 opened[one.detail] = one.time
@@ -119,7 +121,8 @@ def _removed(blame: Blame, client: str, removal: Entry) -> Observation:
 def _waiting(call: Operation, during: Sequence[Entry]) -> Entry | None:
     """Return the line on which a call blocked, or the one that took longest in the outermost loop of its wait."""
     edge = round(_WAIT_EDGE * (call.last_time - start_of(call)))
-    start, end = start_of(call) + edge, call.last_time - edge
+    start = start_of(call) + edge
+    end = call.last_time - edge
     spent: Counter[tuple[tuple[str, int, str], ...]] = Counter()
     for one, until in zip(during, (*(later.time for _, later in pairwise(during)), end), strict=False):
         if (ns := min(until, end) - max(one.time, start)) > 0 and one.frames:

@@ -39,7 +39,8 @@ def failed_steps(case: Case, evidence: Evidence, explained: Collection[str | Non
         if not isinstance(reason, Unserved):
             on_script = on_script and reason is None
             continue
-        first, last = reason.calls[0], reason.calls[-1]
+        first = reason.calls[0]
+        last = reason.calls[-1]
         if last.key in explained:
             continue
         asked_ns = last.last_time - first.invoke.time

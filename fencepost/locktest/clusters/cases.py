@@ -67,7 +67,8 @@ def _is_sharded(base: Scenario) -> bool:
 
 def usable(candidates: Sequence[ClusterFault], base: Scenario) -> list[ClusterFault]:
     """Return the faults that the cluster's place can inject."""
-    able, nodes = fault_plan.capabilities(base), base.node_names()
+    able = fault_plan.capabilities(base)
+    nodes = base.node_names()
     aim = faults.aim_at(nodes[0], nodes)
 
     def needs(fault: ClusterFault) -> set[Capability | None]:
@@ -102,7 +103,8 @@ class Plan:
     """The cluster cases of a lock, whose cluster has the scenario fields `base`."""
 
     def __init__(self, subject: LockUnderTest, base: Scenario) -> None:
-        self.subject, self.base = subject, base
+        self.subject = subject
+        self.base = base
         self.nodes = base.node_names()
         self._tiers = {tier.role for tier in base.deployment.tiers} if base.deployment else set()
         #: A shipped server has been tested before, so by default only what depends on the library is.
@@ -121,7 +123,8 @@ class Plan:
 
     def selects(self, planned: Planned) -> bool:
         """Return whether `-k` selects the case, or names one that follows from the calls that it records."""
-        spec, prefixes = self.subject.spec, (f"{planned.fault.name}.{word}" for word in ("before", "failed"))
+        spec = self.subject.spec
+        prefixes = (f"{planned.fault.name}.{word}" for word in ("before", "failed"))
         named = any(prefix in pattern for prefix in prefixes for pattern in spec.only)
         return spec.selects(planned.name) or (named and planned.fault in self.recording)
 
@@ -174,7 +177,8 @@ class Plan:
 
     def on_disks(self) -> Iterator[Planned]:
         """Yield the disk cases, whether or not this machine can run them. Most need only one target."""
-        targets, by_majority = self.roles or self.nodes, self.by_majority
+        targets = self.roles or self.nodes
+        by_majority = self.by_majority
         wanted = disk_faults.wanted(self.subject.promises, by_majority=by_majority, short=self._short)
         for fault in (*wanted, *(self._in_commands if disk_faults.ONE in wanted else ())):
             if fault.untargeted:
@@ -241,7 +245,8 @@ class Plan:
 
     def shared(self, planned: Planned, roles: Roles, pace: Pace | None = None, *, fresh: bool = True) -> ClusterCase:
         """Return the case with all lock states, for a cluster whose nodes now have these `roles`."""
-        fault, aim = self._fault(planned, pace), self.aim(planned.target, roles)
+        fault = self._fault(planned, pace)
+        aim = self.aim(planned.target, roles)
         timing = self.timing(fault, pace, follows=aim.follows)
         script = ClusterScript(self._lock(fault, pace), self.base, timing, fresh=fresh)
         round = script.add_round(fault, aim, self._placements(fault))
@@ -302,11 +307,14 @@ class Plan:
         if placement is not None and fault.outage is None:  # a sharded service has several copies already
             placements = [placement] * max(self.placements.count(placement), 1 if placement.state.symmetric else copies)
         if fault.untargeted:
-            aims, who = [self.aim(None, roles)], ""
+            aims = [self.aim(None, roles)]
+            who = ""
         elif planned.target in fault_plan.roles(self.base):
-            aims, who = [self.aim(planned.target, roles)], f"the {planned.target}"
+            aims = [self.aim(planned.target, roles)]
+            who = f"the {planned.target}"
         else:
-            aims, who = [self.aim(node, {}) for node in order or self.nodes], "each node in turn"
+            aims = [self.aim(node, {}) for node in order or self.nodes]
+            who = "each node in turn"
         script = ClusterScript(self._lock(fault, pace), self.base, self.timing(fault, pace))
         for aim in aims:
             script.add_round(fault, aim, placements)
@@ -323,7 +331,8 @@ class Plan:
         then, now = (
             next((place for place, one in enumerate(self.nodes) if of.get(one) == LEADER), 0) for of in (roles, fresh)
         )
-        first, count = self.nodes.index(node) - then + now, len(self.nodes)
+        first = self.nodes.index(node) - then + now
+        count = len(self.nodes)
         return [[self.nodes[(first + way * turn) % count] for turn in range(count)] for way in (1, -1)]
 
     def _requirements(self, round: Round, role: str | None) -> Iterator[Requirement]:

@@ -121,9 +121,12 @@ class ClusterPlan:
         return [self._job(planned, case) for planned, case in self._cases.values()]
 
     def _job(self, planned: Planned, case: Case) -> Job:
-        fault, pace, roles = planned.fault, self._pace, self._plan.roles
+        fault = planned.fault
+        pace = self._pace
+        roles = self._plan.roles
         odds = 1 if planned.target in (None, *roles[:1]) else 0 if roles else 1 / 2
-        value, outdated = Value.USUAL, False
+        value = Value.USUAL
+        outdated = False
         measures = fault is faults.KILLED and planned.target == (roles or self._plan.nodes)[0]
         if planned.name in self._latest:
             built, attempt, failover = self._latest[planned.name]
@@ -181,7 +184,9 @@ class ClusterPlan:
 
     async def run(self, job: Job) -> Done | None:
         """Return the finished job; None if it has yet to run. Raises PlaceError if no cluster starts at all."""
-        pool, findings, planned = self.pool, self._findings, self._cases[job.name][0]
+        pool = self.pool
+        findings = self._findings
+        planned = self._cases[job.name][0]
         if job.confirms is not None:
             attempt = await self._executor.run(job.case, pool.record_alone)
             return Done(job, findings.add(attempt, confirms=job.confirms), job.case)
@@ -206,7 +211,8 @@ class ClusterPlan:
 
     async def _probe_quorum(self, fault: ClusterFault) -> None:
         """Measure the quorum on a cluster that would suit `fault`, and discard that, as it has lost its majority."""
-        plan, cluster = self._plan, None
+        plan = self._plan
+        cluster = None
 
         async def run(case: Case) -> Evidence:
             assert cluster is not None
@@ -227,7 +233,8 @@ class ClusterPlan:
                 await self.pool.discard(cluster)
 
     async def _cluster(self, fault: ClusterFault) -> Cluster | None:
-        pool, beside = self.pool, self._beside_server
+        pool = self.pool
+        beside = self._beside_server
         if not pool.boot_s:
             self._pace.direct = all(map(_uses_own_nodes, self._findings.runs))
         # Agents that can delay or reset a link relay all its traffic, so one cluster does that for the others.
@@ -254,13 +261,16 @@ class ClusterPlan:
         return None
 
     async def _attempt(self, planned: Planned, cluster: Cluster) -> tuple[ClusterCase, Run]:
-        fault, pace, roles = planned.fault, self._pace, await cluster.worker.roles()
+        fault = planned.fault
+        pace = self._pace
+        roles = await cluster.worker.roles()
         self._fresh_roles = self._fresh_roles or roles
         pace.boot_s = self.pool.boot_s
         built = self._plan.shared(planned, roles, pace, fresh=not cluster.used)
         case = self._disks.inheriting(planned, built.case)
         attempt = self._disks.judged(built, await self._executor.run(case, cluster.worker.record))
-        earlier, round = tuple(cluster.used), built.script.rounds[0]
+        earlier = tuple(cluster.used)
+        round = built.script.rounds[0]
         if fault is not faults.NONE:
             cluster.used.append(planned.name)
         cluster.skewed |= fault.shifts_clock

@@ -63,7 +63,8 @@ class SnapshotRound(DeposedRound):
     stale_writes = 2 * SNAPSHOT_TURNS + 40
 
     def _outlast(self, spare: Key) -> str:
-        key, script = Key(self, None, 1), self.script
+        key = Key(self, None, 1)
+        script = self.script
         turns = key.turns("new-writes", key.rival, self.replaced, SNAPSHOT_TURNS, retry_s=script.timing.patience_s)
         self.awaited.append(key.turns("snapshot", key.rival, (turns,), at_s=SNAPSHOT_S))
         return super()._outlast(spare)
@@ -76,7 +77,8 @@ class ElectionRound(DeposedRound):
     """
 
     def _outlast(self, spare: Key) -> str:
-        sides, kept = self.aim.sides(), self.aim.kept()
+        sides = self.aim.sides()
+        kept = self.aim.kept()
         self.ending = spare.turns("parting", self._lane_at(kept[0]), (self.settled, *self.awaited))
         cut = self._cut("isolation", sides.dropped, (self.ending,), until=self._id("answered") + STARTED)
         self.awaited.append(self._add("restart", FaultSpec(KILL, kept), (cut,), until=self.fault_ids[-1] + HEALED))
@@ -115,7 +117,9 @@ BY_ELECTION = replace(
 
 
 def faults(subject: LockUnderTest, *, short: bool) -> list[ClusterFault]:
-    return [DEPOSED] if short else [DEPOSED, BY_ELECTION, *[BY_SNAPSHOT] * _can_crowd(subject)]
+    if short:
+        return [DEPOSED]
+    return [DEPOSED, BY_ELECTION, BY_SNAPSHOT] if _can_crowd(subject) else [DEPOSED, BY_ELECTION]
 
 
 def _can_crowd(subject: LockUnderTest) -> bool:

@@ -189,12 +189,14 @@ def cuts_before(
     doing = doing if parent.outage.command is None else f"running the command {parent.outage.command}"
     variants = [(nth, False) for nth in range(1, min(count, OCCURRENCES_MAX) + 1)] + [(1, True)]
     for nth, fails in variants if thorough else variants[:1]:
-        quoted = f"`{call}`".replace("{", "{{").replace("}", "}}") + f" (number {nth})" * (nth > 1)
+        quoted = f"`{call}`".replace("{", "{{").replace("}", "}}")
+        if nth > 1:
+            quoted += f" (number {nth})"
         moment = f"after {quoted} has failed" if fails else f"just before {quoted}"
         words = re.sub(r"[^\w.]+", "-", call.replace(" ./", " dir/"), flags=re.ASCII).strip("-.")
         yield replace(
             parent,
-            name=f"{parent.name}.{'failed' if fails else 'before'}-{words}" + f"-{nth}" * (nth > 1),
+            name=f"{parent.name}.{'failed' if fails else 'before'}-{words}" + (f"-{nth}" if nth > 1 else ""),
             title=f"{{}} loses power {moment} while {doing}, and the majority then depends on it",
             outage=replace(parent.outage, call=call, nth=nth, fails=fails, within_ms=within_ms),
         )

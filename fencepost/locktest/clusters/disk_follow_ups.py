@@ -38,7 +38,8 @@ class DiskFollowUps:
     """The follow-ups of one test. Its notes are appended to `notes`."""
 
     def __init__(self, plan: Plan, notes: list[str]) -> None:
-        self._plan, self._notes = plan, notes
+        self._plan = plan
+        self._notes = notes
         #: Whether a cluster has run on the faulty disks.
         self.work = False
         #: The calls that have a case, by the fault that recorded them.
@@ -62,7 +63,8 @@ class DiskFollowUps:
             if reason != UNUSED:
                 self.untested(reason)
             return replace(attempt, case=replace(attempt.case, optional=not needed, essential=needed))
-        lease_s, usual_s = built.script.subject.lease_s, self._plan.subject.lease_s
+        lease_s = built.script.subject.lease_s
+        usual_s = self._plan.subject.lease_s
         if lease_s <= usual_s or mutual_exclusion.CLAIM not in attempt.violated:
             return attempt
         start_s = min(one.start_s for one in attempt.evidence.timeline.faults)
@@ -78,7 +80,8 @@ class DiskFollowUps:
         return replace(attempt, case=replace(attempt.case, waiver=FIXED_LEASE))
 
     def saw(self, planned: Planned, run: Run) -> None:
-        fault, attempt = planned.fault, run.attempt
+        fault = planned.fault
+        attempt = run.attempt
         self.work |= fault.on_disk
         if fault.row != disk_faults.POWER_FAILURE or (fault.outage is not None and fault.outage.call is not None):
             return
@@ -107,7 +110,8 @@ class DiskFollowUps:
         """
         if any(one.fault is disk_faults.CATCH_UP for one in pending):
             return []
-        spec, found = self._plan.subject.spec, list[Planned]()
+        spec = self._plan.subject.spec
+        found = list[Planned]()
         for planned in sorted(self._recordings, key=lambda one: one.fault is not disk_faults.CATCH_UP):
             calls, within_ms = self._recordings.pop(planned)
             chosen = disk_faults.chosen(calls, self._covered_for(planned.fault), thorough=spec.thorough)

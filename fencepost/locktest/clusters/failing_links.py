@@ -32,7 +32,7 @@ class BusyRound(Round):
     @classmethod
     def placements(cls, usual: list[Placement], subject: LockUnderTest) -> list[Placement]:
         contended = Placement(lock_states.CONTENDED, inside=True)
-        return list(dict.fromkeys([*usual, *[contended] * (subject.promises.permits == 1)]))
+        return list(dict.fromkeys([*usual, contended] if subject.promises.permits == 1 else usual))
 
     def requirements(self) -> Iterator[Requirement]:
         yield partial(met_writes, self._id("busy"))
@@ -50,7 +50,8 @@ def keep_writing(
     round: Round, lane: Lane, after: tuple[str, ...], until: tuple[str, ...], at_s: float = 0, hold_s: float = 0
 ) -> None:
     """Add the step `busy`, which takes turns on a key of its own."""
-    busy, script = Key(round, None, 1), round.script
+    busy = Key(round, None, 1)
+    script = round.script
     # Some libraries raise if the lease has ended, however often the release is retried.
     retry_s = script.expiry_s if script.subject.promises.lease == "ends" else script.fault_s + script.recovery_s
     busy.turns("busy", lane, after, TURNS_MAX, at_s=at_s, hold_s=hold_s, retry_s=retry_s, until=until)

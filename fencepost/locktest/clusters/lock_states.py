@@ -53,7 +53,8 @@ def _released(key: Key) -> None:
 
 
 def _waited_for(key: Key) -> None:
-    round, lease_s = key.round, key.subject.lease_s
+    round = key.round
+    lease_s = key.subject.lease_s
     own = key.set_up()
     waiter = key.acquire("waiter", key.rival, (own,), wait_s=lease_s + 2)
     round.prepared.append(waiter + STARTED)
@@ -77,7 +78,8 @@ def _released_late(key: Key) -> None:
 
 
 def _contended(key: Key) -> None:
-    round, script = key.round, key.round.script
+    round = key.round
+    script = key.round.script
     # Some libraries raise if the lease has ended, however often the release is retried.
     retry_s = script.expiry_s if key.subject.promises.lease == "ends" else script.fault_s + script.recovery_s
     for name, lane in (("holder", key.holder), ("rival", key.rival), ("witness", key.witness)):
@@ -94,8 +96,10 @@ def _raced(key: Key) -> None:
 
 
 def _gone(key: Key) -> None:
-    round, lease_s = key.round, key.subject.lease_s
-    own, lane = key.set_up(), round.lane(1, process=True)
+    round = key.round
+    lease_s = key.subject.lease_s
+    own = key.set_up()
+    lane = round.lane(1, process=True)
     waiter = key.acquire("waiter", lane, (own,), wait_s=2 * lease_s)
     round.prepared.append(key.turns("queued", key.witness, (waiter + STARTED,), at_s=QUEUE_S))
     key.release(own, (key.kill(lane),), at_s=QUEUE_S)  # a node that forwards the wait must have noticed

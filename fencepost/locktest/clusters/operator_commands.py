@@ -87,11 +87,14 @@ def _transfers(base: Scenario) -> bool:
 
 def faults(base: Scenario) -> list[ClusterFault]:
     """Return a fault for each command of the cluster `base`."""
-    return [*[TRANSFER] * _transfers(base), *[MEMBERSHIP] * (REMOVE_MEMBER in _declared(base)), *map(_of, others(base))]
+    found = [TRANSFER] if _transfers(base) else []
+    if REMOVE_MEMBER in _declared(base):
+        found.append(MEMBERSHIP)
+    return [*found, *map(_of, others(base))]
 
 
 def interrupted(base: Scenario) -> list[ClusterFault]:
-    return [INTERRUPTED] * _transfers(base)
+    return [INTERRUPTED] if _transfers(base) else []
 
 
 def _of(name: str) -> ClusterFault:

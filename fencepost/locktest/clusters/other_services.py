@@ -29,7 +29,8 @@ def faults(base: Scenario, *, thorough: bool) -> list[ClusterFault]:
 def _of_tier(tier: Tier, thorough: bool) -> tuple[ClusterFault, ...]:
     """Return a kill and a partition of the whole tier and, if it has several members, a kill of one or of each."""
     services = tier.services
-    name, who = "-".join(dict.fromkeys((services[0], services[-1]))), ", ".join(services)
+    name = "-".join(dict.fromkeys((services[0], services[-1])))
+    who = ", ".join(services)
     verb = "are" if services[1:] else "is"
     kill = ClusterFault(
         f"service-kill.{name}",

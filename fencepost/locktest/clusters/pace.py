@@ -115,7 +115,8 @@ class Pace:
 
     def timing(self, fault: ClusterFault, *, spares_leader: bool = False, blind: bool = False) -> Timing:
         """Return the durations of a case of `fault`. A `blind` case has no way to see which node leads."""
-        measured_s, deposes = self.failover_s, fault.deposes and not spares_leader
+        measured_s = self.failover_s
+        deposes = fault.deposes and not spares_leader
         failover_s = FAILOVER_S if measured_s is None else max(FAILOVER_S_MIN, measured_s + min(measured_s, RECOVERY_S))
         failover_s = failover_s if deposes else min(failover_s, FAILOVER_S)
         restart_s = (self.recovery_s if deposes or fault.restarts else RECOVERY_S) / 2

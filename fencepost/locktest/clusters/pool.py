@@ -39,7 +39,8 @@ class Cluster:
 
 class Pool:
     def __init__(self, plan: Plan, folder: RunFolder) -> None:
-        self._plan, self._folder = plan, folder.path / "clusters"
+        self._plan = plan
+        self._folder = folder.path / "clusters"
         self._stacks: dict[Cluster, contextlib.AsyncExitStack] = {}
         self.idle: list[Cluster] = []
         self.booting = 0
@@ -58,7 +59,8 @@ class Pool:
             self.idle.remove(cluster)
             return cluster
         paths = (self._folder / str(number) for number in itertools.count(1))
-        folder, began = RunFolder(next(path for path in paths if not path.exists())), time.monotonic()
+        folder = RunFolder(next(path for path in paths if not path.exists()))
+        began = time.monotonic()
         folder.path.mkdir(parents=True)
         self.booting += 1
         try:

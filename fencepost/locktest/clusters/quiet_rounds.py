@@ -16,7 +16,7 @@ class QuietRound(Round):
 
     @classmethod
     def placements(cls, usual: list[Placement], subject: LockUnderTest) -> list[Placement]:
-        missed = [Placement(lock_states.MISSED, inside=False)] * lock_states.MISSED.applies(subject)
+        missed = [Placement(lock_states.MISSED, inside=False)] if lock_states.MISSED.applies(subject) else []
         return [*(one for one in usual if one.state is lock_states.HELD), *missed]
 
     def _strike(self, after: tuple[str, ...], delay_s: float) -> None:

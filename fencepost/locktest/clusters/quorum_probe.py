@@ -44,7 +44,8 @@ class MinorityRound(Round):
     """Applies the fault's specs in turn, and then asks the target, which is among the nodes that are left."""
 
     def write(self, placements: Sequence[Placement], delay_s: float) -> None:
-        key, lane = Key(self, None, 1), self.lane(0)
+        key = Key(self, None, 1)
+        lane = self.lane(0)
         *earlier, last = self.fault.specs(self.aim)
         served = key.served_by("warm-up", lane, ())
         for number, spec in enumerate(earlier, 1):

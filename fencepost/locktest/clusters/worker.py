@@ -166,7 +166,8 @@ class _Cluster:
 
     async def record(self, scenario: Scenario, folder: RunFolder, earlier: Sequence[Event]) -> None:
         """Run a case. On a cluster of its own, too many holders or a crash skip the remaining rounds."""
-        interrupts, self._recovery_s = Interrupts(), scenario.recovery_ns / 1e9
+        interrupts = Interrupts()
+        self._recovery_s = scenario.recovery_ns / 1e9
         end_early = EarlyEnd(folder, interrupts, expected=self.service is None)
 
         def observe(event: Event) -> None:

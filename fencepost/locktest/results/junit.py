@@ -50,7 +50,8 @@ def write(path: Path, result: LockTestResult) -> None:
     names: Counter[str] = Counter()
     for case, element in zip(cases, elements, strict=True):  # a rerun can have shown another violation
         names[case.name] += 1
-        element.name += f" ({names[case.name]})" * (names[case.name] > 1)
+        if names[case.name] > 1:
+            element.name += f" ({names[case.name]})"
     write_suite(path, result.library, elements, {"summary": result.summary})
 
 

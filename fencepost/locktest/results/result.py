@@ -197,7 +197,7 @@ class Failure(msgspec.Struct, frozen=True):
 
     @property
     def sentence(self) -> str:
-        subject = f"{self.title}: " * (self.claim == BASICS)
+        subject = f"{self.title}: " if self.claim == BASICS else ""
         return vocabulary.capitalized(vocabulary.plain(f"{self.kind}: {subject}{self.message}"))
 
 
@@ -256,7 +256,9 @@ class LockTestResult(msgspec.Struct, frozen=True):
         if not any(map(severity.is_safety, violated)):
             shown = any(case.guarantees.get(claim) is State.HELD for case in self.cases for claim in EXCLUSION)
             worst = self.suspicion or (worst if shown else "no verdict on safety")
-        crashed = [severity.harm_of(node_exits.CLAIM)] * any(one.claim == node_exits.CLAIM for one in self.parts)
+        crashed = (
+            [severity.harm_of(node_exits.CLAIM)] if any(one.claim == node_exits.CLAIM for one in self.parts) else []
+        )
         return "; ".join([worst, *others, *crashed, *(one.headline for one in self.failures if one.promise)])
 
     @property

@@ -70,7 +70,7 @@ def details(result: LockTestResult) -> Iterator[str]:
 def last_line(result: LockTestResult) -> str:
     """Return the verdict with all its caveats. It is never wrapped, so `tail -1` and `grep VALID` lose none."""
     bugs, unsafe = counted(len(result.failures), "bug"), sum(one.safety for one in result.failures)
-    news = f"{result.news}. " * (result.verdict != "valid")
+    news = f"{result.news}. " if result.verdict != "valid" else ""
     if unsafe or (result.failures and result.news == headline(one.violated for one in result.failures)):
         news = f"{bugs}, {unsafe} unsafe. "
     verdict = f"{result.verdict.upper()}: {news}{result.tally} in {result.seconds:.0f} s"
@@ -106,5 +106,10 @@ def _listed(cases: Iterable[tuple[CaseResult, str]]) -> list[str]:
     alike: dict[str, dict[str, str]] = {}
     for case, reason in cases:
         alike.setdefault(message_kind(reason), {})[case.name] = f"{case.title} (-k {case.name}): {reason}"
-    lines = [f"{len(one)} cases, such as " * (len(one) > 1) + min(one.values()) for one in alike.values()]
-    return lines[:LISTED_MAX] + [f"and {len(lines) - LISTED_MAX} more in the report"] * (len(lines) > LISTED_MAX)
+    lines = []
+    for group in alike.values():
+        example = min(group.values())
+        lines.append(f"{len(group)} cases, such as {example}" if len(group) > 1 else example)
+    if len(lines) > LISTED_MAX:
+        lines[LISTED_MAX:] = [f"and {len(lines) - LISTED_MAX} more in the report"]
+    return lines

@@ -248,7 +248,8 @@ class Searcher:
         elif not self._explores():
             return None
         elif number == 0:
-            kinds, seconds = (), SHORTEST_S
+            kinds = ()
+            seconds = SHORTEST_S
         else:
             self._periods_left -= 1
             given = self.spec.kinds is not None
