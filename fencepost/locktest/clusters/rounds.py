@@ -454,7 +454,7 @@ class Key:
         for number, lane in enumerate(dict.fromkeys((self.holder, self.rival, self.witness)), 1):
             after = (self.served_by(f"warm-up{number}", lane, after),)
         for number in range(1, self.subject.promises.permits if self.placement else 1):
-            after = (self.acquire(f"permit{number}", self.round.lane(2), after, retry_s=self.recovery_s),)
+            after = (self.acquire(f"permit{number}", self.round.lane(2), after, retry_s=self._grant_within_s),)
             self._fillers += after
         return after[0]
 
@@ -471,11 +471,19 @@ class Key:
         self.round.script.steps.append(Step(to_ns(at_s), lane.client, do, self.name, id=id, **fields))
         return id
 
-    def _terms(self, wait_s: float = 0) -> tuple[tuple[str, int], ...]:
+    @property
+    def _asked_lease_s(self) -> float:
         lease_s: float = 0 if self.placement is None else math.ceil(self.placement.state.lease_s(self.round.script))
         # A lock that is kept alive outlasts any lease, and some libraries have only one lease for all their locks.
-        lease_s = self.subject.lease_s if self.subject.kept_alive or not lease_s else lease_s
-        return ("lease_ms", round(lease_s * 1000)), ("wait_ms", round(wait_s * 1000))
+        return self.subject.lease_s if self.subject.kept_alive or not lease_s else lease_s
+
+    @property
+    def _grant_within_s(self) -> float:
+        """How long to ask for the key while it should be free. A call that timed out may have taken it for a lease."""
+        return max(self.recovery_s, self._asked_lease_s + CALL_S)
+
+    def _terms(self, wait_s: float = 0) -> tuple[tuple[str, int], ...]:
+        return ("lease_ms", round(self._asked_lease_s * 1000)), ("wait_ms", round(wait_s * 1000))
 
     def acquire(self, name: str, lane: Lane, after: Sequence[str], *, wait_s: float = 0, **options: Any) -> str:
         """Add an acquire whose grant is kept. `options` are those of `_add`."""
@@ -492,7 +500,7 @@ class Key:
 
     def served_by(self, name: str, lane: Lane, after: Sequence[str], within_s: float = 0) -> str:
         """Add a step that waits for a grant from the lane's node. It must get one, unless `within_s` is its limit."""
-        step = self.turns(name, lane, after, retry_s=within_s or self.recovery_s)
+        step = self.turns(name, lane, after, retry_s=within_s or self._grant_within_s)
         if not within_s:
             seats = self.round.script.seats
             who = f"in the step {step}, a client of {seats[lane.client % len(seats)]}"
@@ -501,7 +509,7 @@ class Key:
 
     def set_up(self, after: Sequence[str] = ()) -> str:
         """Add the step in which the holder acquires the lock before the fault."""
-        id = self.acquire("own", self.holder, after or self.round.warm, retry_s=self.recovery_s)
+        id = self.acquire("own", self.holder, after or self.round.warm, retry_s=self._grant_within_s)
         self.round.prepared.append(id)
         return id
 

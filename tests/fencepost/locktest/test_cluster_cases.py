@@ -174,3 +174,10 @@ def test_no_case_opens_more_sessions_than_zookeeper_allows_one_address():
     for planned in {one.fault: one for one in plan.planned()}.values():
         steps = plan.shared(planned, {}).case.scenario.workload.steps
         assert len({(step.client, step.instance) for step in steps}) <= 60, planned.name
+
+
+def test_a_warm_up_outlasts_the_lease_of_an_acquire_that_timed_out():
+    scenario = plan_of("pottery").shared(Planned(faults.RESTART_ALL, None), {}).case.scenario
+    leases_ns = {step: dict(step.value)["lease_ms"] * 10**6 for step in scenario.workload.steps if "warm-up" in step.id}
+    assert max(leases_ns.values()) > scenario.recovery_ns
+    assert all(step.retry_ns > lease_ns for step, lease_ns in leases_ns.items())
