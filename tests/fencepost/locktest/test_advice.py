@@ -5,8 +5,8 @@ import pytest
 from fencepost.locktest import culprit, observations
 from fencepost.locktest.results.bug_entries import entry_of
 from fencepost.report import mistakes
+from tests.fencepost.locktest.constructed_runs import EXPIRED, STUCK, blame, fault, grant, refused
 from tests.fencepost.locktest.replay import replayed
-from tests.fencepost.locktest.test_mistakes import EXPIRED, STUCK, blame, fault, grant, refused
 
 EXCLUSION = "mutual-exclusion"
 SURVIVES = ("restart", "failover", "minority")

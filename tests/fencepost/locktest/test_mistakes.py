@@ -4,55 +4,12 @@ import re
 
 import pytest
 
-import checker
-from checker import Options, Promises
-from checker.history import History
-from cluster.wire.log import Record
 from fencepost.locktest import culprit
 from fencepost.locktest.results.result import Mistake
 from fencepost.report import mistakes
-from fencepost.report.blame import Blame
-from tests.checker import script
 from tests.docs.markdown import DOCS
+from tests.fencepost.locktest.constructed_runs import EXPIRED, STUCK, blame, fault, grant, refused
 
-
-def blame(claim, text, **promises):
-    """Return the evidence of a violation. Beside history events, `text` has lines `> CLIENT REQUEST [REPLY]` for an
-    exchange, and the same with `held`, `delivered`, `lost` or `unanswered`."""
-    events, wire = [], []
-
-    def add(kind, of=None):
-        wire.append(Record(len(wire) + 1, number * 10**8, kind, f"client-{client}", "n1", 1, label, of))
-        return len(wire)
-
-    for number, line in enumerate(text.split(";"), 1):
-        if not (found := re.fullmatch(r"\s*(>|held|delivered|lost|unanswered) (\d) (\w+) ?(.*)", line)):
-            events.append(f"@ {number / 10}\n{line}")
-            continue
-        verb, client, label, answer = found.groups()
-        request = next(one.of for one in wire if one.kind == "held") if verb == "delivered" else add("request")
-        if fate := {"held": "held", "delivered": "delivered", "lost": "dropped"}.get(verb):
-            add(fate, request)
-        if verb not in ("held", "lost"):
-            label = answer or label
-            reply = add("reply", request)
-            if verb == "unanswered":
-                add("dropped", reply)
-    history = History.of(script.events("\n".join(events)))
-    results = checker.check(history, [claim], Options(promises=Promises(**promises)))
-    assert results.violated == (claim,)
-    return Blame(results.claims[claim].findings[0], history, wire, 4)
-
-
-def grant(client, lease_ms=9000):
-    return f"{client} acquire k lease_ms={lease_ms}; > {client} SET; {client} ok"
-
-
-def fault(kind, target):
-    return f'nemesis {kind} {{"fault": "f", "action": "injected", "targets": ["{target}"], "evidence": "seen"}}'
-
-
-EXPIRED = grant(0, 100)
 OVERLAPS = {
     "get, then delete": (
         f"{EXPIRED}; 0 release k; > 0 GET; held 0 DEL; {grant(1)}; delivered 0 DEL; > 0 PUBLISH; 0 ok; {grant(2)}",
@@ -150,13 +107,6 @@ def test_a_holder_that_is_told_not_held_blames_the_late_release_that_freed_its_l
     text = f"{EXPIRED}; {grant(1)}; 0 release k; > 0 DEL; 0 fail not-held; 1 release k; > 1 DEL; 1 fail not-held"
     found = blame("answers", text)
     assert (found.request.client, found.call.f) == ("client-0", "release")
-
-
-def refused(client):
-    return f"{client} acquire k lease_ms=9000 wait_ms=0; > {client} PING; {client} fail held"
-
-
-STUCK = "; ".join([refused(1)] * 30)
 
 
 def test_a_release_that_reports_success_after_an_error_reply():
