@@ -44,7 +44,9 @@ class Agenda:
         self.open.pop(name, None)
 
     def clear(self) -> None:
-        self.complete, self.open, self._listed = False, {}, set()
+        self.complete = False
+        self.open = {}
+        self._listed = set()
 
     @property
     def total(self) -> int:

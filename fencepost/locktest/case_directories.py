@@ -42,7 +42,8 @@ def prepare_case(scenario: Scenario, rules: record.Rules, title: str, folder: Ru
 
 
 def write_reports(outcome: Outcome) -> None:
-    events, results = checker.read(outcome.folder.history).events, outcome.to_dict()
+    events = checker.read(outcome.folder.history).events
+    results = outcome.to_dict()
     bug_report.write(outcome.folder, results, events)
     analysis.write_report(outcome.folder.report, events, results, analysis.run_info(outcome))
 

@@ -80,7 +80,8 @@ class Executor:
             scenario = replace(scenario, connects_to=self._servers_used.shown)
         rules = judging.rules_of(scenario, self._server.system.tokens_span_keys, self.promises)
         case_directories.prepare_case(scenario, rules, case.title, folder, self.folder)
-        began, interrupts = time.monotonic(), Interrupts()
+        began = time.monotonic()
+        interrupts = Interrupts()
         self._running[folder.path] = case, scenario
         if record is not None:
             failure = await record(scenario, folder)
@@ -89,7 +90,8 @@ class Executor:
             placed = self._shared(scenario, folder) if shared else scenario
             async with self.load.server(exclusive=case.alone) if shared else contextlib.nullcontext():
                 failure = await self._record(case, placed, folder, interrupts, shared=shared)
-        outcome, seconds = Outcome(scenario, folder, None, failure, enough=interrupts.enough), time.monotonic() - began
+        outcome = Outcome(scenario, folder, None, failure, enough=interrupts.enough)
+        seconds = time.monotonic() - began
         async with self._judging:
             attempt = await asyncio.to_thread(self._judged, case, outcome, seconds)
         del self._running[folder.path]
@@ -110,7 +112,8 @@ class Executor:
             self._servers_used.learn(outcome.scenario, folder, history)
             outcome = replace(outcome, results=None if history is None else StoredRun(folder).judge(history))
         except Exception as problem:
-            history, outcome = None, replace(outcome, failure=outcome.failure or logged(problem, case.name))
+            history = None
+            outcome = replace(outcome, failure=outcome.failure or logged(problem, case.name))
         write_json(folder.results, outcome.to_dict())
         logger.info("case %s: %s after %.1f s", folder.path.name, outcome.failure or outcome.status, seconds)
         return Attempt(case, outcome, history, seconds)
@@ -123,8 +126,10 @@ class Executor:
         """Yield the cancelled runs that had begun, judged only for safety."""
         for path, (case, scenario) in self._running.items():
             if (folder := RunFolder(path)).history.exists():
-                stored, history = StoredRun(folder), checker.read(folder.history)
-                claims, options = stored.planned_rules.claims, stored.planned_rules.options
+                stored = StoredRun(folder)
+                history = checker.read(folder.history)
+                claims = stored.planned_rules.claims
+                options = stored.planned_rules.options
                 results = stored.judge(history, Rules(tuple(filter(is_safety, claims)), options))
                 if history.events:
                     outcome = Outcome(scenario, folder, results, enough="the test ended")
@@ -170,7 +175,8 @@ class Executor:
 
     @contextlib.asynccontextmanager
     async def _checks(self, name: str) -> AsyncIterator[AdapterChecks]:
-        subject, folder = self._subject, self._new_folder(name)
+        subject = self._subject
+        folder = self._new_folder(name)
         alone = self._names[name] > 1
         shared = not (alone and self._starts_servers)
         short_s = max(SHORT_LEASE_S, subject.lease_s)

@@ -139,7 +139,8 @@ def _differ(first: Failure, other: Failure) -> bool:
 
 def _same_bug(first: _Entry, other: _Entry) -> bool:
     """Return whether the evidence attributes `other` to the bug behind `first`, which is at least as serious."""
-    cause, claim = other.cause, first.cause.claim
+    cause = other.cause
+    claim = first.cause.claim
     if not other.runs:  # a case's run shows more than a check does: it has a history, and can be reproduced
         return first.faultless and bool(first.runs) and cause.claim == claim and not other.failure.promise
     if cause.kin == first.cause.kin or (cause.fault and cause.claim == claim and set(first.runs) & set(other.runs)):
@@ -341,7 +342,8 @@ def _wider(entry: _Entry, findings: Findings) -> Iterator[tuple[str, Trigger]]:
     """Yield the triggers that a longer test can give the same bug, if it fails at up to two more requests there."""
     if (trigger := entry.failure.trigger) is None or not trigger.call:
         return
-    own, aims = set(trigger.request.split(" and ")), (run.attempt.case.request for run in findings.runs)
+    own = set(trigger.request.split(" and "))
+    aims = (run.attempt.case.request for run in findings.runs)
     tried = {one.label for one in aims if one is not None and (one.call, one.late) == (trigger.call, entry.cause.late)}
     traces = ({request.label for request in requests} for requests in findings.protocol.values())
     untried = sorted({label for trace in traces if own <= trace for label in trace} - own - tried)

@@ -78,7 +78,8 @@ class LockUnderTest:
 
 def subject_of(scenario: Scenario) -> LockUnderTest:
     """Return the lock under test of a validated scenario with a `test` field. Raises UserError."""
-    adapter, test = adapters.for_scenario(scenario), scenario.test
+    adapter = adapters.for_scenario(scenario)
+    test = scenario.test
     assert adapter is not None
     assert test is not None
     promises = adapters.promises(scenario)

@@ -83,7 +83,8 @@ def next_cases(
         history.setdefault(one.job.name, []).append(one)
     costly = (one.job for one in done if one.job.question and _left_open(one, findings))
     spent = Counter(job.question for job in (*costly, *running) if job.question)
-    busy, wanted = {job.name for job in running}, list[Job]()
+    busy = {job.name for job in running}
+    wanted = list[Job]()
     is_repeated = cache(findings.is_repeated)
     for job in (one for one in planned if one.name not in busy):
         options = _reruns(job, history[job.name], findings, is_repeated) if job.name in history else [job]
@@ -113,7 +114,9 @@ def _reruns(
 ) -> Iterator[Job]:
     """Yield the reruns that a case's runs call for, the most useful first."""
     own = [one for one in history if one.job.confirms is None]
-    last, attempt, starved = own[-1], own[-1].run.attempt, history[-1].run.attempt.starved
+    last = own[-1]
+    attempt = own[-1].run.attempt
+    starved = history[-1].run.attempt.starved
     examples = [steps for one in own for steps in one.confirmations if not is_repeated(steps[0][0])]
     if examples and job.shrinks and not findings.disturbed:
         examples = []
@@ -126,7 +129,8 @@ def _reruns(
         tried = sum(one.job.question == question for one in history)
         if not (attempt.case.own_server or job.on_cluster) and findings.disturbed:
             # Only a run of this very case can show that other cases broke it.
-            question, tried = job.name, len(steps) if findings.passed_alone(last.run.name) else len(history) - len(own)
+            question = job.name
+            tried = len(steps) if findings.passed_alone(last.run.name) else len(history) - len(own)
         for cause, case in steps[tried:][:1]:
             yield replace(job, case=case, question=question, confirms=cause, quiet=starved and tried > 0)
     if attempt.unmet and attempt.case.fallback is not None and not last.run.causes:
@@ -135,7 +139,8 @@ def _reruns(
     inapplicable = attempt.case.optional and attempt.state is State.NOT_EXERCISED and not job.outdated
     if inapplicable or len(repeats) + 1 >= RUNS_MAX:
         return
-    job, again = replace(job, case=last.repeat), any(not one.outdated for one in repeats)
+    job = replace(job, case=last.repeat)
+    again = any(not one.outdated for one in repeats)
     if job.outdated and not last.run.causes:
         yield replace(job, question=job.name)
     elif findings.wants_repeat(last.run.name):

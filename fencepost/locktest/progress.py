@@ -16,8 +16,10 @@ class CaseProgress(Status):
         self, findings: Findings, clock: Callable[[], float] = time.monotonic, *, explores: bool = False
     ) -> None:
         super().__init__(clock=clock)
-        self.bugs, self._findings = 0, findings
-        self._done, self._advanced_s = 0, 0.0
+        self.bugs = 0
+        self._findings = findings
+        self._done = 0
+        self._advanced_s = 0.0
         self._explores = explores
         self._announced = (0, 0.0, False)
 
@@ -44,10 +46,12 @@ class CaseProgress(Status):
 
     def forecast(self) -> str | None:
         """Return how long the whole test takes and what its limit leaves out; None unless that is news."""
-        agenda, (total, earlier_s, limited) = self._findings.agenda, self._announced
+        agenda = self._findings.agenda
+        (total, earlier_s, limited) = self._announced
         if agenda.needed_s is None or self._explores:
             return None
-        whole_s, cut = self.elapsed_s + agenda.needed_s, {case.name: case.row for case in agenda.beyond_limit}
+        whole_s = self.elapsed_s + agenda.needed_s
+        cut = {case.name: case.row for case in agenda.beyond_limit}
         alike = math.isclose(total, agenda.total, rel_tol=0.1) and math.isclose(earlier_s, whole_s, rel_tol=0.3)
         if alike and (limited or not cut):
             return None

@@ -66,7 +66,8 @@ class RequestPlan:
             self._add(situation.traced(subject), Value.URGENT)
 
     async def run(self, job: Job) -> Done:
-        case, traced = job.case, job.confirms is not None
+        case = job.case
+        traced = job.confirms is not None
         self._unstarted.discard(job.name)
         async with contextlib.AsyncExitStack() as stack:
             if traced:
@@ -94,7 +95,8 @@ class RequestPlan:
 
     def advance(self, unsettled: Collection[str]) -> None:
         """Plan the cases that follow from the runs so far. The `unsettled` cases are running, or will run again."""
-        findings, subject = self._findings, self._subject
+        findings = self._findings
+        subject = self._subject
         disputed = (one.answer.claim for one in findings.basics if one.wrong and one.again and not one.confirmed)
         unrepeated = any(map(is_safety, disputed))
         self._unfinished -= self.new.keys()
@@ -131,7 +133,8 @@ class RequestPlan:
             self._explore(unsettled)
 
     def _explore(self, unsettled: Collection[str]) -> None:
-        explorer, findings = self._explorer, self._findings
+        explorer = self._explorer
+        findings = self._findings
         for run in self._unseen:
             explorer.observe(run)
         self._unseen = []
@@ -147,7 +150,8 @@ class RequestPlan:
 
     def _plan_faults(self) -> None:
         """Plan the cases for which the traces so far suffice."""
-        findings, traces = self._findings, self._traces
+        findings = self._findings
+        traces = self._traces
         for situation in tuple(self._unplanned):
             if situation.name in traces and (WAIT.name in traces or not situation.contended):
                 self._unplanned.remove(situation)
@@ -165,11 +169,13 @@ class RequestPlan:
                 findings.not_tested(request_cases.REJECTED, reason)
 
     def _read_trace(self, situation: Situation, run: Run) -> None:
-        attempt, findings = run.attempt, self._findings
+        attempt = run.attempt
+        findings = self._findings
         self._traces[situation.name] = run
         findings.protocol[situation] = []
         if attempt.history is not None:
-            wire, clients = attempt.evidence.wire, attempt.case.scenario.workload.clients
+            wire = attempt.evidence.wire
+            clients = attempt.case.scenario.workload.clients
             findings.protocol[situation] = baseline_requests.requests(situation, attempt.history, wire, clients)
             self._explorer.read_trace(situation, run)
         # A violation that no rerun repeats is a race, which other cases may expose better.
@@ -227,8 +233,10 @@ class RequestPlan:
 
 def _seconds(case: Case) -> float:
     """Return a rough duration: the longest chain of delays and round trips, or a lease for a fault or a waiter."""
-    workload, ends_ns = case.scenario.workload, dict[str | None, int]()
-    latest_ns, waits = 0, bool(case.scenario.nemesis)
+    workload = case.scenario.workload
+    ends_ns = dict[str | None, int]()
+    latest_ns = 0
+    waits = bool(case.scenario.nemesis)
     for step in workload.steps or ():
         waits |= bool(dict(step.value).get("wait_ms"))
         start_ns = max((ends_ns.get(one, latest_ns) for one in step.after), default=0) + 4 * workload.latency_ms * 10**6

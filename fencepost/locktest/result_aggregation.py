@@ -41,7 +41,8 @@ def summarize(
 
     `ended` has an exit code and a message for each interrupt or harness failure that ended the test early.
     """
-    standing, disturbed = findings.standing, findings.disturbed_runs()
+    standing = findings.standing
+    disturbed = findings.disturbed_runs()
     runs = {run: _case(run, subject, findings, folder, disturbed=run in disturbed) for run in findings.runs}
     cases = sorted(map(runs.pop, standing), key=lambda case: case.name)
     cases += (_check(one, findings) for one in findings.basics)
@@ -77,18 +78,22 @@ def summarize(
         limits=_known_limits(subject, findings),
         left_out={row: [case.name for case in cases] for row, cases in _left_out(findings).items()},
     )
-    result, incomplete = tolerance.apply(result), worst(code for code, _ in problems)
+    result = tolerance.apply(result)
+    incomplete = worst(code for code, _ in problems)
     code = decide(result, incomplete, tolerant=True, safety_only=tolerance.safety_only).exit_code
     return replace(result, verdict=decide(result, incomplete).verdict.value, exit_code=int(code), summary="")
 
 
 def _case(run: Run, subject: LockUnderTest, findings: Findings, folder: Path, *, disturbed: bool) -> CaseResult:
-    attempt, case = run.attempt, run.attempt.case
-    state, reason = attempt.state, attempt.reason
+    attempt = run.attempt
+    case = run.attempt.case
+    state = attempt.state
+    reason = attempt.reason
     doubted = [cause.claim for cause in run.causes if not (disturbed or findings.is_confirmed(cause))]
     if doubted and len(doubted) == len(run.causes):
         doubted = [one.claim for one in attempt.violations]  # with their consequences
-        state, reason = State.UNKNOWN, f"{reason}; {UNCONFIRMED}"
+        state = State.UNKNOWN
+        reason = f"{reason}; {UNCONFIRMED}"
     return CaseResult(
         case.name,
         case.row,
@@ -135,12 +140,15 @@ def _known_limits(subject: LockUnderTest, findings: Findings) -> list[KnownLimit
             of_lease = claim in EXCLUSION and reason in LIMITS and not LIMITS[reason].promise
             if of_lease and (lease := findings.observed.get("lease")):
                 one = replace(one, declared=f"the lock behaves like one with lease: {lease}")
-            claims, cases = sorted({*one.claims, claim}, key=worst_first), sorted({*one.cases, attempt.case.name})
+            claims = sorted({*one.claims, claim}, key=worst_first)
+            cases = sorted({*one.cases, attempt.case.name})
             limits[reason] = replace(one, claims=tuple(claims), cases=tuple(cases))
     if forked := findings.forked:
-        reason, declared = "clients forked after the import", "the lock does not declare safe_for: [fork]"
+        reason = "clients forked after the import"
+        declared = "the lock does not declare safe_for: [fork]"
         claims = sorted({cause.claim for run in forked for cause in run.causes}, key=worst_first)
-        remedy, cases = "declare it to make this a failure, or use --no-fork", sorted({run.name for run in forked})
+        remedy = "declare it to make this a failure, or use --no-fork"
+        cases = sorted({run.name for run in forked})
         limits[reason] = KnownLimit(reason, declared, remedy, False, tuple(claims), tuple(cases))
     return [limits[reason] for reason in sorted(limits)]
 

@@ -173,7 +173,8 @@ def _cause(attempt: Attempt, finding: Finding) -> Cause:
         if cause.circumstance and _precedes_node_faults(attempt, finding):
             return cause._replace(circumstance="before the fault")
         return cause
-    blame, faultless = blame_of(attempt, finding), is_faultless(attempt)
+    blame = blame_of(attempt, finding)
+    faultless = is_faultless(attempt)
     event = NO_FAULT if missed_fault(attempt) else case.event or _ALIKE.get(case.row, case.name)
     if case.event == CONTENTION:  # any request may have raced, so none is blamed
         won = blame.intrusion if event == CONTENTION else None

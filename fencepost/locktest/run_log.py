@@ -183,8 +183,10 @@ class Findings:
             worst = min((worst_first(one.claim) for one in run.causes), default=())
             return not worst, worst, not self.error(run), not self.doubts(run), bool(run.attempt.gap)
 
-        cleared, cases = self.disturbed_runs(), dict[str, list[Run]]()
-        runs, replaced = [run for run in self.runs if run not in cleared], {run.name for run in cleared}
+        cleared = self.disturbed_runs()
+        cases = dict[str, list[Run]]()
+        runs = [run for run in self.runs if run not in cleared]
+        replaced = {run.name for run in cleared}
         known = {cause for run in runs if run.confirms is None for cause in run.causes}
         for run in runs:
             if run.confirms is None or run.name in replaced or not known.issuperset(run.causes):
@@ -214,7 +216,8 @@ class Findings:
 
     def by_cause(self) -> dict[Cause, list[Run]]:
         """Return the runs that show each cause, except those that other cases disturbed."""
-        excused, found = self.disturbed_runs(), dict[Cause, list[Run]]()
+        excused = self.disturbed_runs()
+        found = dict[Cause, list[Run]]()
         for run in self.runs:
             for cause in () if run in excused else run.causes:
                 found.setdefault(cause, []).append(run)

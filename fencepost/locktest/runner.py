@@ -89,7 +89,8 @@ def run(
 
     def work() -> tuple[LockTestResult, Outcome]:
         try:
-            interrupted, folder = _prepare(subject.base, console), layout.create(store, subject.base.name)
+            interrupted = _prepare(subject.base, console)
+            folder = layout.create(store, subject.base.name)
         except (venvs.InstallError, layout.StoreError) as problem:
             raise UserError(str(problem)) from problem
         test = _Test(subject, folder, jobs, exit_first, tolerance or Tolerance(), dask)
@@ -159,7 +160,8 @@ class _Test:
             self.progress = SearchProgress(self._findings, subject.spec.limit_s, lambda: self._searcher)
 
     async def run(self, console: Console) -> None:
-        interrupts, findings = self.interrupts, self._findings
+        interrupts = self.interrupts
+        findings = self._findings
         work = asyncio.create_task(self._cases())
         failures = asyncio.create_task(self._show_failures(console, work))
         stop = asyncio.create_task(interrupts.stop.wait())
@@ -187,7 +189,8 @@ class _Test:
 
     async def _show_failures(self, console: Console, work: asyncio.Task[None]) -> None:
         """Print forecasts and each new bug. With `exit_first`, cancel `work` at one that is not tolerated."""
-        findings, printed = self._findings, set[str | None]()
+        findings = self._findings
+        printed = set[str | None]()
         known: object = set(), []
         while True:
             await asyncio.sleep(terminal.LIVE_INTERVAL_S)
@@ -198,7 +201,8 @@ class _Test:
             confirmed = findings.confirmed_causes(), [one.name for one in findings.basics if one.confirmed]
             if confirmed == known:
                 continue
-            known, agenda = confirmed, replace(findings.agenda, open={})
+            known = confirmed
+            agenda = replace(findings.agenda, open={})
             pending = {run for run in findings.runs if run.causes and confirmed[0].isdisjoint(run.causes)}
             log = [one for one in findings.log if not (isinstance(one, Run) and one in pending)]
             snapshot = replace(findings, log=log, protocol={**findings.protocol}, agenda=agenda)
@@ -214,7 +218,8 @@ class _Test:
 
     async def _cases(self) -> None:
         """Run the cases until they are done, or the time is up."""
-        subject, findings = self._subject, self._findings
+        subject = self._subject
+        findings = self._findings
         # The server starts with one client, so an adapter that cannot start fails once instead of in every case.
         workload = replace(subject.base.workload, lease_ms=subject.spec.lease_ms)
         if first_grant_budget_s(subject.base):  # only a client can tell whether its node is ready
@@ -253,13 +258,16 @@ class _Test:
     def _summarize(self, findings: Findings) -> LockTestResult:
         base = self._subject.base
         own = ", ".join(base.node_names()) if base.system == systems.GENERIC else base.system
-        server, seconds = (self._server and self._server.serving) or own, time.monotonic() - self._began
+        server = (self._server and self._server.serving) or own
+        seconds = time.monotonic() - self._began
         return result_aggregation.summarize(
             self._subject, findings, self._folder.path, server, seconds, self._ended, self._tolerance
         )
 
     def write(self, scenario: Scenario) -> tuple[LockTestResult, Outcome]:
-        findings, folder, signal = self._findings, self._folder, self.interrupts.first
+        findings = self._findings
+        folder = self._folder
+        signal = self.interrupts.first
         self._ended += [(Exit.UNKNOWN, f"{signal} ended the test early")] if signal else []
         done = self._summarize(findings)
         done.coverage.extend(self._executor.coverage() if self._executor else ())

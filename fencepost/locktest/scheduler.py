@@ -33,8 +33,12 @@ from fencepost.runs.results.outcome import Outcome
 
 class Scheduler:
     def __init__(self, subject: LockUnderTest, executor: Executor, findings: Findings, jobs: int | None = None) -> None:
-        self._subject, self._executor, self._findings, self._jobs = subject, executor, findings, jobs
-        self._load, self._agenda = executor.load, findings.agenda
+        self._subject = subject
+        self._executor = executor
+        self._findings = findings
+        self._jobs = jobs
+        self._load = executor.load
+        self._agenda = findings.agenda
         self._requests = RequestPlan(subject, executor, findings)
         base = None if subject.spec.explore else cluster_of(subject)  # a cluster has a search of its own
         plan = None if base is None else Plan(subject, base)
@@ -53,7 +57,8 @@ class Scheduler:
 
     async def run(self, stop_server: Callable[[], Awaitable[object]] | None = None) -> None:
         """Run all cases. `stop_server` is called once no case needs the shared server any more."""
-        subject, findings = self._subject, self._findings
+        subject = self._subject
+        findings = self._findings
         try:
             async with asyncio.TaskGroup() as group:
                 await self._dispatch(group, stop_server)
@@ -70,13 +75,15 @@ class Scheduler:
             self._load.stop_forking()
         else:
             return
-        findings.not_run, findings.unusable = [], None
+        findings.not_run = []
+        findings.unusable = None
         self._agenda.clear()
         async with contextlib.nullcontext() if observed.forks else shared_launcher(fork=False):
             await Scheduler(observed, self._executor, findings, self._jobs).run(stop_server)
 
     def _observed(self) -> LockUnderTest:
-        subject, promises = self._subject, replace(self._subject.promises, **self._findings.observed)
+        subject = self._subject
+        promises = replace(self._subject.promises, **self._findings.observed)
         if promises == subject.promises:
             return subject
         claims = dict.fromkeys((*subject.base.checks, mutual_exclusion.CLAIM, *OF_SEVERAL))
@@ -86,14 +93,16 @@ class Scheduler:
     async def _dispatch(self, group: asyncio.TaskGroup, stop_server: Callable[[], Awaitable[object]] | None) -> None:
         unchecked = any(map(self._subject.spec.selects, ("try", BASIC_CHECKS))) and not self._findings.basics
         while True:
-            waiting, contradicted = self._choose(), self._observed() is not self._subject
+            waiting = self._choose()
+            contradicted = self._observed() is not self._subject
             if again := contradicted or self._findings.forks_differ:
                 # All cases will start over. Until then, only reruns can show which failures the forks explain.
                 waiting = [job for job in waiting if job.question not in (None, STARVED) and not contradicted]
             # A lock that wrongly promises to outlast its lease has two holders in the very first case.
             lasts = self._findings.unusable and self._subject.promises.lease != "ends"
             if unchecked and (self._requests.works or (lasts and any(one.safety for one in self._findings.by_cause()))):
-                unchecked, self._basics = False, group.create_task(self._check_basics())
+                unchecked = False
+                self._basics = group.create_task(self._check_basics())
             needed = again or self._basics or not all(job.on_cluster for job in (*waiting, *self._running.values()))
             if self._server_runs and not needed:
                 self._server_runs = False
@@ -113,7 +122,9 @@ class Scheduler:
 
     def _choose(self) -> list[Job]:
         """Return the jobs that wait, and that can finish in time."""
-        requests, running, spare_s = self._requests, list(self._running.values()), self._agenda.spare_s
+        requests = self._requests
+        running = list(self._running.values())
+        spare_s = self._agenda.spare_s
         while True:
             before = [*requests.jobs.values()], requests.works
             planned = [*requests.jobs.values(), *(self._clusters.jobs() if self._clusters and requests.works else ())]
@@ -132,8 +143,12 @@ class Scheduler:
 
     def _forecast(self, planned: Sequence[Job], waiting: Sequence[Job]) -> None:
         """Tell the agenda how long the waiting jobs need, at the rate at which their like have run so far."""
-        agenda, now_s, began_s, ends_s = self._agenda, time.monotonic(), self._began_s, [0.0]
-        agenda.needed_s, agenda.beyond_limit = None, []
+        agenda = self._agenda
+        now_s = time.monotonic()
+        began_s = self._began_s
+        ends_s = [0.0]
+        agenda.needed_s = None
+        agenda.beyond_limit = []
         for on_cluster in sorted({job.on_cluster for job in (*waiting, *self._running.values())}):
             begun = [job for job in planned if job.on_cluster is on_cluster and job.name in began_s]
             measuring = any(job.value is Value.URGENT and job.name in agenda.open for job in begun)
@@ -141,7 +156,8 @@ class Scheduler:
                 return
             left_s = [max(0, job.seconds - (now_s - began_s[job.name])) * (job.name in agenda.open) for job in begun]
             rate = (sum(job.seconds for job in begun) - sum(left_s)) / (now_s - min(began_s[job.name] for job in begun))
-            start_s, rate = 0.0, max(1, rate)
+            start_s = 0.0
+            rate = max(1, rate)
             for job in (one for one in waiting if one.on_cluster is on_cluster):
                 ends_s.append(start_s + job.seconds)
                 if ends_s[-1] > agenda.spare_s and job.name in agenda.open:

@@ -154,7 +154,8 @@ def situations_of(subject: LockUnderTest) -> Iterator[Situation]:
         yield Situation("hold", "holding the lock", None)
     if subject.can("renew"):
         yield Situation("renew", "renewing", "renew")
-    lease, election = subject.promises.lease, subject.adapter.form == "election"
+    lease = subject.promises.lease
+    election = subject.adapter.form == "election"
     if not election:  # a candidate's requests depend on how long it has watched the lease
         yield Situation("acquire-released", "acquiring a released lock", "acquire", before="released")
     if lease in ("ends", "renewed") and not election:

@@ -78,10 +78,12 @@ def requests(situation: Situation, history: History, wire: Sequence[Record], cli
     call = first(VICTIM, situation.do or "acquire")
     if call is None or call.completion is None:
         return []
-    start, end = call.invoke.time, call.completion.time
+    start = call.invoke.time
+    end = call.completion.time
     if situation.do is None:
         release = first(VICTIM, "release")
-        start, end = end, end if release is None else release.invoke.time
+        start = end
+        end = end if release is None else release.invoke.time
     unblock = first(RIVAL, "release") if situation.blocks else None
     woken = end if unblock is None else unblock.invoke.time
     own = [one for one in wire if one.client == client_name(VICTIM) and start <= one.time <= end]
@@ -103,7 +105,8 @@ def requests(situation: Situation, history: History, wire: Sequence[Record], cli
                 late = reply is not None and one.time <= woken < reply.time
                 yield replace(request_of(one, seen[one.label], reply), woken=one.time > woken, answered_late=late)
 
-    before, after = [one for one in sent if one.time <= woken], [one for one in sent if one.time > woken]
+    before = [one for one in sent if one.time <= woken]
+    after = [one for one in sent if one.time > woken]
     # One more round of polling may or may not slip in while the rival releases.
     polled = {label for label, count in Counter(one.label for one in before).items() if count > POLLS_MAX}
     return [*numbered(before), *(one for one in numbered(after) if one.nth <= nodes or one.label not in polled)]

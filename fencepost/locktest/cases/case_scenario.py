@@ -123,7 +123,8 @@ class Waiver(NamedTuple):
         """
         if finding.claim not in self.claims or not finding.operations:
             return False
-        calls, timeline = finding.operations, evidence.timeline
+        calls = finding.operations
+        timeline = evidence.timeline
         if is_safety(finding.claim):
             first_s = min(call.invoked_s for call in calls)
         elif self.lasting:  # but only a lock that was in use by then
@@ -211,7 +212,8 @@ class Case:
 
         A case about a lease of a particular fraction of a second stays as it is.
         """
-        scenario, workload = self.scenario, self.scenario.workload
+        scenario = self.scenario
+        workload = self.scenario.workload
         if any(dict(step.value).get("lease_ms", 0) % 1000 for step in workload.steps or ()):
             return self
 
@@ -247,7 +249,8 @@ class Script:
         self.lease_s = max(math.ceil(lease_s), subject.lease_s)
         self.expiry_s = subject.expiry_s(self.lease_s)
         self.timeout_s = CALL_S + self.expiry_s
-        self.latency_ms, self.host_names = 0, False
+        self.latency_ms = 0
+        self.host_names = False
         self.steps: list[Step] = []
         self.faults: list[FaultSpec] = []
         self._targets: set[int] = set()
@@ -289,9 +292,12 @@ class Script:
 
     def in_parallel(self, count: int) -> Iterator[int]:
         """Yield `count` numbers. The steps added for each start together, and the next step waits for all of them."""
-        start, delay_s, ends = self.last, self.delay_s, list[str]()
+        start = self.last
+        delay_s = self.delay_s
+        ends = list[str]()
         for number in range(count):
-            self.last, self.delay_s = start, delay_s
+            self.last = start
+            self.delay_s = delay_s
             yield number
             ends += self.last
         self.last = tuple(dict.fromkeys(ends)) or start
@@ -299,12 +305,14 @@ class Script:
     def add(self, step: Step) -> None:
         assert step.id is not None
         self.steps.append(replace(step, after=self.last, at_ns=step.at_ns + to_ns(self.delay_s)))
-        self.last, self.delay_s = (step.id,), 0
+        self.last = (step.id,)
+        self.delay_s = 0
 
     def _call(self, id: str, client: int, do: str, key: str, **fields: Any) -> None:
         """Add a step without making it twice, as `add` would. A test has thousands."""
         self.steps.append(Step(to_ns(self.delay_s), client, do, key, id=id, after=self.last, **fields))
-        self.last, self.delay_s = (id,), 0
+        self.last = (id,)
+        self.delay_s = 0
 
     def acquire(
         self,
@@ -448,7 +456,8 @@ class Script:
             kind, target, at_ns=to_ns(self.delay_s), for_ns=to_ns(for_s or self.timeout_s), id=id, after=self.last
         )
         self.faults.append(replace(spec, options=tuple(sorted((options or {}).items())), **fields))
-        self.last, self.delay_s = (id,), 0
+        self.last = (id,)
+        self.delay_s = 0
 
     def heal(self, *ids: str) -> None:
         self.faults = [replace(one, until=self.last) if one.id in ids else one for one in self.faults]
@@ -476,7 +485,8 @@ class Script:
         One holder too many asks beside the grants that are still held, and again after a lease that renews itself. Then
         the lock must become free, and must work as before for the client that met the fault.
         """
-        subject, held = self.subject, self.unreleased()
+        subject = self.subject
+        held = self.unreleased()
         if any(step.key == KEY for step in self.steps if step.grant in held):
             refused = self._one_too_many("one-more", self.lease_s)
             if self.holder in held:

@@ -63,7 +63,8 @@ def _holder_faults(subject: LockUnderTest) -> Iterator[Case]:
     script.fault("kill", CLIENT_KILL, RIVAL, for_s=0.5)
     script.join(CALL)
     script.require(requirements.waiting_at_fault(CALL, "the other client"))
-    title, endless = "the holder is killed while another client waits", subject.promises.lease == "never"
+    title = "the holder is killed while another client waits"
+    endless = subject.promises.lease == "never"
     yield script.case("holder-killed", KILLED, title, optional=endless)  # such a lock cannot reach the ending
 
     if not subject.blocks:
@@ -153,7 +154,8 @@ def _stale_replies(subject: LockUnderTest) -> Iterator[Case]:
         hold_s = count * (THOROUGH_TIMEOUT_S if subject.thorough else TIMEOUT_S)
         script = Script(subject)
         script.timeout_s += hold_s
-        grants, armed = [f"timed-out-{number}" for number in range(count)], script.last
+        grants = [f"timed-out-{number}" for number in range(count)]
+        armed = script.last
         script.fault("late", HOLD_REPLY, for_s=hold_s, step=grants[0])
         script.last = armed
         for number, grant in enumerate(grants, 2):

@@ -134,7 +134,8 @@ def space(subject: LockUnderTest, protocol: Mapping[Situation, Sequence[Request]
 
 
 def _possible(subject: LockUnderTest, one: Combination) -> bool:
-    adapter, lease = subject.adapter, subject.promises.lease
+    adapter = subject.adapter
+    lease = subject.promises.lease
     expires = lease in ("ends", "renewed")
     if one.fault is not None and not _FAULTS[one.fault].frees(subject, one.situation.do):
         return False
@@ -174,7 +175,8 @@ def _shows_lease(subject: LockUnderTest, one: Combination) -> bool:
 
 def _can_be_late(subject: LockUnderTest, one: Combination) -> bool:
     """Return whether the combination delays a message by which an acquire with a limit could get the lock."""
-    situation, request = one.situation, one.request
+    situation = one.situation
+    request = one.request
     if request is None or subject.adapter.makes_locks or subject.adapter.form == "election":
         return False
     if situation.blocks:
@@ -184,7 +186,8 @@ def _can_be_late(subject: LockUnderTest, one: Combination) -> bool:
 
 def _features(one: Combination) -> Iterator[Hashable]:
     """Yield what the covering set must contain at least once, of the things that this combination has."""
-    situation, meanwhile = one.situation, one.meanwhile
+    situation = one.situation
+    meanwhile = one.meanwhile
     if meanwhile in (DEADLINE, *BETWEEN):  # which request comes late decides what is left behind
         if not situation.before and not situation.shared and situation.warm:
             yield situation, one.request, one.fault, meanwhile
@@ -232,7 +235,8 @@ def walk(whole: Sequence[Combination], seed: int, count: int) -> list[Combinatio
 
 
 def build(subject: LockUnderTest, one: Combination) -> Case:
-    situation, request = one.situation, one.request
+    situation = one.situation
+    request = one.request
     fault = None if one.fault is None else _FAULTS[one.fault]
     threads = one.meanwhile in THREADS
     scripts = {DEADLINE: _past_deadline, **dict.fromkeys(BETWEEN, _between), **dict.fromkeys(LEASES, _other_lease)}
@@ -252,7 +256,8 @@ def build(subject: LockUnderTest, one: Combination) -> Case:
     title = f"{situation.title}: {', '.join(parts)}"
     event = None if fault else "threads" if threads else row
     if one.meanwhile == contention_cases.CONTENTION:
-        row, event = row if fault else one.meanwhile, one.meanwhile
+        row = row if fault else one.meanwhile
+        event = one.meanwhile
     on_file = request is not None and request.file_call is not None
     return script.case(
         one.name,
@@ -266,7 +271,8 @@ def build(subject: LockUnderTest, one: Combination) -> Case:
 
 
 def _script(subject: LockUnderTest, one: Combination) -> Script:
-    situation, threads = one.situation, one.meanwhile in THREADS
+    situation = one.situation
+    threads = one.meanwhile in THREADS
     thread = {"thread": 1, "reuse": one.meanwhile == "same-object"} if threads else {}
     # An expired grant has a successor before its holder's call.
     script = situation.start(subject, retries=False, successor=thread)
@@ -309,7 +315,8 @@ def mixed_leases(subject: LockUnderTest) -> Case:
 
 def _other_lease(subject: LockUnderTest, one: Combination) -> Script:
     """Return a script in which a late request meets a lease that it must neither cut short nor stretch."""
-    situation, longer = one.situation, one.meanwhile == "longer-lease"
+    situation = one.situation
+    longer = one.meanwhile == "longer-lease"
     script = situation.start(subject, 0 if longer else _long_s(subject), retries=False)
     _disturb(script, one)
     script.release_all(script.unreleased(RIVAL))
@@ -349,7 +356,8 @@ def _past_deadline(subject: LockUnderTest, one: Combination) -> Script:
 
 def _between(subject: LockUnderTest, one: Combination) -> Script:
     """Return a script in which another thread of the client makes a call while the first one's reply is under way."""
-    script, same = one.situation.start(subject, LATE_S), one.meanwhile == "thread-same-key"
+    script = one.situation.start(subject, LATE_S)
+    same = one.meanwhile == "thread-same-key"
     _disturb(script, one)
     _hold(script, BETWEEN_S)
     if not same:
@@ -419,14 +427,16 @@ def _reacquire(script: Script) -> None:
 
 def _react(script: Script, one: Combination) -> None:
     """Add what the program does once its call has ended."""
-    situation, subject = one.situation, script.subject
+    situation = one.situation
+    subject = script.subject
     grant = situation.grant
     if one.reaction == RETRY and situation.do == "acquire":
         if situation.blocks:
             script.release_all([other for other in script.unreleased() if other != CALL])
         script.release(CALL)  # the library may have retried by itself
         free = len(script.unreleased()) == 0
-        grant, reuse = "again", "reuse" in subject.adapter.usages()
+        grant = "again"
+        reuse = "reuse" in subject.adapter.usages()
         script.acquire(grant, VICTIM, retry_s=free * (script.expiry_s + STUCK_S), shared=situation.shared, reuse=reuse)
     elif one.reaction == RETRY and situation.do is not None:
         script.use(situation.do, grant, id="again", retry_s=1)

@@ -111,7 +111,8 @@ def _sharing(subject: LockUnderTest) -> Iterator[Case]:
 
 def _never_free(subject: LockUnderTest) -> Case:
     """Return a case in which holders replace one another, so that the lock's record outlives several leases."""
-    script, shared = Script(subject), subject.promises.shared
+    script = Script(subject)
+    shared = subject.promises.shared
     clients = (VICTIM, RIVAL)
     script.acquire("turn-0", VICTIM, shared=shared)
     for turn in range(1, 3 * BUSY_LEASES + 1):

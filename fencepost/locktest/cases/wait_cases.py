@@ -73,7 +73,8 @@ def _waits(subject: LockUnderTest) -> Iterator[Case]:
 
     # Many servers take a limit of 0 to mean none, which is what a short wait becomes once it is rounded or used up.
     script = held_by_rival(subject, 0 if subject.kept_alive else 3 * LATE_S)
-    script.timeout_s, script.latency_ms = LATE_S, subject.networked * contention_cases.LATENCY_MS
+    script.timeout_s = LATE_S
+    script.latency_ms = subject.networked * contention_cases.LATENCY_MS
     for place in script.in_parallel(len(SHORT_WAITS_S)):
         script.acquire(waiter := f"waiter-{place}", (VICTIM, WITNESS)[place], wait_s=SHORT_WAITS_S[place])
         script.require(requirements.refused(waiter, "a waiter"))

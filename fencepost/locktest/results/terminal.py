@@ -69,7 +69,8 @@ def details(result: LockTestResult) -> Iterator[str]:
 
 def last_line(result: LockTestResult) -> str:
     """Return the verdict with all its caveats. It is never wrapped, so `tail -1` and `grep VALID` lose none."""
-    bugs, unsafe = counted(len(result.failures), "bug"), sum(one.safety for one in result.failures)
+    bugs = counted(len(result.failures), "bug")
+    unsafe = sum(one.safety for one in result.failures)
     news = f"{result.news}. " if result.verdict != "valid" else ""
     if unsafe or (result.failures and result.news == headline(one.violated for one in result.failures)):
         news = f"{bugs}, {unsafe} unsafe. "

@@ -166,7 +166,8 @@ class Move(NamedTuple):
         if not state.traits.issuperset(action.needs) or (after := action.effect(state, self.client)) is None:
             return None
         if action.roles:
-            client, role = after.clients[self.client], state.clients[self.client].role
+            client = after.clients[self.client]
+            role = state.clients[self.client].role
             was = role if client.role not in (role, Role.NEWCOMER) else None
             after = after.with_client(self.client, client._replace(did=action.code, was=was))
         return after.settled()

@@ -51,8 +51,11 @@ def name_of(parent: str, aim: Aim) -> str:
 
 
 def case(subject: LockUnderTest, parent: Case, aim: Aim) -> Case:
-    sent, fault, scenario = aim.sent, aim.fault, parent.scenario
-    workload, branch = scenario.workload, _branch(subject, parent, aim)
+    sent = aim.sent
+    fault = aim.fault
+    scenario = parent.scenario
+    workload = scenario.workload
+    branch = _branch(subject, parent, aim)
 
     def later(signals: tuple[str, ...]) -> tuple[str, ...]:
         return (*signals, *branch.last) if sent.step in signals and sent.call != BACKGROUND else signals
@@ -91,7 +94,9 @@ def case(subject: LockUnderTest, parent: Case, aim: Aim) -> Case:
 
 def _branch(subject: LockUnderTest, parent: Case, aim: Aim) -> Script:
     """Return a script with only the added faults, and the steps of the further clients."""
-    sent, fault, workload = aim.sent, aim.fault, parent.scenario.workload
+    sent = aim.sent
+    fault = aim.fault
+    workload = parent.scenario.workload
     # The other case already takes a semaphore's other permits.
     alone = replace(subject, promises=replace(subject.promises, permits=1))
     script = Script(alone, workload.lease_ms / 1000, warm=False)
@@ -114,7 +119,8 @@ def _branch(subject: LockUnderTest, parent: Case, aim: Aim) -> Script:
 
 def _overtake(script: Script, id: str, aim: Aim, key: str, rival: int) -> None:
     """Add steps in which `rival` acquires the lock before the fault `id` ends, and the next client tries it after."""
-    subject, lasting = script.subject, id
+    subject = script.subject
+    lasting = id
     if aim.fault.name == "pause":
         script.fault(lasting := f"{id}-pause", CLIENT_PAUSE, aim.sent.client)
         script.heal(id)

@@ -52,7 +52,8 @@ class Explorer:
         #: The cases that were asked for by their whole name.
         self._named = (*subject.spec.only, *subject.spec.first)
         #: The code that the traces have run, and the other code that has got its faults since.
-        self._traced, self._faulted = KnownCode(), KnownCode()
+        self._traced = KnownCode()
+        self._faulted = KnownCode()
         self._setup: set[str] = set()
         self._revealed: dict[Hashable, tuple[Recipe, Sent]] = {}
         self._added = 0
@@ -111,7 +112,8 @@ class Explorer:
                 self._shrinker.add(self._recipes[run.name], [run])
             return
         self._observed.add(run.name)
-        attempt, case = run.attempt, run.attempt.case
+        attempt = run.attempt
+        case = run.attempt.case
         recipe = self._recipes.get(run.name) or Recipe(listed=case)
         if case.generated:
             self._shrinker.add(recipe, self._findings.of(run.name))

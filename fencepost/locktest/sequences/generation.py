@@ -54,7 +54,9 @@ def situation(state: State, move: Move) -> Hashable:
 
 def _features(state: State, move: Move, after: State) -> Iterator[Hashable]:
     """Yield what the covering set must contain at least once, of the things that this move has."""
-    code, client, holders = move.action.code, state.clients[move.client], state.holders
+    code = move.action.code
+    client = state.clients[move.client]
+    holders = state.holders
     changes_hands = holders != after.holders
     if code == "srv":
         return

@@ -78,7 +78,9 @@ class State(NamedTuple):
 
 
 def traits_of(subject: LockUnderTest) -> Traits:
-    adapter, base, lease = subject.adapter, subject.base, subject.promises.lease
+    adapter = subject.adapter
+    base = subject.base
+    lease = subject.promises.lease
     election = adapter.form == "election"
     facts = {
         "renew": subject.can("renew"),

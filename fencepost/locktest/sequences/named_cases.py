@@ -58,7 +58,8 @@ def cases(subject: LockUnderTest) -> Iterator[Case]:
     for named in (one for one in (*_USAGES, *_READERS) if traits.issuperset(one.needs)):
         course = list(actions.played(traits, actions.parse(actions.PREFIX + named.moves)))
         writer = scripts.Writer(subject, course, wary=False)
-        script, title = writer.script, named.title
+        script = writer.script
+        title = named.title
         start = len(script.steps)
         for before, move, after in course:
             writer.play(f"s{len(script.steps) - start + 1}", before, move, after)

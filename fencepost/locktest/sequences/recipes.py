@@ -74,7 +74,9 @@ class Recipe:
 
     def _with_moves(self, traits: Traits, moves: Mapping[int, Move]) -> Iterator[Recipe]:
         """Yield the recipe with those of `moves` that are possible, if that is another. They are by present index."""
-        state, kept, steps = State(traits), list[Move](), dict[str, str]()
+        state = State(traits)
+        kept = list[Move]()
+        steps = dict[str, str]()
         for place, move in moves.items():
             if (after := move.apply(state)) is not None:
                 steps[scripts.step_of(place)] = scripts.step_of(len(kept))

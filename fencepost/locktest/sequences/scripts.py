@@ -101,7 +101,8 @@ class Writer:
 
     def play(self, id: str, before: State, move: Move, after: State) -> str:
         """Add the steps of a move, and return its description."""
-        script, action = self.script, move.action
+        script = self.script
+        action = move.action
         competes = script.subject.blocks and after.holders  # a witness that blocks would, with the next holder
         if self._eventful and set(before.holders) - set(after.holders) and not competes:
             script.probe(f"{id}-witness", WITNESS)
@@ -116,7 +117,8 @@ class Writer:
         return self._describe(move, after)
 
     def _describe(self, move: Move, after: State) -> str:
-        phrase, actor = move.action.phrase, move.client if move.action.roles else None
+        phrase = move.action.phrase
+        actor = move.client if move.action.roles else None
         role = after.clients[move.client].role
         if role is Role.REFUSED:
             phrase = phrase.replace("acquires", "is refused")
@@ -128,8 +130,11 @@ class Writer:
         return phrase
 
     def _act(self, id: str, before: State, move: Move, after: State) -> None:
-        script, number, code = self.script, move.client, move.action.code
-        client, grant = self._clients[number], self._grants.get(number, "")
+        script = self.script
+        number = move.client
+        code = move.action.code
+        client = self._clients[number]
+        grant = self._grants.get(number, "")
         thread = self._threads.get(number)
         reuse = before.clients[number].can_reuse and "reuse" in before.traits
         match code:
@@ -189,7 +194,8 @@ class Writer:
                 raise AssertionError(f"the action {code} has no steps")
 
     def _acquire(self, id: str, before: State, number: int, after: State, **usage: Any) -> None:
-        script, client = self.script, self._clients[number]
+        script = self.script
+        client = self._clients[number]
         if number not in after.holders:
             script.probe(id, client, **usage)
             return
@@ -222,7 +228,8 @@ class Writer:
 
     def finish(self) -> None:
         """Add the steps that lead to the common ending."""
-        script, state = self.script, self._final
+        script = self.script
+        state = self._final
         for number, client in enumerate(state.clients):
             if client.has_second_lock:
                 script.probe(f"second-{number}", WITNESS, key=_second_key(number))

@@ -46,7 +46,8 @@ class Sent(NamedTuple):
 
 def of_run(attempt: Attempt) -> Iterator[Sent]:
     """Yield the requests that a repeat of the run's steps can be expected to send again."""
-    evidence, clients = attempt.evidence, attempt.case.scenario.workload.clients
+    evidence = attempt.evidence
+    clients = attempt.case.scenario.workload.clients
     kills = [fault for fault in evidence.timeline.faults if fault.kind == CLIENT_KILL]
     for name in sorted({record.client for record in evidence.wire}):
         own = [record for record in evidence.wire if record.client == name]
