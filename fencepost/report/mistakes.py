@@ -251,4 +251,6 @@ OF_DESIGN = (SPENT_WAIT, "client clocks", "an unreplicated grant", "no local dea
 
 
 def recognize(blame: Blame) -> Mistake | None:
+    if not blame.cited:  # a process crashed, which none of these mistakes explains
+        return None
     return next((Mistake(name, seen, blame.on_files) for name, rule in RULES.items() if (seen := rule(blame))), None)
