@@ -63,9 +63,9 @@ _ETCD = Release("etcd", "3.5.1"), Release("etcd", "trixie")
 # In 3.5.1, bug 13766 gives the same symptom. The last batch of a compaction must be full, so batches are small.
 _ETCD_COMPACTING = Release("etcd", "bookworm", {"BATCH": "10"}), Release("etcd", "trixie", {"BATCH": "10"})
 _NATS = Release("nats-server", "2.12.1", {"SYNC": "120s"}), Release("nats-server", "2.12.1", {"SYNC": "always"})
-# With snapshots, both releases have another bug with the same symptom, which the search usually finds first.
-_NO_SNAPSHOTS = {"SNAPSHOT_EVERY": "10000000"}
-_PYSYNCOBJ = Release("pysyncobj", "0.3.14", _NO_SNAPSHOTS), Release("pysyncobj", "0.3.17", _NO_SNAPSHOTS)
+# Both releases have a bug in snapshots with the same symptom, which the search usually finds first.
+_SAFE_SNAPSHOTS = {"SAFE_SNAPSHOTS": "true"}
+_PYSYNCOBJ = Release("pysyncobj", "0.3.14", _SAFE_SNAPSHOTS), Release("pysyncobj", "0.3.17", _SAFE_SNAPSHOTS)
 
 _DIVERGENCE = ("fencing", "agreement")
 _LOST_GRANT = ("mutual-exclusion", "fencing")
