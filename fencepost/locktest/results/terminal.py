@@ -60,7 +60,7 @@ def details(result: LockTestResult) -> Iterator[str]:
         yield f"{heading}:"
         yield from (line for item in items for line in wrapped(" - ", item))
     if result.coverage:
-        yield f"Coverage: {coverage.sentence(result.coverage)}"
+        yield from wrapped("Coverage: ", coverage.sentence(result.coverage))
     if any(not part.tolerated and not part.promise for part in result.parts):
         yield f"Next:   `fencepost explain ID`, or accept it with `{accepted.line('ID')}` (--accepted)"
     yield indented(f"Report: {Path(result.folder, 'report.html')}")
