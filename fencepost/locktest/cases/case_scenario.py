@@ -476,7 +476,8 @@ class Script:
             self.probe(f"{id}-reader", WITNESS, shared=True, **options)
         if subject.kept_alive and subject.adapter.form != "election":  # a candidate campaigns for longer than that
             self.sleep(past_lease_s)
-            self.probe(id := f"{id}-later", WITNESS, **options)
+            # Twice, because an attempt may remove a lock that looks stale, and still report a refusal.
+            self.take_turns(id := f"{id}-later", WITNESS, 2, 0, **options)
         return requirements.refused(id, "a client that asked for the held lock")
 
     def _end(self) -> None:

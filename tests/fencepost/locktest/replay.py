@@ -110,6 +110,7 @@ def _changes(case, run):
     """Return the ids of the steps and faults in which a case differs from a recorded run."""
     steps = case.scenario.workload.steps or ()
     ids = {str(one.id) for one in (*steps, *case.scenario.nemesis)} ^ {*run["script"]}
+    ids -= {f"release-{one.id}" for one in steps if one.turns}  # a turn includes its release
     calls = (one for one in reversed(run["history"][0]) if one["type"] == "invoke")
     first = {(one.get("value") or {}).get("step"): one["f"] for one in calls}
     ids |= {one.id for one in steps if one.do != "raise" and first.get(one.id, one.do) != one.do}
