@@ -35,6 +35,8 @@ _OVERWRITES = ("SET", "SETEX", "PSETEX")
 _ERROR = re.compile(r"error\b.*|5\d\d|40[013]|429")
 #: Replies that say that a request changed nothing.
 _NO_EFFECT = ("0", "nil", "false", "EAGAIN", "EEXIST", "ENOENT")
+#: These count only the members that they added, so their reply is 0 after an overwrite too.
+_UPSERTS = ("HSET", "ZADD")
 #: Requests that cannot change a lock.
 _READ = re.compile(r"(H?GET|H?EXISTS|P?TTL|WATCH|SCRIPT|find|exists|getData|getChildren)\b.*")
 #: A server may notice this late that a lease has expired.
@@ -111,7 +113,7 @@ class Blame:
         return self.sent_by(call, start_of(call), end_of(call))
 
     def declined(self, request: Record) -> bool:
-        return self.reply(request) in _NO_EFFECT
+        return self.reply(request) in _NO_EFFECT and request.label not in _UPSERTS
 
     def is_read(self, request: Record) -> bool:
         return request.label.partition(" ")[0] in READS if request.file else bool(_READ.fullmatch(request.label))

@@ -103,6 +103,7 @@ LOOKALIKES = {
     "a repeated read": f"{grant(1)}; 0 acquire k; unanswered 0 GET; > 0 GET; > 0 SET; 0 ok",
     "a handshake is no check": f"0 acquire k; > 0 CLIENT; held 0 SET; {grant(1)}; delivered 0 SET; 0 ok",
     "a refused acquire that reads": f"0 acquire k; held 0 GET; {grant(1)}; delivered 0 GET; 0 fail; {grant(2)}",
+    "an overwrite is no refusal": "0 acquire k lease_ms=9000; > 0 HSET 1; 0 ok; 1 acquire k; > 1 HSET 0; 1 ok",
     "a waiter's lock that ends sooner": f"{WAITER}; {grant(2)}",
     "a waiter's lock that ends later": f"{WAITER}; {waits(38)}{refused(2)}; {grant(2)}",
     "a waiter's lock that a fault ends": f"{WAITER}; {fault('pause', 'n1')}; {waits(28)}{grant(2)}",
