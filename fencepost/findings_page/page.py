@@ -17,7 +17,7 @@ HEAD = """\
 
 # Findings
 
-What Fencepost found in other projects' locks.
+What Fencepost found in other projects' locks. [Bugs of released servers](internals/triggers.md) has those of clusters.
 
 ## Libraries by guarantee
 
