@@ -77,7 +77,7 @@ def entries(findings: Findings, folder: Path, root: Path) -> tuple[list[Failure]
     for entry in sorted((one for one, confirmed in zip(found, sure, strict=True) if confirmed), key=_rank):
         possible = [bug for bug in bugs if not _is_other_race(entry, bug)]
         near = (bug for bug in possible if not any(_differ(one.failure, entry.failure) for one in bug))
-        alike = (bug for bug in near if _same_bug(bug[0], entry) or any(_same_symptom(one, entry) for one in bug))
+        alike = (bug for bug in near if _same_bug(bug[0], entry) or _shows_again(bug, entry))
         marked = (bug for bug in possible if bug_marks.same_bug(_marks(bug), entry.failure.marks))
         if (bug := next(marked, None) or next(alike, None)) is None:
             bugs.append(bug := [])
@@ -173,6 +173,13 @@ def _same_bug(first: _Entry, other: _Entry) -> bool:
     if cause.claim != claim and len(names) < 2 and (names or cause.late != first.cause.late):
         return False  # one request can have two bugs
     return first.call == other.call and (len(names) > 1 or not first.labels.isdisjoint(other.labels))
+
+
+def _shows_again(bug: Sequence[_Entry], entry: _Entry) -> bool:
+    """Return whether `entry` repeats a symptom of the bug. Contention can delay a request, but cannot make it fail."""
+    if entry.cause.origin == CONTENTION and any(one.cause.late is False and not one.faultless for one in bug):
+        return False
+    return any(_same_symptom(one, entry) for one in bug)
 
 
 def _same_symptom(first: _Entry, other: _Entry) -> bool:

@@ -95,6 +95,9 @@ LOCKS = {
     "whole-seconds": f"{SUBTLE}/mysql_row.py:WholeSeconds",
     "portalocker_115": f"{REPORTS}/portalocker_115.py -k wait",
     "walrus_110": f"{REPORTS}/walrus_110.py -k holder-killed -k fractional",
+    "filelock_601": f"{REPORTS}/filelock_601.py -k acquire.write-KEY-lock.error-reply",
+    # Its deadlock depends on the order of the waiters, so recording it may take several attempts.
+    "kazoo_649": f"{REPORTS}/kazoo_649.py -k contend-waiting -k refused.delete.drop-request",
     "filelock_640": f"{REPORTS}/filelock_640.py -k cancel",
     "python_redis_lock_35": f"{REPORTS}/python_redis_lock_35.py -k wait-unlimited -k holder-paused",
     "redis_py_621": f"{REPORTS}/redis_py_621.py",

@@ -11,6 +11,7 @@ EXCLUSION = "mutual-exclusion"
 BUGS = {
     "crashing": {"crashes"},
     "pid_25": {"available"},
+    "filelock_601": {EXCLUSION},
     "racy-free": {EXCLUSION},
     "racy-expired": {EXCLUSION},
     "token-first": {"fencing", EXCLUSION},
@@ -68,6 +69,11 @@ def test_a_subtle_bug_is_found(name, tmp_path):
 def test_a_correct_lock_holds(name, tmp_path):
     result = replayed(name, tmp_path)
     assert (result.exit_code, {case.state for case in result.cases if CORRECT[name] in case.name}) == (0, {"held"})
+
+
+def test_a_deadlock_without_faults_is_not_filed_under_a_lost_request(tmp_path):
+    entries = {failure.cases for failure in replayed("kazoo_649", tmp_path).failures}
+    assert entries == {("contend-waiting",), ("refused.delete.drop-request",)}
 
 
 def test_two_threads_with_one_session_are_prominent(tmp_path):
