@@ -32,8 +32,8 @@ lock08:
   line: 43
 lock09:
   server: redis
-  bug: null
-  line: null
+  bug: "Written as a correct lock, and counted as one in the first run. It declares safe_for fork, but a forked child that leaves the critical section frees its parent's lock. A plain script confirms that."
+  line: 63
 lock10:
   server: redis
   bug: "Release checks the owner with GET and then sends a separate DEL. If the client pauses between them or the DEL is late, the lease ends, a second client acquires, the DEL removes its key, and a third client acquires beside it."
