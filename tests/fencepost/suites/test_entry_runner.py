@@ -285,8 +285,8 @@ def test_runs_side_by_side_find_the_same_and_are_remembered(tmp_path: Path) -> N
     assert {path.name for path in kept.iterdir()} >= {"repro.yaml", "finding.md", "picture.svg", "history.jsonl"}
     assert fencepost("check", kept / "history.jsonl").returncode == Exit.VIOLATED
     (tmp_path / "bad.yaml").unlink()
-    second = fencepost(*arguments)
-    assert "ongoing" in second.stdout
+    second = fencepost(*arguments, "--json")
+    assert [finding["state"] for finding in json.loads(second.stdout)["findings"]] == ["ongoing"]
     assert second.returncode == Exit.VALID, "known, so no news"
 
 
