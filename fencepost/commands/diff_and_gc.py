@@ -36,7 +36,7 @@ def diff(
 ) -> None:
     """Compare two releases, scenario by scenario.
 
-    Exits with 1 if a scenario got worse, and with 2 if the releases have no scenario in common.
+    Exits with 1 if a scenario got worse, and with 2 if one has no verdict, or the releases have none in common.
     """
     old, new = _runs(before, folder), _runs(after, folder)
     rows = comparison.compare(old, new)
@@ -45,6 +45,8 @@ def diff(
         "after": comparison.labels(comparison.newest_builds(new)),
     }
     notes = [*comparison.ambiguities(old), *comparison.ambiguities(new)]
+    undecided = comparison.undecided(rows, old, new)
+    notes += (f"{name} is not compared: on one side, all its runs were undecided or incomplete" for name in undecided)
     console = make_console(as_json)
     for side, labels in subjects.items():
         console.print(Text(escape_controls(f"{side:<8}{'; '.join(labels)}")), soft_wrap=True)
@@ -64,7 +66,7 @@ def diff(
         print_json({"rows": [row.to_dict() for row in rows], **subjects, "notes": notes})
     if any(row.change is Change.WORSE for row in rows):
         raise Finished(Exit.VIOLATED)
-    raise Finished(Exit.UNKNOWN if all(row.change is Change.MISSING for row in rows) else Exit.VALID)
+    raise Finished(Exit.UNKNOWN if undecided or all(row.change is Change.MISSING for row in rows) else Exit.VALID)
 
 
 def _bug_lines(row: comparison.Row, all_new: list[Bug]) -> Iterator[str]:

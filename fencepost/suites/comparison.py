@@ -122,6 +122,12 @@ def _row(scenario: str, before: Sequence[Run], after: Sequence[Run]) -> Row:
     return Row(scenario, _rate(before), _rate(after), new, known, fixed, unseen)
 
 
+def undecided(rows: Iterable[Row], before: Iterable[Run], after: Iterable[Run]) -> list[str]:
+    """Return the scenarios that both sides ran, but one without a complete verdict. They may hide a regression."""
+    common = {run.scenario for run in newest_builds(before)} & {run.scenario for run in newest_builds(after)}
+    return sorted(common - {row.scenario for row in rows if row.change is not Change.MISSING})
+
+
 def newest_builds(runs: Iterable[Run]) -> list[Run]:
     """Return the runs of the build that each scenario tested last under each version, newest first."""
     return [run for group in _by_version(runs) for run in group if run.build == group[0].build]

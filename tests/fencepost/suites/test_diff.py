@@ -121,3 +121,20 @@ def test_a_regression_that_the_search_shows_too_is_one_entry(entailed, entries):
     store("1.1.0", "b", RACE, cases=RACE.cases, search=SEARCH)
     shown = fencepost("diff", "1.0.0", "1.1.0").stdout
     assert (shown.count("NEW "), RACE.id in shown) == (entries, True)
+
+
+@pytest.mark.parametrize("side", [0, 1])
+@pytest.mark.parametrize(("verdict", "code"), [("unknown", 2), ("valid", 3)])
+def test_a_scenario_without_a_verdict_does_not_pass_beside_one_that_has_it(side, verdict, code):
+    store("1.0.0", "good")
+    store("1.1.0", "bad")
+    Path("store/night").rename("store/calm")
+    store("1.0.0", "good")
+    store("1.1.0", "bad", BLIND)
+    results = sorted(Path("store/night").glob("*/results.json"))[side]
+    results.write_text(json.dumps({"verdict": verdict, "run": {"exit_code": code}, "claims": {}}))
+    done = fencepost("diff", "1.0.0", "1.1.0", "--json")
+    document = json.loads(done.stdout)
+    assert "as before" in [row["change"] for row in document["rows"]]
+    assert done.returncode == 2
+    assert document["notes"][-1].startswith("night ")
