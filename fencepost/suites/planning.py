@@ -194,7 +194,9 @@ class Plan:
         return self._expected_s[place] + self._overhead_s
 
     def _least_s(self, place: int) -> float:
-        return lock_test.BUDGET_NS_MIN / 1e9 + self._overhead_s if place in self._tests else self._needs_s(place)
+        # After a test, a search that is too short would only make the suite incomplete.
+        can_be_cut = place in (self._tests or self._continuous)
+        return lock_test.BUDGET_NS_MIN / 1e9 + self._overhead_s if can_be_cut else self._needs_s(place)
 
     def _rank(self, place: int) -> tuple[bool, bool, bool]:
         """Return the sort key of an entry's first run."""
@@ -221,7 +223,7 @@ class Plan:
     def _search_s(self, place: int, left_s: float) -> float:
         """Return the time for a continuous search: its part of what is left, by weight."""
         part = min(1.0, self._width * self._weight(place) / sum(map(self._weight, self._repeated)))
-        return min(SEARCH_S_MAX, max(left_s * part, self._needs_s(place))) - self._overhead_s
+        return min(SEARCH_S_MAX, left_s, max(left_s * part, self._needs_s(place))) - self._overhead_s
 
     def _job(self, place: int, entry: SuiteEntry, left_s: float) -> Job:
         first = tuple(case.name for case in self._examples.get(place, ()))

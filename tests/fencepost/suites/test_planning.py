@@ -126,6 +126,10 @@ def test_a_short_night_shortens_the_test_and_drops_the_search(night):
     assert (list(plan.missed()), len(plan.notes())) == ([], 1)
 
 
+def test_a_short_night_without_a_test_shortens_the_search(night):
+    assert 50 <= budget_s(Plan(night[:1], seed=1, budget_s=70).next(0)) <= 70
+
+
 def test_a_night_too_short_for_any_test_is_incomplete(night):
     plan = Plan(night, seed=1, budget_s=20)
     assert plan.next(0).place == 1
