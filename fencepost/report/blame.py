@@ -302,6 +302,19 @@ class Blame:
         return self._records.get(message.of or -1) if message is not None and message.kind == "reply" else message
 
     @cached_property
+    def late_clean_up(self) -> Record | None:
+        """A write with which an acquire reacted to a failed request, if it arrived during another client's grant."""
+        failed = self.targeted
+        if self.overlap is None or failed is None or (call := self.sender(failed)) is None:
+            return None
+        if call.f != "acquire" or call.outcome == "ok" or not self.failed(failed, call):
+            return None
+        later = (one for one in self.lock_requests(call) if one.index > failed.index and one.label != failed.label)
+        writes = (one for one in later if not self.is_harmless(one))
+        end = self.decided(self.overlap[1])
+        return next((one for one in writes if self.held_until < (self.arrival(one) or 0) < end), None)
+
+    @cached_property
     def foreign_write(self) -> Record | None:
         """A former holder's renewal that overwrote its successor's lock, which its correct release could then free."""
         release = self._release_of_lost_grant
@@ -406,7 +419,8 @@ class Blame:
         if self.targeted is not None and self.targeted.file:  # a call's last file operation only cleans up
             return self.targeted
         renewal = self.late_renewal and self.last_request(self.late_renewal)
-        return self.foreign_write or self.foreign_release or renewal or self.failed_release or self.targeted
+        foreign = self.foreign_write or self.foreign_release or self.late_clean_up
+        return foreign or renewal or self.failed_release or self.targeted
 
     @cached_property
     def call(self) -> Operation | None:

@@ -149,6 +149,8 @@ def _interleaved(blame: Blame) -> str | None:
     """Describe another client's grant between two different requests of the call at fault, if there was one."""
     if (call := blame.call) is None or not (is_safety(blame.finding.claim) or call.f == "renew"):
         return None
+    if blame.late_clean_up is not None:  # a request that failed was no check
+        return None
     requests = (one for one in blame.lock_requests(call) if one.label not in ("MULTI", "BEGIN", "SCRIPT", *AFTERMATH))
     executed = (one for one in requests if blame.reply(one) not in ("QUEUED", "error NOSCRIPT"))
     arrivals = [(time, one.label) for one in executed if (time := blame.arrival(one)) is not None]

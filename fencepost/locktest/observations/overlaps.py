@@ -47,6 +47,31 @@ def _recovery(blame: Blame, holder: Operation, rival: Operation) -> Observation 
     )
 
 
+def _clean_up(blame: Blame, holder: Operation, _rival: Operation) -> Observation | None:
+    if (write := blame.late_clean_up) is None or (call := blame.sender(write)) is None:
+        return None
+    return Observation(
+        f"after an error, {blame.named(call)} sent {write.label}, which arrived while client {blame.client(holder)}"
+        " held the lock",
+        "after an error, change the lock only if it stores your owner; compare and write in one step",
+        Culprit(call, write),
+    )
+
+
+def _granted_locally(blame: Blame, holder: Operation, rival: Operation) -> Observation | None:
+    silent = [grant for grant in (holder, rival) if not blame.requests(grant)]
+    # Not every file operation is seen, and a nested acquire needs no request.
+    if len(silent) != 1 or blame.on_files or blame.shape == "one client":
+        return None
+    (grant,) = silent
+    calls = (call for call in blame.history.by_key[grant.key] if call.index < grant.index)
+    own = [call for call in calls if blame.client(call) == blame.client(grant)]
+    if not own or own[-1].f != "release" or not blame.requests(own[-1]):
+        return None
+    seen = f"{blame.named(grant)} succeeded without sending a request, although its previous call was a release"
+    return Observation(seen, culprit=Culprit(grant, why="which sent no request"))
+
+
 def _ignored_refusal(blame: Blame, holder: Operation, rival: Operation) -> Observation | None:
     requests = blame.lock_requests(rival)
     if not requests or not blame.declined(last := requests[-1]):
@@ -196,6 +221,8 @@ def _unexplained(blame: Blame, holder: Operation, rival: Operation) -> Observati
 #: The first match wins, so the rules with more direct evidence come first.
 _RULES = (
     _recovery,
+    _clean_up,
+    _granted_locally,
     _ignored_refusal,
     _own_late_release,
     _release_by_other_thread,
