@@ -31,5 +31,5 @@ def sentence(files: list[FileCoverage]) -> str:
     ran = sum(file.ran for file in files)
     text = f"{ran} of {counted(lines, 'line')} of the lock ran ({100 * ran // lines}%)"
     if uncalled := sum(len(gap.missed) for file in files for gap in file.gaps if not gap.called):
-        return f"{text}; {uncalled} are in functions that were never called"
+        return f"{text}; uncalled functions have {uncalled} of the rest"
     return text
