@@ -48,6 +48,12 @@ def _release(state: State, number: int) -> State:
     return state.with_role(number, Role.RELEASED)
 
 
+def _release_to_queue(state: State, number: int) -> State | None:
+    if state.holders != [number] or state.abandoned or state.having(Role.WAITER) or "election" in state.traits:
+        return None
+    return _release(state, number)
+
+
 def _second_lock(state: State, number: int, *, holds: bool) -> State | None:
     client = state.clients[number]
     if client.has_second_lock == holds:
@@ -115,6 +121,17 @@ _ASKS = (Role.NEWCOMER, *_DONE)
 _IDLE = (*_GRANTED, *_DONE)
 _USED = (*_IDLE, Role.WAITER)
 _TWO = ("several locks",)
+#: By action: whether each waiter reads, in order of arrival. A lock may serve them in any order, so they are further
+#: clients, which have all released again when the action ends.
+QUEUES = {"qww": (False, False), "qrw": (True, False), "qwr": (False, True)}
+
+
+def _queue(code: str, waiters: str) -> Action:
+    reads = any(QUEUES[code])
+    needs = ("refuses", "shared") if reads else ("refuses",)
+    simpler = ("rel", "qww") if reads else ("rel",)
+    return Action(code, f"releases while {waiters} wait", "wait", _HOLDER, _release_to_queue, needs, simpler=simpler)
+
 
 _TABLE = (
     Action("acq", "acquires", "", _ASKS, _ask),
@@ -124,6 +141,9 @@ _TABLE = (
     Action("wai", "waits", "wait", _ASKS, _wait, simpler=("acq",)),
     Action("giv", "waits and gives up", "wait", _ASKS, _give_up, ("refuses",), simpler=("acq",)),
     Action("can", "waits and is cancelled", "cancel-wait", _ASKS, _give_up, ("cancel",), simpler=("giv",)),
+    _queue("qww", "two clients"),
+    _queue("qrw", "a reader and then a writer"),
+    _queue("qwr", "a writer and then a reader"),
     Action("ren", "renews", "renewals", _GRANTED, needs=("renew",)),
     Action("rep", "renews many times", "renewals", _HOLDER, needs=("renew",), simpler=("ren",)),
     Action("chk", "checks its lock", "asked", _GRANTED, needs=("held",)),

@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Container, Hashable, Iterator
 from functools import cache
 
-from fencepost.locktest.sequences.actions import MOVES, Action, Move, Moves, is_possible, parse, played
+from fencepost.locktest.sequences.actions import MOVES, PREFIX, QUEUES, Action, Move, Moves, is_possible, parse, played
 from fencepost.locktest.sequences.model import Role, State, Traits
 
 #: One failure hides the rest of its sequence. A candidate of an election needs a lease for each acquire.
@@ -23,8 +23,10 @@ LEASES_MAX = 2
 RESTART_WEIGHT = 0.1
 #: The actions that make the roles for the others are drawn this much more often.
 BASIC_WEIGHT = 4
-#: The covering set's restarts, which excuse too much of what follows them to share a sequence with other actions.
-_RESTARTS = (parse("sequence.0acq-1wai-srv-0rel-1rel"), parse("sequence.0acq-0rel-srv-0acq-0rel"))
+#: The actions that have sequences of their own in the covering set. A restart excuses too much of what follows it,
+#: and to its client a release to a queue is only a release.
+_APART = ("srv", *QUEUES)
+_THEIR_SEQUENCES = ("0acq-1wai-srv-0rel-1rel", "0acq-0rel-srv-0acq-0rel", *(f"0acq-0{code}" for code in QUEUES))
 
 
 @cache
@@ -58,7 +60,7 @@ def _features(state: State, move: Move, after: State) -> Iterator[Hashable]:
     client = state.clients[move.client]
     holders = state.holders
     changes_hands = holders != after.holders
-    if code == "srv":
+    if code in _APART:
         return
     late = client.role is Role.EXPIRED and code in ("ren", "chk", "rel")
     if changes_hands or late or (holders and not state.abandoned):
@@ -89,7 +91,7 @@ def _shortest(traits: Traits) -> dict[Hashable, Moves]:
                 found.setdefault(feature, (*moves, move))
             roles = tuple(sorted(client.role for client in after.clients if client.role is not Role.NEWCOMER))
             news = {(roles[:2], after.abandoned), *((client, bool(after.holders)) for client in after.clients)}
-            if move.action.code != "srv" and not news <= seen:
+            if move.action.code not in _APART and not news <= seen:
                 seen |= news
                 queue.append(((*moves, move), after))
     return found
@@ -120,7 +122,8 @@ def covering(traits: Traits) -> tuple[Moves, ...]:
                 break
             moves = (*moves, max(gains, key=gains.__getitem__))
         sequences.append(moves)
-    return (*sequences, *(moves for moves in _RESTARTS if is_possible(traits, moves)))
+    apart = (parse(PREFIX + name) for name in _THEIR_SEQUENCES)
+    return (*sequences, *(moves for moves in apart if is_possible(traits, moves)))
 
 
 def drawn(traits: Traits, draws: random.Random, like: Moves = ()) -> Moves:

@@ -27,7 +27,7 @@ from fencepost.locktest.cases.case_scenario import (
 from fencepost.locktest.cases.usage_cases import SETTLE_S, USAGE_WAIVERS
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.sequences import actions
-from fencepost.locktest.sequences.actions import Move, Moves
+from fencepost.locktest.sequences.actions import QUEUES, Move, Moves
 from fencepost.locktest.sequences.model import CLIENTS, Role, State, traits_of
 from nemesis.kinds import CLIENT_DISCONNECT, CLIENT_KILL, CLIENT_PAUSE, KILL
 from nemesis.step_signals import HEALED
@@ -45,7 +45,7 @@ BRIEF_S = 0.5
 SPARE_KEY = f"k{CLIENTS + 2}"
 _ENDINGS = {"end": "exit", "trm": "sigterm", "kil": "sigkill", "new": "sigkill"}
 #: The actions that take most of a second.
-_SLOW = (*_ENDINGS, "wai", "giv", "can", "cut")
+_SLOW = (*_ENDINGS, "wai", "giv", "can", "cut", *QUEUES)
 
 
 def step_of(place: int) -> str:
@@ -154,6 +154,10 @@ class Writer:
                 )
             case "rel" | "exc":
                 script.use("release" if code == "rel" else "raise", grant, id=id, retry_s=1, thread=thread)
+            case "qww" | "qrw" | "qwr":
+                served = [self._enqueue(id, place, reads=reads) for place, reads in enumerate(QUEUES[code], 1)]
+                script.use("release", grant, id=id, retry_s=1, thread=thread)
+                script.join(*served)
             case "ren" | "chk" | "fex":
                 script.use({"ren": "renew", "chk": "lost", "fex": "fork"}[code], grant, id=id)
             case "rep":
@@ -206,6 +210,15 @@ class Writer:
             self._sleep(SETTLE_S)
         script.hold(id, client, f"client {client}", retry_s=self._patience_s, **usage)
         self._grants[number] = id
+
+    def _enqueue(self, move: str, place: int, *, reads: bool) -> str:
+        """Add a waiter that holds long enough to overlap another that is woken with it. Return its step."""
+        script = self.script
+        id = f"{move}-waiter-{place}"
+        script.take_turns(id, script.spare + place, 1, QUEUE_S, wait_s=self._wait_s + STUCK_S, shared=reads)
+        script.detach()
+        self._sleep(QUEUE_S)
+        return id
 
     def _drop(self, id: str, before: State, number: int, after: State) -> None:
         if before.clients[number].role in (Role.HOLDER, Role.EXPIRED):

@@ -98,6 +98,7 @@ LOCKS = {
     "filelock_601": f"{REPORTS}/filelock_601.py -k acquire.write-KEY-lock.error-reply",
     # Its deadlock depends on the order of the waiters, so recording it may take several attempts.
     "kazoo_649": f"{REPORTS}/kazoo_649.py -k contend-waiting -k refused.delete.drop-request",
+    "kazoo_649-queue": f"{REPORTS}/kazoo_649.py -k sequence.0acq-0q",
     "filelock_640": f"{REPORTS}/filelock_640.py -k cancel",
     "python_redis_lock_35": f"{REPORTS}/python_redis_lock_35.py -k wait-unlimited -k holder-paused",
     "redis_py_621": f"{REPORTS}/redis_py_621.py",

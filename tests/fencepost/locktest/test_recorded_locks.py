@@ -76,6 +76,12 @@ def test_a_deadlock_without_faults_is_not_filed_under_a_lost_request(tmp_path):
     assert entries == {("contend-waiting",), ("refused.delete.drop-request",)}
 
 
+def test_a_deadlock_of_two_waiters_shows_in_the_one_order_that_has_it(tmp_path):
+    result = replayed("kazoo_649-queue", tmp_path)
+    assert [failure.cases for failure in result.failures] == [("sequence.0acq-0qrw",)]
+    assert {"sequence.0acq-0qww", "sequence.0acq-0qwr"} <= {case.name for case in result.cases if case.state == "held"}
+
+
 def test_two_threads_with_one_session_are_prominent(tmp_path):
     assert [case.name for case in replayed("shared-session", tmp_path).cases if case.overlap] == [
         "threads",
