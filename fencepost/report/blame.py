@@ -38,7 +38,7 @@ _NO_EFFECT = ("0", "nil", "false", "EAGAIN", "EEXIST", "ENOENT")
 #: These count only the members that they added, so their reply is 0 after an overwrite too.
 _UPSERTS = ("HSET", "ZADD")
 #: Requests that cannot change a lock.
-_READ = re.compile(r"(H?GET|H?EXISTS|P?TTL|WATCH|SCRIPT|find|exists|getData|getChildren)\b.*")
+_READ = re.compile(r"(H?GET|H?EXISTS|P?TTL|[HL]LEN|[SZ]CARD|ZCOUNT|WATCH|SCRIPT|find|exists|getData|getChildren)\b.*")
 #: A server may notice this late that a lease has expired.
 _EXPIRY_LAG_NS = 700_000_000
 #: The `f` that stands for the orderly end of a client's process.

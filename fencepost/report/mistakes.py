@@ -11,7 +11,7 @@ from dataclasses import replace
 
 import msgspec
 
-from checker.claims import availability, fencing, lost_lock, mutual_exclusion, release_answers
+from checker.claims import availability, fencing, lost_lock, mutual_exclusion, release_answers, semaphore_permits
 from checker.claims.catalog import EXCLUSION
 from checker.operations import CAMPAIGN_RAISED, LOST
 from checker.severity import is_safety
@@ -153,15 +153,20 @@ def _interleaved(blame: Blame) -> str | None:
         return None
     requests = (one for one in blame.lock_requests(call) if one.label not in ("MULTI", "BEGIN", "SCRIPT", *AFTERMATH))
     executed = (one for one in requests if blame.reply(one) not in ("QUEUED", "error NOSCRIPT"))
-    arrivals = [(time, one.label) for one in executed if (time := blame.arrival(one)) is not None]
+    arrivals = [(time, one) for one in executed if (time := blame.arrival(one)) is not None]
     # A waiter polls while other clients come and go, so only the grants of the overlap matter.
     for other in blame.grants if blame.finding.claim in EXCLUSION else blame.history.by_key[call.key]:
         if (other.f, other.outcome) != ("acquire", "ok") or blame.client(other) == blame.client(call):
             continue
-        before = [label for time, label in arrivals if time < start_of(other)]
-        after = [label for time, label in arrivals if time > end_of(other)]
-        if before and after and before[-1] != after[0] and len(before + after) == len(arrivals):
-            return f"client {blame.client(other)} acquired the lock between {before[-1]} and {after[0]} of one {call.f}"
+        before = [one for time, one in arrivals if time < start_of(other)]
+        after = [one for time, one in arrivals if time > end_of(other)]
+        if not before or not after or len(before + after) != len(arrivals):
+            continue
+        check, act = before[-1].label, after[0].label
+        # A write may have taken one permit of a semaphore, and then the other client rightly got another.
+        takes_permit = (blame.finding.claim, call.f) == (semaphore_permits.CLAIM, "acquire")
+        if check != act and (blame.is_harmless(before[-1]) or not takes_permit):
+            return f"client {blame.client(other)} acquired the lock between {check} and {act} of one {call.f}"
     return None
 
 

@@ -172,3 +172,10 @@ def test_a_grant_that_came_and_went_during_a_wait_is_no_check_then_act():
     passing = f"{grant(1)}; 1 release k; > 1 DEL; 1 ok"
     text = f"0 acquire k; > 0 EVAL nil; {passing}; 2 acquire k lease_ms=9000; > 0 PTTL; > 2 SET; 2 ok; > 0 PSETEX; 0 ok"
     assert mistakes.recognize(blame("mutual-exclusion", text)) is None
+
+
+@pytest.mark.parametrize(("first", "mistake"), [("ZCARD", "check then act"), ("LPOP", None)])
+def test_another_grant_of_a_semaphore_shows_a_race_only_after_a_read(first, mistake):
+    text = f"{grant(2)}; 0 acquire k; > 0 {first}; held 0 ZADD; {grant(1)}; delivered 0 ZADD; 0 ok"
+    found = mistakes.recognize(blame("permits", text, permits=2))
+    assert (found and found.name) == mistake
