@@ -7,13 +7,14 @@ from dataclasses import asdict, dataclass
 from fnmatch import fnmatchcase
 from typing import Any
 
+from checker.claims.catalog import CATALOG
 from cluster.quantities import NS_PER_MS, format_duration
 from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, one_of
 from nemesis.walk.moves import MOVES
 
 FIELDS = ("thorough", "lease", "only", "fork", "for", "search", "explore")
-SEARCH_FIELDS = ("kinds", "nodes", "periods", "keep_going")
+SEARCH_FIELDS = ("kinds", "nodes", "periods", "keep_going", "until")
 #: The scenario's fields that each case sets for itself.
 GENERATED = ("time_limit", "workload", "nemesis", "recovery", "coverage", "nodes")
 #: Short enough to wait for, and long enough for servers with a minimum, such as etcd.
@@ -40,10 +41,12 @@ class SearchSpec:
     periods: int | None = None
     #: Whether it goes on after a bug.
     keep_going: bool = False
+    #: The check whose violation a replay looks for. Other bugs do not end it.
+    until: str | None = None
 
     def to_dict(self) -> dict[str, Any]:
         kinds = None if self.kinds is None else list(self.kinds)
-        values = kinds, self.nodes, self.periods, self.keep_going
+        values = kinds, self.nodes, self.periods, self.keep_going, self.until
         return {name: value for name, value in zip(SEARCH_FIELDS, values, strict=True) if value is not None}
 
 
@@ -138,6 +141,7 @@ def _search(item: Item) -> SearchSpec:
         fields.get("nodes", lambda number: number.integer(2, value_parsers.COUNT_MAX), None),
         fields.get("periods", lambda number: number.integer(1, value_parsers.COUNT_MAX), None),
         fields.get("keep_going", Item.boolean, False),
+        fields.get("until", one_of(tuple(CATALOG)), None),
     )
 
 

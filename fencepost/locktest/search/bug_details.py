@@ -7,9 +7,11 @@ import math
 import re
 import textwrap
 from collections.abc import Iterator
+from pathlib import Path
 
 from msgspec.structs import replace
 
+from checker.severity import worst_first
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import name_fault
 from cluster.plurals import counted
@@ -35,12 +37,14 @@ REPLAY_PATIENCE = 5
 def detailed(result: LockTestResult, searcher: Searcher, scenario: Scenario) -> LockTestResult:
     """Return the result of the search `scenario` with its figures and details, and write each failure's repro.yaml."""
     attempts = {run.attempt.outcome.folder.path.name: run.attempt for run in searcher.log.runs}
+    replays: dict[Path, dict[str, Scenario]] = {}
 
     def with_details(failure: Failure) -> Failure:
         attempt = attempts[str(failure.folder).rpartition("/")[2]]
         reduction = searcher.log.reductions[bug_of(failure.claim)]
         usual_s = searcher.boot_s + reduction.usual_s(searcher.log.effort)
-        write_text(attempt.outcome.folder.repro, dump_repro(_replay(scenario, reduction.kinds, usual_s)))
+        replay = _replay(scenario, failure.claim, reduction.kinds, usual_s)
+        replays.setdefault(attempt.outcome.folder.repro, {})[failure.claim] = replay
         shown_s = first_shown_s(attempt, failure.claim)
         events = [one for one in sorted(_events(attempt.evidence.timeline)) if one[0] <= shown_s][-EVENTS_MAX:]
         rows = [
@@ -62,13 +66,11 @@ def detailed(result: LockTestResult, searcher: Searcher, scenario: Scenario) -> 
             f"{counted(figures.holds, 'lock')} met a fault while held; a known limit would have excused the loss of"
             f" {share:.0%}"
         )
-    return replace(
-        result,
-        failures=list(map(with_details, result.failures)),
-        unconfirmed=list(map(with_details, result.unconfirmed)),
-        notes=notes,
-        search=figures,
-    )
+    failures = list(map(with_details, result.failures))
+    unconfirmed = list(map(with_details, result.unconfirmed))
+    for path, by_claim in replays.items():  # a period may show several bugs, and has one file
+        write_text(path, dump_repro(by_claim[min(by_claim, key=worst_first)]))
+    return replace(result, failures=failures, unconfirmed=unconfirmed, notes=notes, search=figures)
 
 
 def _with_nodes(failure: Failure, attempt: Attempt) -> str:
@@ -81,11 +83,11 @@ def _with_nodes(failure: Failure, attempt: Attempt) -> str:
     return f"{message} (through {' and '.join(nodes)})" if nodes else message
 
 
-def _replay(scenario: Scenario, kinds: Kinds, usual_s: float) -> Scenario:
+def _replay(scenario: Scenario, claim: str, kinds: Kinds, usual_s: float) -> Scenario:
     assert scenario.test is not None
     assert scenario.test.search is not None
     minutes = max(2, math.ceil(REPLAY_PATIENCE * usual_s / 60))
-    search = SearchSpec(listed(kinds), scenario.test.search.nodes)
+    search = SearchSpec(listed(kinds), scenario.test.search.nodes, until=claim)
     test = dataclasses.replace(scenario.test, search=search, budget_ns=60 * minutes * NANOSECONDS)
     return dataclasses.replace(scenario, test=test)
 

@@ -35,7 +35,7 @@ from fencepost.locktest.lock_under_test import LockUnderTest, with_nodes
 from fencepost.locktest.run_log import Findings
 from fencepost.locktest.search import periods
 from fencepost.locktest.search.reduction import TRIAL_PERIODS, Kinds, listed
-from fencepost.locktest.search.search_log import SearchLog, kinds_until
+from fencepost.locktest.search.search_log import SearchLog, bug_of, kinds_until
 from fencepost.locktest.search.totals import Totals
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
@@ -131,7 +131,12 @@ class Searcher:
         """Return whether the search still looks for bugs."""
         if self._periods_left <= 0 or self._findings.unusable or self._errors >= ERRORS_MAX:
             return False
-        return self.spec.keep_going or not self.log.confirmed
+        return not self._has_its_bug()
+
+    def _has_its_bug(self) -> bool:
+        if self.spec.keep_going:
+            return False
+        return bug_of(self.spec.until) in self.log.confirmed if self.spec.until else bool(self.log.confirmed)
 
     def _next_cluster(self) -> _Cluster | None:
         number = self.totals.clusters + 1
@@ -273,7 +278,7 @@ class Searcher:
             self.problems.append((Exit.HARNESS, f"the search gave up after {self._errors} errors in a row"))
         if self.log.settled:
             findings.notes.append(f"{counted(self.log.settled, 'period')} had no verdict, but passed when repeated")
-        if findings.unusable or (self.log.confirmed and not self.spec.keep_going):
+        if findings.unusable or self._has_its_bug():
             return self.problems
         for kind, reason, blocks in self.totals.untested(self._kinds):
             findings.not_tested(kind, reason, blocks=blocks or self.spec.kinds is not None)

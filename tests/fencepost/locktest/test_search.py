@@ -152,6 +152,15 @@ def test_a_replay_ends_at_its_first_sighting():
     assert (result.exit_code, len(names)) == (1, 2)
 
 
+def test_another_bug_does_not_end_a_replay():
+    def story(number, kinds):
+        return kinds and Story(after=TWO_HOLDERS if number == 5 else CRASH)
+
+    replay = replay_of(search(needing("kill", after=TWO_HOLDERS + CRASH))[0])
+    result, names = search(story, kinds=replay.kinds, until=replay.until)
+    assert ([one.claim for one in result.failures], len(names)) == (["mutual-exclusion", "crashes"], 6)
+
+
 def test_a_token_that_falls_between_two_periods_is_a_violation():
     result, _ = search(first_token=lambda number: 1 + 1000 * (number % 4))
     assert "fencing" in {one.shown_claim for one in result.parts}
