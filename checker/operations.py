@@ -64,6 +64,12 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
         return (self.completion or self.invoke).time
 
 
+def setup_ns(call: Operation) -> int:
+    """Return how long after its start the call reached the lock."""
+    ms = None if call.completion is None else (call.completion.value or {}).get(SETUP_MS)
+    return ms * 1_000_000 if isinstance(ms, int) else 0
+
+
 def wait_end(acquire: Operation) -> int:
     """Return the time (ns) until which the caller was willing to wait; OPEN if it waited without a limit."""
     wait_ms = acquire.value.get("wait_ms")
@@ -106,6 +112,9 @@ RESIGNED = "resigned"
 
 #: In the value of a leader's `lost` or release: the exception that ended its campaign without the stop callback.
 CAMPAIGN_RAISED = "campaign_raised"
+
+#: In the value of an acquire's outcome: for how long the call first created a further instance of the adapter.
+SETUP_MS = "setup_ms"
 
 #: Set in the value of a successful release if the library does not say whether the lock was still held.
 UNCONFIRMED = "unconfirmed"

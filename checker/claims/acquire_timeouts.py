@@ -15,12 +15,13 @@ from checker.explain.finding_messages import FindingBuilder, make_room
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.faults_during_calls import DISTURBED
 from checker.history import History, Operation
-from checker.operations import OPEN, refused, wait_end
+from checker.operations import OPEN, refused, setup_ns, wait_end
 from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "timely"
 STARVED, REJOINING = "CPU starvation", "the node had not served since a fault"
+SETUP = "the call first created an adapter"
 _NUMBER = (int, float)
 
 
@@ -42,7 +43,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
         stalled_ns = time.stalled_ns(one, began, end)
         overrun_ns = end - wait_end(one) - faulty_ns
         if overrun_ns - stalled_ns <= OVERRUN_NS < overrun_ns:
-            exempted[STARVED] += 1
+            exempted[SETUP if overrun_ns - setup_ns(one) <= OVERRUN_NS else STARVED] += 1
             continue
         # Any fault may have cost the client its session.
         early = _gave_up_early(one, stalled=stalled_ns > 0) and not faulty_ns and not calm.during(one, began)

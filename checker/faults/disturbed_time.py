@@ -3,7 +3,8 @@
 Three things disturb a client:
 
 - A *fault* of a server or of that client, until `SETTLE_NS` after it. It exempts the calls that it overlaps.
-- A *stall*: the harness saw that the clients were starved of CPU. That time does not count towards a bound.
+- A *stall*: the harness saw that the clients were starved of CPU, or the call first had to create its adapter. That
+  time does not count towards a bound.
 - A *suspected stall*: a server was starved of CPU, or a recording proxy slowed most requests of a call. How much time
   that cost is not known, so it exempts nothing. But a violation that disappears once it counts as a stall is `unknown`.
 
@@ -32,6 +33,7 @@ from checker.faults.exemptions import SLOW_REQUESTS, STARVATION, Exemptions, dou
 from checker.faults.faults_during_calls import FaultWindows
 from checker.history import Operation
 from checker.intervals import Interval, IntervalIndex, Postponements, between, indexed
+from checker.operations import setup_ns
 from checker.verdict import ClaimResult, Verdict
 
 T = TypeVar("T")
@@ -61,7 +63,10 @@ class DisturbedTime:
 
     def stalled_ns(self, call: Operation, start: int, end: int) -> int:
         """Return for how long the call's client was stalled between two times."""
-        return _covered_ns(self._busy.overlapping(start, end) + self._suspected(call, start, end), start, end)
+        stalls = self._busy.overlapping(start, end) + self._suspected(call, start, end)
+        if created_ns := setup_ns(call):
+            stalls.append((call.invoke.time, call.invoke.time + created_ns))
+        return _covered_ns(stalls, start, end)
 
     def suspected_ns(self, call: Operation, start: int, end: int) -> int:
         """Return the part of `stalled_ns` that is only suspected."""

@@ -28,7 +28,7 @@ from typing import Any
 import psutil
 
 from checker.error_reasons import DECLARES_NONE, EXPECTED, GAVE_UP, HELD, NOT_HELD, RAISED, REASON, Reason
-from checker.operations import CAMPAIGN_RAISED, UNCONFIRMED, UNLIMITED
+from checker.operations import CAMPAIGN_RAISED, SETUP_MS, UNCONFIRMED, UNLIMITED
 from cluster import local_modules, pip_requirements, venvs
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
@@ -450,8 +450,9 @@ class LibraryClient:
         if answer.get("fail") == UNABLE:
             return Outcome("fail", error=UNABLE)
         if "fail" in answer:
-            return Outcome("info", error=GAVE_UP) if wait_ms else Outcome("fail", error=HELD)
-        return Outcome("ok", {**answer["ok"], "grant": lock})
+            value = _setup(answer) or None
+            return Outcome("info", value, GAVE_UP) if wait_ms else Outcome("fail", value, HELD)
+        return Outcome("ok", {**answer["ok"], **_setup(answer), "grant": lock})
 
     async def release(self, key: str, token: int) -> Outcome:
         if self._released is not None:
@@ -511,14 +512,18 @@ class LibraryClient:
         finally:
             self._busy = False
         if "unknown" in answer:
-            return Outcome("info", _campaign(answer) or None, answer["unknown"])
+            return Outcome("info", _campaign(answer) | _setup(answer) or None, answer["unknown"])
         if "raised" not in answer:
             return answer
         if answer["certain"] and not call.startswith("acquire"):
             return Outcome("fail", error=NOT_HELD)
         marks = (EXPECTED, DECLARES_NONE) if call.startswith("acquire") else (EXPECTED,)
         value = {REASON: Reason.RAISED.value, **{mark: True for mark in marks if answer.get(mark)}}
-        return Outcome("fail" if answer["certain"] else "info", value, _describe(answer))
+        return Outcome("fail" if answer["certain"] else "info", value | _setup(answer), _describe(answer))
+
+
+def _setup(answer: Mapping[str, Any]) -> dict[str, int]:
+    return {SETUP_MS: answer[SETUP_MS]} if answer.get(SETUP_MS) else {}
 
 
 def _campaign(answer: Mapping[str, Any]) -> dict[str, str]:

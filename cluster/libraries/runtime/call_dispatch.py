@@ -7,6 +7,7 @@ import atexit
 import gc
 import inspect
 import os
+import time
 import traceback
 from collections import OrderedDict
 from types import SimpleNamespace
@@ -35,6 +36,7 @@ METHODS = (
 )
 #: So many released locks are remembered, so that they can be released a second time.
 RELEASED_MAX = 100
+SETUP_MS = "setup_ms"  # checker.operations.SETUP_MS
 #: Far more than the harness keeps, so that a secret is still whole when it is masked there.
 ERROR_CHARACTERS_MAX = 20_000
 
@@ -73,6 +75,10 @@ class Client:
 
         The only exception that escapes is NeedsEventLoopError.
         """
+        answer = await self._execute(call)
+        return {**answer, SETUP_MS: call[SETUP_MS]} if SETUP_MS in call else answer
+
+    async def _execute(self, call: Message) -> Message:
         about = self._about(call)
         try:
             with delayed(call.get("slow_files_ms", 0) / 1000), during(call):
@@ -116,6 +122,17 @@ class Client:
             self._instances[number] = form
         return self._instances[number]
 
+    async def _instance_for(self, call: Message) -> AcquireReleaseForm:
+        """Return the call's instance. The time to create one is noted, because no time limit of the lock covers it."""
+        number = call.get("instance", 0)
+        if number in self._instances:
+            return self._instances[number]
+        began_s = time.monotonic()
+        try:
+            return await self._instance(number)
+        finally:
+            call[SETUP_MS] = round(1000 * (time.monotonic() - began_s))
+
     def _create(self) -> AcquireReleaseForm:
         if inspect.isfunction(self._factory):
             return from_function(self._factory, self._server)
@@ -132,7 +149,7 @@ class Client:
         raise TypeError("an adapter needs the methods acquire and release, or lock, or campaign")
 
     async def acquire(self, call: Message) -> Message:
-        form = await self._instance(call.get("instance", 0))
+        form = await self._instance_for(call)
         request = Request(
             call["key"],
             call["lease_s"],

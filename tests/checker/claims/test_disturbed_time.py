@@ -59,6 +59,14 @@ def test_a_starved_server_gives_no_verdict_if_it_can_explain_the_violation(claim
     assert outcome(checker.check(script.events(served + WAIT.format(stall)), [claim])) == expected
 
 
+@pytest.mark.parametrize("claim", ["available", "timely"])
+@pytest.mark.parametrize(("setup_ms", "expected"), [(20, "invalid"), (19_900, "valid")])
+def test_creating_an_adapter_is_no_part_of_a_wait(claim, setup_ms, expected):
+    text = WAIT.format("").replace("@ 11\n0 info gave up", f"@ 21\n0 ok setup_ms={setup_ms}")
+    text = text.replace("4000", "12000")
+    assert outcome(checker.check(script.events(text), [claim])) == expected
+
+
 @pytest.mark.parametrize(("lease", "expected"), [("renewed", "cpu-starvation"), ("ends", "invalid")])
 def test_a_starved_server_may_have_missed_renewals_but_excuses_no_fixed_lease(lease, expected):
     text = '0 acquire a lease_ms=8000\n0 ok\n@ 5\nnemesis busy {"ms": 4000, "node": "n1"}\n1 acquire a\n1 ok'

@@ -7,7 +7,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from checker.operations import CAMPAIGN_RAISED, RESIGNED, STEPPED_DOWN
+from checker.operations import CAMPAIGN_RAISED, RESIGNED, SETUP_MS, STEPPED_DOWN
 from cluster.errors import PlaceError
 from cluster.libraries import adapter_metadata
 from cluster.libraries.clients import LibraryClients
@@ -50,6 +50,26 @@ async def test_calls_reach_the_named_thread_child_and_instance(start):
         assert len(set(seen)) == 3
         assert seen[:3] == seen[3:]
     assert all(await asyncio.gather(token(client, "together"), token(await connect(clients), "together", thread=1)))
+
+
+SLOW_TO_CREATE = """
+import time
+
+class Slow:
+    server = "redis"
+    def __init__(self, server): time.sleep(0.05)
+    def acquire(self, key, lease_s, wait_s): return {"free": key, "held": None}[key]
+    def release(self, lock): pass
+"""
+
+
+async def test_only_the_call_that_creates_an_instance_reports_that_time(start, tmp_path):
+    (tmp_path / "slow_to_create.py").write_text(SLOW_TO_CREATE)
+    _, client = await start("Slow", "slow_to_create")
+    for number, key in enumerate(("free", "held", "raises"), 1):
+        first, second = [await client.using(instance=number).acquire(key, 1000, 0) for _ in range(2)]
+        assert first.value[SETUP_MS] >= 50
+        assert SETUP_MS not in (second.value or {})
 
 
 @pytest.mark.parametrize("name", ["Sync", "section", "Async", "ReturnsAsync"])
