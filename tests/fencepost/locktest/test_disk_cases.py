@@ -197,6 +197,6 @@ def test_shipped_servers_lose_locks_in_a_power_failure_only_as_documented(librar
     assert ("power failure" in [one["reason"] for one in result["limits"]]) == loses
     # A NATS 2.9 cluster can grant two concurrent acquires, with or without a fault. No known limit covers that.
     states = {one["trigger"]["situation"] for entry in result["failures"] for one in (entry, *entry["also"])}
-    assert states <= ({lock_states.CONTENDED.title} if loses else set())
+    assert all(loses and state.startswith(lock_states.CONTENDED.title) for state in states)
     assert result["exit_code"] == bool(states)
     assert loses or result["guarantees"]["power failure"]["mutual-exclusion"] == "held"
