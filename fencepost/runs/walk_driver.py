@@ -9,13 +9,17 @@ from functools import partial
 from typing import Any
 
 from checker.bounds import CALL_S
-from checker.history import Event
+from checker.history import NEMESIS, Event
 from fencepost.scenario import Scenario, adapters, fault_plan
+from nemesis.injector import Fault
 from nemesis.nemesis import Nemesis
 from nemesis.spec import FaultSpec
 from nemesis.walk.service_watch import ServiceWatch
 from nemesis.walk.walk import Terrain, Walk
 from workloads.behaviours.steady import FAULTS_CHANGE, FAULTS_OVER
+
+#: The event for a fault during which the other nodes granted no lock, for as long as a failover may take.
+NO_FAILOVER = "no-failover"
 
 
 class WalkDriver:
@@ -46,7 +50,12 @@ class WalkDriver:
             other_services=[service for tier in tiers if tier.takes_faults for service in tier.services],
             fixed_quorum=promises is not None and promises.quorum == "fixed",
         )
-        walk = Walk(self._spec, scenario.seed, terrain, nemesis, self._watch, partial(signal, FAULTS_CHANGE))
+
+        def stalled(fault: Fault) -> None:
+            value = {"kind": fault.kind, "nodes": list(fault.targets), "ms": round(1000 * terrain.failover_s)}
+            self._record(NEMESIS, "info", NO_FAILOVER, value=value)
+
+        walk = Walk(self._spec, scenario.seed, terrain, nemesis, self._watch, partial(signal, FAULTS_CHANGE), stalled)
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(scenario.time_limit_ns / 1e9):
                 await walk.run()

@@ -53,7 +53,10 @@ class Terrain:
 
 
 class Walk:
-    """Runs one `random` fault with `pace: cluster`. `on_change` is called before each fault and each healing."""
+    """Runs one `random` fault with `pace: cluster`.
+
+    `on_change` is called before each fault and each healing, and `on_stall` with a fault that no failover followed.
+    """
 
     def __init__(
         self,
@@ -63,12 +66,14 @@ class Walk:
         nemesis: Nemesis,
         watch: ServiceWatch,
         on_change: Callable[[], object],
+        on_stall: Callable[[Fault], object] = lambda _: None,
     ) -> None:
         self._spec = spec
         self._terrain = terrain
         self._nemesis = nemesis
         self._watch = watch
         self._on_change = on_change
+        self._on_stall = on_stall
         self._stream = f"{seed}/walk"
         self._draws = random.Random(self._stream)
         self._numbers = itertools.count(1)
@@ -154,11 +159,18 @@ class Walk:
         must_serve = (settled or self._terrain.fixed_quorum) and self._is_clean_outage(fault)
         time = asyncio.get_running_loop().time
         began_s = time()
-        served = await self._watch.any_serves(out, self._terrain.failover_s if must_serve else self._brief_s)
+        served = await (self._fails_over(fault) if must_serve else self._watch.any_serves(out, self._brief_s))
         if served and must_serve:
             self._brief_s = max(self._brief_s, 1.5 * (time() - began_s))
         # Mostly the node misses a few writes. Sometimes it misses so many that it needs a snapshot, or leases end.
         await self._pause(self._draws.choice((1, 1, 1, 8)) if self._is_clean_outage(fault) else 8)
+        return served
+
+    async def _fails_over(self, fault: Fault) -> bool:
+        """Return whether the nodes outside the fault serve, as they must."""
+        served = await self._watch.any_serves(self._out(fault), self._terrain.failover_s)
+        if not served and not self._watch.lost_node:
+            self._on_stall(fault)
         return served
 
     async def _crash_others(self, fault: Fault) -> bool:
@@ -174,10 +186,11 @@ class Walk:
 
     async def _regrouped(self, fault: Fault) -> bool:
         """Return whether the nodes outside the fault serve, some of which have only just returned."""
-        patience_s = self._terrain.failover_s
-        if not self._terrain.fixed_quorum:  # they may rightly never serve, so their silence must stay within bounds
-            patience_s = min(patience_s / 2, self._brief_s + self._rejoin_s)
-        served = await self._watch.any_serves(self._out(fault), patience_s)
+        if self._terrain.fixed_quorum:
+            served = await self._fails_over(fault)
+        else:  # they may rightly never serve, so their silence must stay within bounds
+            patience_s = min(self._terrain.failover_s / 2, self._brief_s + self._rejoin_s)
+            served = await self._watch.any_serves(self._out(fault), patience_s)
         await self._pause()
         return served
 

@@ -27,6 +27,7 @@ class Cluster:
         self.active, self.specs, self.groups = {}, [], [set(self.nodes)]
         #: For each fault, its nodes and those that were already out.
         self.strikes = []
+        self.stalls = []
         self.changed_s = self.served_s = self.silence_s = self.now_s = 0
 
     async def inject(self, planned):
@@ -65,7 +66,7 @@ class Cluster:
             clients = asyncio.create_task(self.serve(watch))
             spec = FaultSpec("random", for_ns=seconds * 10**9, options=(("kinds", tuple(kinds)),))
             terrain = Terrain(self.nodes, PATIENCE_S, PATIENCE_S, commands=("compact",), **terms)
-            await Walk(spec, seed, terrain, self, watch, lambda: None).run()
+            await Walk(spec, seed, terrain, self, watch, lambda: None, self.stalls.append).run()
             clients.cancel()
 
         event_loop.run(run(), VirtualLoop)
@@ -108,6 +109,11 @@ def test_a_quorum_that_shrinks_is_not_waited_for():
 
 def test_a_majority_that_was_promised_to_serve_is_waited_for_until_its_silence_is_a_violation():
     assert Cluster(shrinks=True).walked(fixed_quorum=True).silence_s >= PATIENCE_S
+
+
+@pytest.mark.parametrize(("shrinks", "fixed_quorum"), [(False, True), (True, False), (True, True)])
+def test_only_a_majority_that_had_to_serve_and_did_not_is_a_stall(shrinks, fixed_quorum):
+    assert bool(Cluster(shrinks=shrinks).walked(fixed_quorum=fixed_quorum).stalls) == (shrinks and fixed_quorum)
 
 
 @pytest.mark.parametrize("exits", [False, True])

@@ -18,6 +18,7 @@ from functools import partial
 
 import msgspec
 
+from checker import Promises
 from checker.faults.known_limits import LIMITS
 from checker.history import Event
 from checker.severity import is_safety
@@ -27,6 +28,7 @@ from fencepost.exits import Exit, UserError
 from fencepost.locktest import machine_gaps
 from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.case_executor import Executor
+from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.cases.case_scenario import Case, Cause
 from fencepost.locktest.clusters import worker
@@ -260,7 +262,7 @@ class Searcher:
             given = self.spec.kinds is not None
             kinds = cluster.kinds if given else periods.draw_kinds(cluster.kinds, draws, self.totals.faults)
         scenario = periods.draw(self.plan, kinds, draws, self.totals.bounds(kinds, self.boot_s), round(seconds))
-        return _case(replace(scenario, name=f"search.{cluster.number}.{number}"), kinds)
+        return _case(replace(scenario, name=f"search.{cluster.number}.{number}"), kinds, self.plan.subject.promises)
 
     def conclude(self, *, hurried: bool) -> list[tuple[Exit, str]]:
         """Judge the periods that were cut off, note what was not tested, and return why the search is incomplete."""
@@ -287,10 +289,12 @@ class Searcher:
         return self.problems
 
 
-def _case(scenario: Scenario, kinds: Sequence[str]) -> Case:
+def _case(scenario: Scenario, kinds: Sequence[str], promises: Promises) -> Case:
     if not kinds:
         return Case(NO_FAULT, "the clients call all nodes, without faults", scenario, cause_of=_cause)
-    return Case(RANDOM_FAULTS, f"random faults ({', '.join(kinds)})", scenario, cause_of=_cause)
+    fails_over = "failover" in promises.survives or "minority" in promises.survives
+    requires = (requirements.always_failed_over,) if fails_over else ()
+    return Case(RANDOM_FAULTS, f"random faults ({', '.join(kinds)})", scenario, requires=requires, cause_of=_cause)
 
 
 def _cause(claim: str, _key: str | None) -> Cause:

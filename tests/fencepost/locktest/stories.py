@@ -68,6 +68,7 @@ class Story:
     #: The harness's failure.
     failure: str | None = None
     failover_s: float = 1
+    during_s: float = 3
 
 
 def text_of(case, story):
@@ -100,7 +101,7 @@ def text_of(case, story):
     if clustered and case.name.endswith(".leader") and story.unmet is None:
         served = f'1 acquire k91 {TERMS} step="served"\n1 ok\n1 release k91\n1 ok'
         add(f"{nemesis('leader', node='n2', term=2)}\n{served}", 1)
-    add(story.during, 3)
+    add(story.during, story.during_s)
     add("\n".join(events("heal", "healed")), 15)
     add(story.after, 3)
     ending = nemesis("phase", name="recovery"), nemesis("ready", seconds=0.1), nemesis("phase", name="final")

@@ -186,6 +186,15 @@ def test_two_holders_outrank_a_harness_failure():
     assert search(lambda *_: Story(before=TWO_HOLDERS, failure="no healing"))[0].exit_code == 1
 
 
+@pytest.mark.parametrize("answer", ["fail held", "fail no-leader"])
+def test_a_majority_that_once_granted_nothing_is_no_pass(answer):
+    calls = "".join(f"@ {7 + at}\n2 acquire f{at} {stories.TERMS}\n2 {answer}\n" for at in range(0, 60, 2))
+    stall = stories.nemesis("no-failover", kind="kill", nodes=["n1"], ms=60_000)
+    for last, code in (("", 0), (stall, 2)):
+        story = Story(during=calls + last, during_s=60)
+        assert search(lambda number, _, story=story: number == 1 and story)[0].exit_code == code
+
+
 def test_too_little_load_is_a_gap():
     assert search(load="")[0].exit_code == 3
 
