@@ -106,7 +106,8 @@ def remarks(result: LockTestResult) -> dict[str, list[str]]:
 def _listed(cases: Iterable[tuple[CaseResult, str]]) -> list[str]:
     alike: dict[str, dict[str, str]] = {}
     for case, reason in cases:
-        alike.setdefault(message_kind(reason), {})[case.name] = f"{case.title} (-k {case.name}): {reason}"
+        where = f"in {case.folder}" if case.name.startswith("search.") else f"-k {case.name}"  # no -k selects a period
+        alike.setdefault(message_kind(reason), {})[case.name] = f"{case.title} ({where}): {reason}"
     lines = []
     for group in alike.values():
         example = min(group.values())
