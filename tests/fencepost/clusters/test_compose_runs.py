@@ -11,6 +11,7 @@ import time
 import psutil
 import pytest
 
+from checker.faults.known_limits import SERVER_CLOCK
 from fencepost import scenario as scenarios
 from tests.docker_engine import compose_engine
 from tests.fencepost.clusters import team
@@ -48,13 +49,14 @@ def test_an_audit_is_tied_to_the_image(tmp_path):
 
 
 @pytest.mark.parametrize("jumps", [True, False])
-def test_a_jump_of_the_wall_clock_of_redis_gives_two_holders(tmp_path, jumps):
+def test_a_jump_of_the_wall_clock_of_redis_is_its_known_limit(tmp_path, jumps):
     scenario = team.example("yaml").replace("image: redis:7.2", REDIS.replace("IMAGE", team.redis_image()))
     (tmp_path / "s.yaml").write_text(scenario if jumps else scenario.partition("nemesis:")[0])
     code, output = team.fencepost(tmp_path, "run", "s.yaml")
     team.assert_no_password(tmp_path, output)
-    assert code == (2 if jumps else 0)
-    assert ("assumed clock error" in " ".join(output.split())) == jumps
+    exclusion = json.loads((tmp_path / "store/latest/results.json").read_text())["claims"]["mutual-exclusion"]
+    assert code == 0
+    assert {one["limit"] for one in exclusion.get("excused", ())} == ({SERVER_CLOCK} if jumps else set())
 
 
 @pytest.mark.parametrize("seed", range(KILLS))

@@ -11,8 +11,12 @@ def count(name):
         return 0
 
 
+def counts():
+    return [count(name) for name in ("node-2", "node", "balancer", "nowhere.invalid")]
+
+
 last = None
 while True:
-    if (now := [count(name) for name in ("node-2", "node", "balancer", "nowhere.invalid")]) != last:
+    if (now := counts()) != last and now == counts():  # a fault may fall between two lookups
         print("addresses", *(last := now))
     time.sleep(0.1)
