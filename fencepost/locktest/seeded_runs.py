@@ -40,7 +40,8 @@ def search(
         return _as_test(without_expectations(scenario, seed), replace(test, search=None, explore=explore))
     nodes = None if scenario.deployment else scenario.nodes
     if test.search is not None:
-        spec = replace(spec, kinds=test.search.kinds)
+        spec = replace(spec, kinds=test.search.kinds, until=test.search.until)
+        nodes = test.search.nodes or nodes
     return _as_test(without_expectations(scenario, seed), replace(test, search=replace(spec, nodes=nodes)))
 
 

@@ -16,7 +16,7 @@ import pytest
 
 from checker.history import History
 from cluster.errors import PlaceError
-from fencepost.locktest import result_aggregation
+from fencepost.locktest import result_aggregation, seeded_runs
 from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.clusters import worker
 from fencepost.locktest.clusters.cases import Plan
@@ -193,6 +193,12 @@ def test_a_majority_that_once_granted_nothing_is_no_pass(answer):
     for last, code in (("", 0), (stall, 2)):
         story = Story(during=calls + last, during_s=60)
         assert search(lambda number, _, story=story: number == 1 and story)[0].exit_code == code
+
+
+def test_fuzz_keeps_what_a_file_says_about_its_search():
+    given = SearchSpec(("kill",), nodes=5, until="fencing")
+    scenario = for_test("etcd-lock", LockTestSpec(search=given))
+    assert seeded_runs.search(scenario, 0, None, SearchSpec(periods=2)).test.search == replace(given, periods=2)
 
 
 def test_too_little_load_is_a_gap():
