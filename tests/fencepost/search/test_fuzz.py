@@ -318,7 +318,9 @@ def test_a_failure_is_made_small_and_fails_the_same_way(tmp_path: Path) -> None:
     assert all(f", token {token}\n" in story for token in tokens), "where they came from"
     picture = timeline_drawing.svg(explanation.explain_finding(finding.claim, finding, run.events), alone=True)
     assert ElementTree.fromstring(picture).tag == "{http://www.w3.org/2000/svg}svg"
-    assert "both held it" in picture
+    # The search's time decides which violation remains. An unanswered acquire has no hold to draw.
+    answered = all(one.outcome == "ok" for one in finding.operations if one.f == "acquire")
+    assert ("both held it" in picture) == answered
 
 
 @pytest.mark.slow
