@@ -28,7 +28,7 @@ class Process(FakeClient):
 
 async def test_a_lock_whose_holder_is_killed_is_given_up_before(tmp_path: Path) -> None:
     async def grant(_client: FakeClient, _f: str) -> Outcome:
-        return Outcome("ok", {"grant": 7})
+        return Outcome("ok", {"grant": 7, "setup_ms": 5})
 
     cluster = FakeCluster(tmp_path, grant)
 
@@ -45,7 +45,7 @@ async def test_a_lock_whose_holder_is_killed_is_given_up_before(tmp_path: Path) 
     await run
     told = [(event.process, event.type, event.f, event.value, event.error) for event in cluster.events]
     assert told[1:] == [
-        (0, "ok", "acquire", {"grant": 7}, None),
+        (0, "ok", "acquire", {"grant": 7, "setup_ms": 5}, None),
         (0, "invoke", "release", {"grant": 7}, None),
         (0, "info", "release", None, "killed"),
     ]
