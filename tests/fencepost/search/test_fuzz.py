@@ -319,7 +319,8 @@ def test_a_failure_is_made_small_and_fails_the_same_way(tmp_path: Path) -> None:
     picture = timeline_drawing.svg(explanation.explain_finding(finding.claim, finding, run.events), alone=True)
     assert ElementTree.fromstring(picture).tag == "{http://www.w3.org/2000/svg}svg"
     # The search's time decides which violation remains. An unanswered acquire has no hold to draw.
-    answered = all(one.type == "ok" for one in finding.operations if one.f == "acquire")
+    ends = (one.end for one in finding.operations if one.f == "acquire")
+    answered = all(end is not None and run.events[end].type == "ok" for end in ends)
     assert ("both held it" in picture) == answered
 
 
