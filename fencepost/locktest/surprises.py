@@ -4,7 +4,8 @@ The checker reads only the history, so it cannot know that a step had to succeed
 
 1. the checker has a finding or a known limit on its lock, which says more;
 2. the case does not check `available`, because the lock does not promise it or the case misuses the lock;
-3. it was refused after the run had already left its script, as when a holder was never killed; or
+3. it was refused after the run had already left its script, as when a holder was never killed, or a library's own
+   retry passed a delayed message and took or renewed the lock; or
 4. its case tries something that an adapter need not offer, or it blocked and the lock does not promise `timely`.
 
 Any other is a doubt. If the step asked a cluster for as long as a recovery may take, that is an *outage*: rules 3 and 4
@@ -20,7 +21,7 @@ from checker.bounds import SETTLE_NS
 from checker.claims import acquire_timeouts, availability
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder
-from checker.operations import refused
+from checker.operations import Operation, refused
 from checker.timeline import NANOSECONDS
 from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.cases.requirements import Evidence, Unserved
@@ -47,7 +48,8 @@ def failed_steps(case: Case, evidence: Evidence, explained: Collection[str | Non
         on_cluster = case.cause_of is not None
         outage = on_cluster and asked_ns + SETTLE_NS >= case.scenario.recovery_ns
         may_block = last.reason is Reason.NO_ANSWER and acquire_timeouts.CLAIM not in case.scenario.checks
-        expected = case.optional or may_block or (refused(last) and not on_script)
+        off_script = not on_script or _overtaken(evidence, first, last)
+        expected = case.optional or may_block or (refused(last) and off_script)
         if expected and not outage:
             continue
         headline = f"{reason} (it asked for {asked_ns / NANOSECONDS:.1f} s)"
@@ -59,6 +61,18 @@ def failed_steps(case: Case, evidence: Evidence, explained: Collection[str | Non
         data = {"kind": OUTAGE if outage and not starved else FAILED_STEP}
         narrator = FindingBuilder(evidence.timeline)
         yield narrator.finding(availability.CLAIM, Verdict.UNKNOWN, headline, roles, key=last.key, data=data)
+
+
+def _overtaken(evidence: Evidence, first: Operation, last: Operation) -> bool:
+    """Return whether another client took or renewed the lock between these attempts, and held it at the last."""
+    calls = evidence.history.by_key[last.key]
+    for call in calls:
+        granted = call.f in ("acquire", "renew") and call.outcome == "ok" and first.index < call.end < last.end
+        if not granted or call.last_time + (call.lease_ns or 0) <= last.invoke.time:
+            continue
+        if not any(one.f == "release" and call.end < one.index < last.index for one in calls):
+            return True
+    return False
 
 
 def _starved_ns(evidence: Evidence, start: int, end: int) -> int:

@@ -68,6 +68,11 @@ def test_a_short_failure_of_a_step_is_a_doubt_until_a_repeat_lacks_it(once, tole
     assert result.exit_code == code
 
 
+def test_a_rival_that_a_retry_has_overtaken_is_rightly_refused(tmp_path):
+    cases = replay.replayed("redis-py-retries", tmp_path).cases
+    assert [(one.state, one.doubts) for one in cases if ".hold-" in one.name] == [("not exercised", {})] * 2
+
+
 def test_the_report_of_a_crashed_client_has_its_exit_code_and_last_words(tmp_path):
     (failure,) = replay.replayed("crashing", tmp_path).failures
     assert ("code 101" in failure.message, "negative validity" in failure.message) == (True, True)
