@@ -22,11 +22,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cluster.mutants import MUTANTS
+from fencepost.fuzzing.simulated import corpus, fuzz_scheduler
+from fencepost.fuzzing.simulated.fuzz import CoverageGuide, jobs_of, run_job
+from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.lockd_tools.kill_matrix import SEED_STRIDE, TARGETED_SCENARIOS
 from fencepost.scenario import Scenario, load
-from fencepost.search import corpus, fuzz_scheduler
-from fencepost.search.fuzz import CoverageGuide, jobs_of, run_job
-from fencepost.search.kill_matrix import SEED_STRIDE, TARGETED_SCENARIOS
-from fencepost.search.simulated_run import simulate
 
 MOST_S = 600.0
 WAYS = ("unguided", "cold", "guided")

@@ -16,10 +16,10 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from cluster.libraries import adapter_metadata
+from fencepost.fuzzing import per_seed
+from fencepost.fuzzing.simulated.fuzz import JobResult
 from fencepost.scenario import Scenario, adapters
 from fencepost.scenario.suite_file import SuiteEntry
-from fencepost.search import library_fuzz
-from fencepost.search.fuzz import JobResult
 from fencepost.suites import latest_releases
 
 #: Adapter variants to test besides the first class of each file.
@@ -76,7 +76,7 @@ def search() -> int:
     with tempfile.TemporaryDirectory() as folder:
         entries = [entry(name, Path(folder)) for name in chosen.adapters or names()]
         scenarios = [one.load() for one in latest_releases.with_newest(entries, _say)]
-        searched = library_fuzz.Search(scenarios, range(chosen.seeds), keep_going=True, for_s=None)
+        searched = per_seed.Search(scenarios, range(chosen.seeds), keep_going=True, for_s=None)
         tally = searched.run(chosen.jobs, chosen.store, told)
     rows = {str(one.library): row(one, [ran for ran in runs if ran.scenario == one.name]) for one in scenarios}
     print(HEAD + "\n".join(rows.values()), searched.describe(), sep="\n\n")

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import time
 
+from fencepost.fuzzing.simulated import simulated_run
 from fencepost.scenario import Scenario
-from fencepost.search import simulated_run
 from nemesis.spec import FaultSpec
 from workloads.spec import WorkloadSpec
 

@@ -1,7 +1,8 @@
 """Keeps the released import paths of modules that have moved.
 
-An old path yields the same module object as the new one, so classes and patches are shared. The finder runs last, and
-therefore only for imports that would otherwise fail. It is in `checker` because every other package may import that.
+An old path yields the same module object as the new one, so classes and patches are shared. The finder runs first,
+or Python would load the modules of a moved package a second time under their old names. It is in `checker` because
+every other package may import that.
 """
 
 from __future__ import annotations
@@ -63,7 +64,6 @@ _MOVES = {
         "server_cases",
         "standard_cases",
     ),
-    ("fencepost.locktest", "fencepost.report"): ("blame", "mistakes"),
     ("fencepost.locktest", "fencepost.locktest.results"): (
         "html_report",
         "junit",
@@ -71,8 +71,81 @@ _MOVES = {
         "result",
         "terminal",
     ),
+    ("fencepost.locktest", "fencepost.diagnosis"): (
+        "blame",
+        "mistakes",
+        "client_traces",
+        "culprit",
+        "source_lines",
+        "observations",
+    ),
+    ("fencepost.report", "fencepost.diagnosis"): ("blame", "mistakes"),
+    ("fencepost.report", "fencepost.findings"): ("bug_marks",),
+    ("fencepost.locktest", "fencepost.locktest.planning"): (
+        "agenda",
+        "machine_gaps",
+        "next_cases",
+        "progress",
+        "request_plan",
+        "scheduler",
+    ),
+    ("fencepost.locktest.clusters", "fencepost.locktest.planning"): ("cluster_plan",),
+    ("fencepost.locktest.sequences", "fencepost.locktest.planning"): ("explorer",),
+    ("fencepost.locktest", "fencepost.locktest.running"): (
+        "case_directories",
+        "case_executor",
+        "kept_data",
+        "load",
+        "servers_used",
+    ),
+    ("fencepost.locktest", "fencepost.locktest.judging"): (
+        "attempt",
+        "failure_entries",
+        "failure_marks",
+        "lock_coverage",
+        "result_aggregation",
+        "root_causes",
+        "run_log",
+        "surprises",
+        "tolerance",
+    ),
+    ("fencepost.locktest.search", "fencepost.locktest.periods"): (
+        "bug_details",
+        "periods",
+        "progress",
+        "reduction",
+        "search_log",
+        "searcher",
+        "totals",
+    ),
+    ("fencepost.search", "fencepost.fuzzing.simulated"): (
+        "corpus",
+        "coverage_gaps",
+        "edge_case_inputs",
+        "fuzz",
+        "fuzz_scheduler",
+        "history_coverage",
+        "short_variants",
+        "simulated_run",
+        "variants",
+    ),
+    ("fencepost.search", "fencepost.shrinking"): ("shrink",),
+    ("fencepost.search", "fencepost.lockd_tools"): ("kill_matrix", "model_checking"),
+    ("fencepost.locktest.observations", "fencepost.diagnosis.observations"): (
+        "calls",
+        "observation",
+        "overlaps",
+        "servers",
+        "stuck_locks",
+    ),
 }
-MOVED = {f"{old}.{name}": f"{new}.{name}" for (old, new), names in _MOVES.items() for name in names}
+_RENAMED = {
+    "fencepost.search.library_fuzz": "fencepost.fuzzing.per_seed",
+    "fencepost.search.shrink_candidates": "fencepost.shrinking.candidates",
+    "fencepost.search.shrink_real_nodes": "fencepost.shrinking.real_nodes",
+    "fencepost.locktest.search": "fencepost.locktest.periods",
+}
+MOVED = _RENAMED | {f"{old}.{name}": f"{new}.{name}" for (old, new), names in _MOVES.items() for name in names}
 
 
 class _OldPaths(MetaPathFinder, Loader):
@@ -86,4 +159,4 @@ class _OldPaths(MetaPathFinder, Loader):
         sys.modules[module.__name__] = importlib.import_module(MOVED[module.__name__])
 
 
-sys.meta_path.append(_OldPaths())
+sys.meta_path.insert(0, _OldPaths())

@@ -86,6 +86,11 @@ def refused(acquire: Operation) -> bool:
     return acquire.reason in _REFUSALS[acquire.outcome]
 
 
+def is_answered(call: Operation) -> bool:
+    """Return whether a call succeeded or was refused, rather than ended by an exception or a timeout."""
+    return call.outcome == "ok" or refused(call)
+
+
 def is_shared(acquire: Operation) -> bool:
     """Return whether the acquire asks for a shared (read) lock."""
     return acquire.value.get(SHARED) is True

@@ -11,6 +11,16 @@ import msgspec
 from cluster.code_identity import Subject
 from fencepost.atomic_files import document
 
+#: The file in `nodes/` that holds the `Origin`.
+ORIGIN = "origin.json"
+
+
+class Origin(msgspec.Struct, frozen=True):
+    """The start of the history: `at_ns` is the reading of `clock` at the history's time 0."""
+
+    clock: str
+    at_ns: int
+
 
 class RunFolder(msgspec.Struct, frozen=True):
     """A run directory and the paths of its files."""

@@ -24,15 +24,21 @@ GROUPS = {
     "servers": ("cluster/systems/",),
     "scenarios": ("fencepost/places/test_both_networks.py",),
     "faults": ("nemesis/", "cluster/fuse_disk/", "fencepost/places/test_every_fault.py"),
+    "compose": ("cluster/places/docker/compose/", "fencepost/clusters/"),
     "places": ("cluster/places/", "cluster/image/", "fencepost/places/"),
-    "simulation": ("cluster/explore/", "cluster/node/", "fencepost/search/", "fuzz/", "workloads/"),
-    "cluster-cases": (
-        "fencepost/clusters/test_cluster_cases_",
-        *(f"fencepost/locktest/test_{name}.py" for name in ("disk_cases", "failovers", "slow_services")),
+    "simulation": (
+        "cluster/explore/",
+        "cluster/node/",
+        "fencepost/fuzzing/",
+        "fencepost/lockd_tools/",
+        "fencepost/shrinking/",
+        "fuzz/",
+        "workloads/",
     ),
-    "compose": ("fencepost/clusters/test_c", "fencepost/clusters/test_fields.py"),
-    "adapters": ("cluster/", "fencepost/clusters/", "fencepost/libraries/"),
-    "known-bugs": ("fencepost/locktest/test_subtle_bugs.py", "fencepost/locktest/test_team_locks.py"),
+    "cluster-cases": ("fencepost/locktest/clusters/", "fencepost/locktest/periods/"),
+    "adapters": ("cluster/", "fencepost/libraries/"),
+    "known-bugs": ("fencepost/diagnosis/", "fencepost/locktest/cases/"),
+    "recordings": ("fencepost/locktest/judging/", "fencepost/locktest/results/"),
     "locktest": ("fencepost/locktest/",),
     "watch": ("fencepost/watching/",),
     "checker": ("checker/", "fencepost/report/", "fencepost/findings/", "fencepost/web/"),
@@ -42,52 +48,39 @@ GROUPS = {
     "releases": ("compatibility/", "fencepost/"),
 }
 
-#: By the start of a path: the groups that test it. The longest match counts.
-SOURCES = {
+#: A file selects the group of the tests that mirror its path. This table has the further groups that depend on it, by
+#: the start of the path. Every match counts.
+DEPENDENTS = {
     ".devcontainer/": ("emulated",),
     "README.md": ("tutorials",),
-    "checker/": ("checker",),
-    "cluster/": ("adapters",),
-    "cluster/explore/": ("simulation",),
+    "checker/": ("recordings",),
     "cluster/faulty/": ("faults",),
-    "cluster/fuse_disk/": ("faults", "cluster-cases"),
-    "cluster/image/": ("places", "server-images"),
-    "cluster/libraries/": ("locktest", "adapters"),
+    "cluster/fuse_disk/": ("cluster-cases",),
+    "cluster/image/": ("server-images",),
+    "cluster/libraries/": ("locktest",),
     "cluster/mutants/": ("simulation",),
-    "cluster/node/": ("simulation",),
-    "cluster/places/": ("places", "faults"),
-    "cluster/places/docker/": ("places", "servers-in-docker"),
-    "cluster/places/docker/compose/": ("compose",),
-    "cluster/places/networks/": ("places", "scenarios"),
-    "cluster/places/processes/": ("places", "faults", "emulated"),
+    "cluster/places/": ("faults",),
+    "cluster/places/docker/": ("servers-in-docker",),
+    "cluster/places/networks/": ("scenarios",),
+    "cluster/places/processes/": ("emulated",),
     "cluster/places/sim/": ("simulation",),
-    "cluster/places/ssh/": ("ssh",),
-    "cluster/systems/": ("servers", "servers-in-docker", "server-images"),
-    "cluster/wire/": ("locktest", "adapters"),
-    "docs/": ("docs",),
+    "cluster/systems/": ("servers-in-docker", "server-images"),
+    "cluster/wire/": ("locktest",),
     "docs/start/": ("tutorials",),
-    "fencepost/": ("releases",),
-    "fencepost/findings": ("checker", "releases"),
-    "fencepost/libraries/": ("adapters",),
-    "fencepost/locktest/": ("locktest",),
-    "fencepost/locktest/cases/": ("locktest", "known-bugs"),
-    "fencepost/locktest/clusters/": ("cluster-cases",),
-    "fencepost/locktest/search/": ("cluster-cases",),
+    "fencepost/diagnosis/": ("recordings", "checker"),
+    "fencepost/findings": ("recordings", "checker", "releases"),
+    "fencepost/locktest/": ("locktest", "recordings"),
+    "fencepost/locktest/judging/": ("known-bugs",),
+    "fencepost/locktest/planning/": ("cluster-cases",),
     "fencepost/maintenance/": ("places",),
     "fencepost/pytest_plugin.py": ("adapters",),
-    "fencepost/report/": ("checker",),
-    "fencepost/runs/": ("runs",),
-    "fencepost/scenario/": ("runs",),
-    "fencepost/search/": ("simulation",),
+    "fencepost/report/": ("recordings",),
     "fencepost/templates/": ("checker",),
-    "fencepost/templates/new/": ("adapters", "releases"),
-    "fencepost/watching/": ("watch",),
-    "fencepost/web/": ("checker",),
-    "nemesis/": ("faults",),
+    "fencepost/templates/new/": ("adapters",),
     "nemesis/walk/": ("cluster-cases",),
     "pyproject.toml": ("releases",),
     "requirements": ("releases",),
-    "workloads/": ("simulation", "runs"),
+    "workloads/": ("runs",),
     "workloads/scenarios/": ("scenarios",),
 }
 
@@ -96,10 +89,9 @@ def selected_by(files: Iterable[str]) -> list[str]:
     """Return the groups that test these files, those with the most files first. A test file selects its own group."""
     counts: Counter[str] = Counter()
     for file in files:
-        if starts := [start for start in SOURCES if file.startswith(start)]:
-            counts.update(SOURCES[max(starts, key=len)])
-        elif file.startswith("tests/") and (group := group_of(file)):
-            counts[group] += 1
+        own = [group_of(file)]
+        dependents = [group for start, groups in DEPENDENTS.items() if file.startswith(start) for group in groups]
+        counts.update(group for group in dict.fromkeys(own + dependents) if group is not None)
     return [group for group, _ in counts.most_common()]
 
 

@@ -5,9 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.slow_groups import GROUPS, SOURCES, group_of, may_contain, selected_by
+from tests.slow_groups import DEPENDENTS, GROUPS, group_of, may_contain, selected_by
 
 TESTS = Path(__file__).parent
+PACKAGES = ("checker", "cluster", "fencepost", "nemesis", "workloads")
 
 
 def test_every_file_with_slow_tests_has_a_group():
@@ -35,9 +36,11 @@ def test_a_test_belongs_to_the_first_group_that_matches(test_id, group):
     ("files", "groups"),
     [
         (["LICENSE"], []),
-        (["cluster/places/ssh/place.py"], ["ssh"]),
+        (["cluster/places/ssh/place.py"], ["ssh", "faults"]),
+        (["fencepost/diagnosis/mistakes.py"], ["known-bugs", "recordings", "checker"]),
+        (["cluster/places/docker/compose/tiers.py"], ["compose", "faults", "servers-in-docker"]),
         (["fencepost/new_package/a.py"], ["releases"]),
-        (["checker/a.py", "nemesis/a.py", "tests/nemesis/test_a.py"], ["faults", "checker"]),
+        (["checker/a.py", "nemesis/a.py", "tests/nemesis/test_a.py"], ["faults", "checker", "recordings"]),
     ],
 )
 def test_changed_files_select_their_groups(files, groups):
@@ -45,8 +48,10 @@ def test_changed_files_select_their_groups(files, groups):
 
 
 def test_every_group_is_selected_by_paths_that_exist():
-    assert {group for groups in SOURCES.values() for group in groups} == set(GROUPS) - {"smoke"}
-    assert [start for start in SOURCES if not any(TESTS.parent.glob(f"{start}*"))] == []
+    sources = [path for package in PACKAGES for path in (TESTS.parent / package).rglob("*.py")]
+    files = [path.relative_to(TESTS.parent).as_posix() for path in sources]
+    assert set(selected_by([*files, "docs/start/install.md"])) == set(GROUPS) - {"smoke"}
+    assert [start for start in DEPENDENTS if not any(TESTS.parent.glob(f"{start}*"))] == []
 
 
 @pytest.mark.parametrize("start", GROUPS["smoke"])

@@ -12,10 +12,10 @@ from rich.console import Console
 from fencepost.commands.app import print_json
 from fencepost.commands.test import connected
 from fencepost.exits import Exit, worst
+from fencepost.fuzzing.simulated.fuzz import Tally
 from fencepost.locktest import runner
 from fencepost.locktest.results.result import LockTestResult
 from fencepost.scenario import Scenario
-from fencepost.search.fuzz import Tally
 
 
 def run(

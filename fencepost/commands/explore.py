@@ -22,8 +22,8 @@ from fencepost.commands.app import (
 )
 from fencepost.commands.simulation_options import known_mutant, seconds
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.lockd_tools import model_checking
 from fencepost.runs.interrupts import terminable
-from fencepost.search import model_checking
 
 app = typer.Typer()
 

@@ -32,6 +32,12 @@ from fencepost.commands.app import (
 )
 from fencepost.commands.simulation_options import EngineOption, JobsOption, engine_named, seconds, with_mutant
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.fuzzing import per_seed
+from fencepost.fuzzing.per_seed import Search
+from fencepost.fuzzing.simulated import corpus as corpora
+from fencepost.fuzzing.simulated import fuzz as fuzzing
+from fencepost.fuzzing.simulated import fuzz_scheduler, variants
+from fencepost.fuzzing.simulated.fuzz import JobResult, Tally
 from fencepost.locktest import seeded_runs
 from fencepost.report import bug_entry
 from fencepost.runs import runner
@@ -39,11 +45,6 @@ from fencepost.runs.interrupts import terminable
 from fencepost.scenario import Scenario
 from fencepost.scenario.lock_test import BUDGET_NS_MIN, SearchSpec
 from fencepost.scenario.syntax.value_parsers import SEED_MAX
-from fencepost.search import corpus as corpora
-from fencepost.search import fuzz as fuzzing
-from fencepost.search import fuzz_scheduler, library_fuzz, variants
-from fencepost.search.fuzz import JobResult, Tally
-from fencepost.search.library_fuzz import Search
 from fencepost.store import layout
 
 app = typer.Typer()
@@ -141,7 +142,7 @@ def fuzz(
             raise Finished(cluster_fuzz.run(searches, folder, console, jobs, engine, as_json=as_json))
         console.print(f"seed        {seed}", highlight=False)
         numbers = itertools.count(seed) if chosen is None else chosen
-        search = library_fuzz.Search(loaded, numbers, keep_going=keep_going, for_s=for_s)
+        search = per_seed.Search(loaded, numbers, keep_going=keep_going, for_s=for_s)
         raise Finished(_libraries(search, jobs, console, folder, as_json=as_json))
     if sequences:
         raise UserError("--sequences needs an adapter or a library scenario")

@@ -20,12 +20,12 @@ from fencepost.atomic_files import write_json, write_text
 from fencepost.commands.app import JsonOption, QuietOption, StoreOption, expect_writable, make_console, print_json
 from fencepost.commands.simulation_options import JobsOption, engine_named, known_mutant, with_mutant
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.fuzzing.simulated.fuzz import JobResult, first_message
+from fencepost.lockd_tools import kill_matrix as matrix
+from fencepost.lockd_tools.kill_matrix import Row
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
 from fencepost.scenario import Scenario
-from fencepost.search import kill_matrix as matrix
-from fencepost.search.fuzz import JobResult, first_message
-from fencepost.search.kill_matrix import Row
 
 app = typer.Typer()
 

@@ -23,9 +23,9 @@ from fencepost.report import explanation, operation_diagram, timeline_drawing
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
 from fencepost.scenario import adapters
-from fencepost.search import shrink as shrinking
-from fencepost.search import shrink_candidates as simpler
-from fencepost.search.shrink_real_nodes import SHRINKING, Trials
+from fencepost.shrinking import candidates as simpler
+from fencepost.shrinking import shrink as shrinking
+from fencepost.shrinking.real_nodes import SHRINKING, Trials
 
 app = typer.Typer()
 

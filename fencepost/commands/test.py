@@ -32,8 +32,8 @@ from fencepost.exits import Exit, Finished, UserError
 from fencepost.findings import accepted
 from fencepost.locktest import runner
 from fencepost.locktest.clusters import upgrades
+from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.results import html_report, junit, markdown, terminal
-from fencepost.locktest.tolerance import Tolerance
 from fencepost.runs.interrupts import Interrupts
 from fencepost.scenario import container_fields
 from fencepost.scenario.lock_test import A_BUDGET, A_LEASE, BUDGET_NS_MIN, LEASE_MS, LEASES_MS, LockTestSpec

@@ -3,7 +3,7 @@
 A violation belongs to the first of these that does not contradict it:
 
 1. the finding that has its bug ID;
-2. the finding with the same mistake at the same place (`fencepost.report.bug_marks`);
+2. the finding with the same mistake at the same place (`fencepost.findings.bug_marks`);
 3. the finding of another failure in its test's entry.
 
 Otherwise it starts a finding. It is *news* of a stored finding if it is more severe than all that the finding has
@@ -16,11 +16,11 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from fencepost.findings import bug_marks
+from fencepost.findings.bug_marks import Basis, gravity
 from fencepost.findings.finding import Finding, FurtherId, Size
 from fencepost.findings.sightings import Sighting
 from fencepost.findings.violations import Violation
-from fencepost.report import bug_marks
-from fencepost.report.bug_marks import Basis, gravity
 
 #: A violation, and the run that showed it.
 Seen = tuple[Sighting, Violation]

@@ -17,9 +17,9 @@ import msgspec
 
 from cluster.plurals import counted
 from fencepost import vocabulary
+from fencepost.findings.bug_marks import Mark
 from fencepost.findings.signature import Signature
 from fencepost.report.bug_entry import BugEntry
-from fencepost.report.bug_marks import Mark
 from fencepost.report.explanation import Step
 
 #: The confidence needed to call a finding resolved.

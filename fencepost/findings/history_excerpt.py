@@ -17,7 +17,7 @@ from checker.history import NEMESIS, Event, HistoryError
 from fencepost.exits import UserError
 from fencepost.report import explanation
 from fencepost.report.explanation import Explanation
-from fencepost.run_folder import RunFolder
+from fencepost.run_folder import ORIGIN, RunFolder
 from fencepost.runs.provenance import source_files
 from fencepost.runs.results import node_evidence
 from fencepost.runs.results.stored_run import StoredRun
@@ -41,7 +41,7 @@ def write(run: RunFolder, events: Sequence[Event], told: Explanation, target: Ru
                     target.history.write_bytes(msgspec.json.Encoder().encode_lines(part))
                     return
     shutil.copyfile(run.history, target.history)
-    for pattern in (f"*/{node_evidence.APPLIED}", node_evidence.FAILURES, node_evidence.ORIGIN):
+    for pattern in (f"*/{node_evidence.APPLIED}", node_evidence.FAILURES, ORIGIN):
         source_files.copy(run.path.glob(f"nodes/{pattern}"), run.path, target.path)
 
 

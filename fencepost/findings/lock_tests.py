@@ -13,6 +13,7 @@ import msgspec
 
 from cluster.wire.fallback_decoder import UNLABELLED
 from fencepost.atomic_files import document
+from fencepost.findings.bug_marks import Mark
 from fencepost.findings.signature import (
     BROAD_TEST_FAILURE,
     NO_FAULT,
@@ -22,7 +23,6 @@ from fencepost.findings.signature import (
     lock_of,
 )
 from fencepost.findings.violations import Violation
-from fencepost.report.bug_marks import Mark
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.result_entry import Entry
 

@@ -15,12 +15,12 @@ from checker.explain.finding_messages import FINDINGS_MAX
 from checker.history import Event, HistoryError, read
 from checker.severity import worst_first
 from fencepost.atomic_files import document
-from fencepost.findings import violations
+from fencepost.findings import bug_marks, violations
 from fencepost.findings.finding import Finding
 from fencepost.findings.lock_tests import FailureRecord
 from fencepost.findings.signature import TEST_KINDS, Signature, lock_of
 from fencepost.findings.violations import Violation
-from fencepost.report import bug_marks, explanation
+from fencepost.report import explanation
 from fencepost.report.run_entries import LibraryRun
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.caveats import below_floor

@@ -22,9 +22,9 @@ from checker.claims.claim import Family
 from checker.history import Event
 from checker.severity import severity_of
 from checker.timeline import Timeline
+from fencepost.findings.bug_marks import Mark
 from fencepost.findings.signature import NO_FAULT, Signature, broad_signatures
 from fencepost.report import explanation
-from fencepost.report.bug_marks import Mark
 
 DURING, AFTER, LEADER_CHANGE = "during a fault", "after a fault", "leader change"
 #: The claim that is judged by the nodes' logs.

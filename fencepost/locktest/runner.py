@@ -8,7 +8,7 @@ import importlib
 import math
 import time
 from collections.abc import AsyncIterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -21,31 +21,27 @@ from cluster.libraries.fork_launcher import shared_launcher
 from cluster.systems.server import missing
 from fencepost.atomic_files import unwritable, write_json, write_text
 from fencepost.console.progress import Status, shown
+from fencepost.diagnosis import client_traces
 from fencepost.exits import Exit, UserError
-from fencepost.locktest import case_directories, client_traces, failure_entries, kept_data, result_aggregation
-from fencepost.locktest.case_executor import Executor, logged, started
+from fencepost.locktest import strategies
+from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.clusters import dask_batches, worker
-from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
-from fencepost.locktest.progress import CaseProgress
+from fencepost.locktest.judging import confirmation, failure_entries
+from fencepost.locktest.judging.tolerance import Tolerance
+from fencepost.locktest.lock_under_test import subject_of
+from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.results import bug_entries, html_report, result, terminal
 from fencepost.locktest.results.merged_outcome import merged
 from fencepost.locktest.results.result import LockTestResult, State
-from fencepost.locktest.run_log import Findings, Run
-from fencepost.locktest.scheduler import Scheduler
-from fencepost.locktest.search import bug_details
-from fencepost.locktest.search.progress import SearchProgress
-from fencepost.locktest.search.searcher import Searcher, searched_cluster
-from fencepost.locktest.sequences import shrinking
-from fencepost.locktest.tolerance import Tolerance
-from fencepost.run_folder import RunFolder
+from fencepost.locktest.running import case_directories, kept_data
+from fencepost.locktest.running.case_executor import logged
+from fencepost.locktest.strategies import Setting, Strategy
 from fencepost.runs import event_loop, userns_fork
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable
 from fencepost.runs.provenance import code_copy
 from fencepost.runs.provenance.tested_code import withheld
 from fencepost.runs.results import record, tables
 from fencepost.runs.results.outcome import Outcome
-from fencepost.runs.service_under_test import Service
-from fencepost.runs.time_budgets import first_grant_budget_s
 from fencepost.scenario import Scenario, adapters, container_fields, dump
 from fencepost.scenario.writer import dump_repro
 from fencepost.store import layout
@@ -54,8 +50,6 @@ from fencepost.worker_pools import DaskPool
 
 #: A case has about 50 open files and sockets.
 OPEN_FILES = 16_384
-#: Of a time limit, this much is kept for stopping the servers and writing the reports.
-ENDING_S = 8
 
 
 def run(
@@ -79,13 +73,9 @@ def run(
     if dask is not None and userns_fork.is_needed(subject.base):  # a user namespace has no route to the scheduler
         raise UserError(f"--engine needs root with {scenario.system}; or give its nodes as containers, with --compose")
 
-    if subject.spec.search is not None:
-        nodes = ", ".join(searched_cluster(subject).node_names())
-        console.print(Text(indented(f"{subject.adapter.name} on {nodes}; seed {scenario.seed}")), soft_wrap=True)
-
-    if (explore := subject.spec.explore) is not None:
-        console.print(Text(indented(f"{subject.adapter.name}; seed {scenario.seed}")), soft_wrap=True)
-        exit_first = exit_first or not explore.keep_going
+    strategy_type = strategies.choose(subject)
+    if (heading := strategy_type.heading(subject)) is not None:
+        console.print(Text(indented(heading)), soft_wrap=True)
 
     def work() -> tuple[LockTestResult, Outcome]:
         try:
@@ -93,7 +83,8 @@ def run(
             folder = layout.create(store, subject.base.name)
         except (venvs.InstallError, layout.StoreError) as problem:
             raise UserError(str(problem)) from problem
-        test = _Test(subject, folder, jobs, exit_first, tolerance or Tolerance(), dask)
+        setting = Setting(folder, time.monotonic(), jobs, dask)
+        test = _Test(strategy_type(subject, setting), setting, tolerance or Tolerance(), exit_first=exit_first)
         test.interrupts.first = interrupted
         with layout.logging_to(folder.log), test.interrupts.deferred(folder.path), event_loop.responsive():
             end_with_caller()
@@ -135,33 +126,22 @@ def _prepare(base: Scenario, console: Console) -> str | None:
     return None
 
 
-@dataclass
 class _Test:
-    _subject: LockUnderTest
-    _folder: RunFolder
-    _jobs: int | None
-    _exit_first: bool
-    _tolerance: Tolerance
-    _dask: DaskPool | None = None
+    """Drives a strategy, shows its bugs as they are confirmed, and writes its result."""
 
-    def __post_init__(self) -> None:
-        subject = self._subject
+    def __init__(self, strategy: Strategy, setting: Setting, tolerance: Tolerance, *, exit_first: bool) -> None:
         self.interrupts = Interrupts()
-        self._findings = Findings(forks=subject.forks and "fork" not in subject.adapter.safe_for)
+        self.progress = strategy.progress
+        self._strategy = strategy
+        self._setting = setting
+        self._state = strategy.state
+        self._tolerance = tolerance
+        self._exit_first = exit_first or strategy.stops_at_first_bug
+        #: The reasons why the test ended early or is incomplete.
         self._ended: list[tuple[Exit, str]] = []
-        self._server: Service | None = None
-        self._executor: Executor | None = None
-        self._began = time.monotonic()
-        self._searcher: Searcher | None = None
-        self._findings.agenda.deadline_s = self._began + subject.spec.limit_s - ENDING_S
-        self.progress = CaseProgress(self._findings, explores=subject.spec.explore is not None)
-        if subject.spec.search is not None:
-            self._findings.forks = False  # no period is repeated without forks
-            self.progress = SearchProgress(self._findings, subject.spec.limit_s, lambda: self._searcher)
 
     async def run(self, console: Console) -> None:
         interrupts = self.interrupts
-        findings = self._findings
         work = asyncio.create_task(self._cases())
         failures = asyncio.create_task(self._show_failures(console, work))
         stop = asyncio.create_task(interrupts.stop.wait())
@@ -169,27 +149,22 @@ class _Test:
         try:
             await interrupts.over(asyncio.wait_for(work, None))
         except* asyncio.CancelledError:
-            searching = self._subject.spec.explore is not None
-            why = "the search ended at its first bug; --keep-going goes on" if searching else "-x ended the test early"
-            self._ended += [] if interrupts.first else [(Exit.UNKNOWN, why)]
+            if not interrupts.first:
+                self._ended.append((Exit.UNKNOWN, self._strategy.stop_reason))
         except* Exception as problems:
             self._ended.append((Exit.HARNESS, f"Fencepost failed: {logged(problems, 'the test')}"))
         finally:
             for task in (failures, stop):
                 task.cancel()
         self.progress.doing = "writing the reports"
-        if not (self._ended or interrupts.first or findings.agenda.complete or findings.unusable):
+        ended_for_a_reason = self._ended or interrupts.first or self._state.omissions.unusable
+        if not self._state.agenda.complete and not ended_for_a_reason:
             self._ended.append((Exit.COVERAGE, "the time was up before the lock's requests had been recorded"))
-        if self._searcher is not None:
-            self._ended += self._searcher.conclude(hurried=interrupts.hurried)
-            return
-        for attempt in self._executor.cut_short() if self._executor and not interrupts.hurried else ():
-            findings.add_cut_short(attempt)
-        shrinking.conclude(findings)
+        self._ended += self._strategy.conclude(hurried=interrupts.hurried)
 
     async def _show_failures(self, console: Console, work: asyncio.Task[None]) -> None:
         """Print forecasts and each new bug. With `exit_first`, cancel `work` at one that is not tolerated."""
-        findings = self._findings
+        log = self._state.log
         printed = set[str | None]()
         known: object = set(), []
         while True:
@@ -198,17 +173,15 @@ class _Test:
                 self.progress.doing = "stopping the clients and servers"
             elif forecast := self.progress.forecast():
                 console.print(Text(forecast))
-            confirmed = findings.confirmed_causes(), [one.name for one in findings.basics if one.confirmed]
+            causes = confirmation.confirmed_causes(log)
+            confirmed = causes, [check.name for check in log.basics if check.confirmed]
             if confirmed == known:
                 continue
             known = confirmed
-            agenda = replace(findings.agenda, open={})
-            pending = {run for run in findings.runs if run.causes and confirmed[0].isdisjoint(run.causes)}
-            log = [one for one in findings.log if not (isinstance(one, Run) and one in pending)]
-            snapshot = replace(findings, log=log, protocol={**findings.protocol}, agenda=agenda)
-            so_far = await asyncio.to_thread(self._summarize, snapshot)  # the cases' timing needs the event loop
+            so_far = await self._result_with_only(causes)
             for failure in so_far.failures:
-                if printed.isdisjoint(ids := {part.id for part in failure.parts}):
+                ids = {part.id for part in failure.parts}
+                if printed.isdisjoint(ids):
                     terminal.show_confirmed(failure, console)
                 printed |= ids
             self.progress.bugs = len(so_far.failures)
@@ -216,72 +189,50 @@ class _Test:
                 work.cancel()
                 return
 
+    async def _result_with_only(self, causes: set[Cause]) -> LockTestResult:
+        """Return the result so far, without the violations that still await their confirmation."""
+        log = self._state.log
+        pending = {run for run in log.runs if run.causes and causes.isdisjoint(run.causes)}
+        snapshot = LockTestState(log.without(pending), omissions=self._state.omissions)
+        return await asyncio.to_thread(self._summarize, snapshot)  # the cases' timing needs the event loop
+
     async def _cases(self) -> None:
         """Run the cases until they are done, or the time is up."""
-        subject = self._subject
-        findings = self._findings
-        # The server starts with one client, so an adapter that cannot start fails once instead of in every case.
-        workload = replace(subject.base.workload, lease_ms=subject.spec.lease_ms)
-        if first_grant_budget_s(subject.base):  # only a client can tell whether its node is ready
-            workload = replace(workload, clients=subject.base.nodes)
+        setting = self._setting
         # Otherwise the first verdict would wait for this import, and every other case waits for that verdict.
         asyncio.get_running_loop().run_in_executor(None, importlib.import_module, "networkx")
         async with (
             worker.forks() as source,
-            _within(findings.agenda.spare_s),
-            shared_launcher(fork=subject.forks, cover=True),
-            contextlib.AsyncExitStack() as stack,
+            _within(self._state.agenda.spare_s),
+            shared_launcher(fork=self._strategy.subject.forks, cover=True),
         ):
-            worker.source.set(partial(dask_batches.started, self._dask, self._folder) if self._dask else source)
-            if subject.spec.search is not None:
-                await self._search()
-                return
-            starting = started(replace(subject.base, workload=workload), self._folder)
-            self._server = server = await stack.enter_async_context(starting)
-            case_directories.record_subject(subject.base, self._folder, server)
-            self._executor = executor = Executor(subject, self._folder, server, self._jobs)
-            executor.load.dask = self._dask
-            if subject.may_block and await executor.blocks():
-                subject = self._subject = replace(subject, cannot_try=True)
-            await Scheduler(subject, executor, findings, self._jobs).run(stack.aclose)
+            worker.source.set(partial(dask_batches.started, setting.dask, setting.folder) if setting.dask else source)
+            await self._strategy.run()
 
-    async def _search(self) -> None:
-        subject = self._subject
-        # It only identifies the code under test: no period runs on a shared server.
-        unstarted = Service(subject.base, self._folder)
-        case_directories.record_subject(subject.base, self._folder, unstarted)
-        executor = Executor(subject, self._folder, unstarted, self._jobs)
-        executor.load.dask = self._dask
-        self._searcher = Searcher(subject, executor, self._findings, self._began)
-        await self._searcher.run()
-
-    def _summarize(self, findings: Findings) -> LockTestResult:
-        base = self._subject.base
+    def _summarize(self, state: LockTestState) -> LockTestResult:
+        subject = self._strategy.subject
+        base = subject.base
         own = ", ".join(base.node_names()) if base.system == systems.GENERIC else base.system
-        server = (self._server and self._server.serving) or own
-        seconds = time.monotonic() - self._began
-        return result_aggregation.summarize(
-            self._subject, findings, self._folder.path, server, seconds, self._ended, self._tolerance
-        )
+        server = self._strategy.server or own
+        seconds = time.monotonic() - self._setting.began_s
+        return state.summarize(subject, self._setting.folder.path, server, seconds, self._ended, self._tolerance)
 
     def write(self, scenario: Scenario) -> tuple[LockTestResult, Outcome]:
-        findings = self._findings
-        folder = self._folder
+        log = self._state.log
+        folder = self._setting.folder
         signal = self.interrupts.first
-        self._ended += [(Exit.UNKNOWN, f"{signal} ended the test early")] if signal else []
-        done = self._summarize(findings)
-        done.coverage.extend(self._executor.coverage() if self._executor else ())
-        if self._searcher is not None:
-            done = bug_details.detailed(done, self._searcher, scenario)
+        if signal:
+            self._ended.append((Exit.UNKNOWN, f"{signal} ended the test early"))
+        done = self._strategy.completed(self._summarize(self._state), scenario)
         examples = {one.folder for one in (*done.parts, *done.unconfirmed)} | {one.folder for one in done.overlaps}
         bug_entries.store(done, folder.path)
-        for attempt in (*(run.attempt for run in findings.runs), *findings.repeated_checks.values()):
+        for attempt in (*(run.attempt for run in log.runs), *log.repeated_checks.values()):
             if failure_entries.relative(attempt, folder.path) in examples:
                 case_directories.write_reports(attempt.outcome)
-        done.notes.extend(self._server.notices if self._server else ())
         write_json(folder.path / result.FILE, msgspec.to_builtins(done))
         write_text(folder.report, html_report.render(done, folder.path))
-        results = merged(done, [one for run in findings.standing if (one := run.attempt.outcome.results) is not None])
+        checked = (run.attempt.outcome.results for run in confirmation.representative_runs(log))
+        results = merged(done, [results for results in checked if results is not None])
         results = replace(results, warnings=(*results.warnings, *withheld(folder)))
         errors = [*(case.reason for case in done.cases if case.state is State.ERROR), *done.problems]
         failure = errors[0] if done.exit_code == Exit.HARNESS else None

@@ -10,7 +10,7 @@ from cluster.places.base import Capability
 from fencepost.locktest.cases.server_cases import is_clustered
 from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.search import periods
+from fencepost.locktest.periods import periods
 from fencepost.locktest.sequences import generation, scripts
 from fencepost.locktest.sequences.model import traits_of
 from fencepost.scenario import Expectation, Scenario, adapters, fault_plan

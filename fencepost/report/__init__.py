@@ -16,6 +16,7 @@ from typing import Any
 import jinja2
 from markupsafe import Markup
 
+import checker.moved_modules  # noqa: F401
 from checker import judged_summary, severity
 from checker.claims.coverage import MINIMUM_KEYS
 from checker.history import Event

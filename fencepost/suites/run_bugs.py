@@ -12,11 +12,11 @@ from dataclasses import dataclass
 from fencepost import vocabulary
 from fencepost.atomic_files import document
 from fencepost.exits import UserError
+from fencepost.findings import bug_marks
+from fencepost.findings.bug_marks import Basis, Mark, gravity
 from fencepost.findings.signature import lock_of
 from fencepost.locktest.results import result
 from fencepost.locktest.results.result import LockTestResult, State
-from fencepost.report import bug_marks
-from fencepost.report.bug_marks import Basis, Mark, gravity
 from fencepost.run_folder import RunFolder
 from fencepost.store.index import Run
 from fencepost.stored_results import results_of

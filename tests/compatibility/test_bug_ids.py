@@ -9,9 +9,9 @@ from fencepost.findings.accepted import Accepted
 from fencepost.findings.filing import Filing
 from fencepost.findings.finding import Finding, Size, SuiteRunCounts
 from fencepost.findings.sightings import Sighting
+from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.results import result
 from fencepost.locktest.results.verdict import decide
-from fencepost.locktest.tolerance import Tolerance
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry

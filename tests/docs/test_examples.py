@@ -15,12 +15,12 @@ from cluster import places, systems
 from cluster.places.base import Capability
 from cluster.systems.base import Feature
 from fencepost import scenario
+from fencepost.lockd_tools.kill_matrix import TARGETED_SCENARIOS
 from fencepost.runs.results.outcome import Status
 from fencepost.scenario import suite_file
 from fencepost.scenario.nemesis import FAULT_FIELDS
 from fencepost.scenario.reader import FIELDS
 from fencepost.scenario.workload import RESOURCE_FIELDS, WORKLOAD_FIELDS
-from fencepost.search.kill_matrix import TARGETED_SCENARIOS
 from nemesis.spec import CLIENT_TARGETS, ROLES, TARGETS
 from tests.docs.markdown import DOCS, ROOT, Block, blocks, first_column, names_in, table
 from workloads import kinds

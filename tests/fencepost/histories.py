@@ -15,9 +15,9 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from checker.history import NEMESIS, Event
+from fencepost.fuzzing.simulated import fuzz
+from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.runs import runner
-from fencepost.search import fuzz
-from fencepost.search.simulated_run import simulate
 
 FILE = Path(__file__).with_suffix(".json")
 SCENARIOS = Path(__file__).parents[2] / "workloads" / "scenarios"

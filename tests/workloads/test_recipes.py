@@ -9,9 +9,9 @@ from dataclasses import replace
 import pytest
 
 from cluster.mutants import MUTANTS
+from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.lockd_tools.kill_matrix import TARGETED_SCENARIOS
 from fencepost.scenario import load
-from fencepost.search.kill_matrix import TARGETED_SCENARIOS
-from fencepost.search.simulated_run import simulate
 from tests.docs.markdown import DOCS, ROOT, table
 
 SCENARIOS = ROOT / "workloads" / "scenarios"

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.scenario import Scenario, load
-from fencepost.search.simulated_run import simulate
 from tests.docs.markdown import DOCS, ROOT, table
 from tests.fencepost.started import finish, start
 

@@ -15,6 +15,8 @@ from nemesis.step_signals import HEALED
 NO_FAULT, KILLED, PAUSED = "no fault", "client killed", "client paused"
 USAGE = "usage patterns"
 SEQUENCES = "action sequences"
+#: In a cause, this precedes the call of a request that no trace has shown.
+RARE = "a rare path of "
 #: Step ids: the call under test, the victim's earlier grant, and the rival's grant that blocks the call.
 CALL, OWN, BLOCKER = "call", "own", "blocker"
 #: Long enough for the checker to tell a waiter that missed its wake-up from a slow one.

@@ -20,6 +20,7 @@ from pathlib import Path
 from checker import Results, operations, run_warnings
 from checker.error_reasons import UNABLE, Reason
 from checker.history import OPEN, History, Operation
+from checker.operations import is_answered
 from checker.timeline import NANOSECONDS, Timeline
 from cluster.wire import log
 from fencepost.runs.walk_driver import NO_FAILOVER
@@ -194,10 +195,6 @@ def _why_free(grant: Operation, history: History) -> str | None:
         return "the expected holder had failed to acquire it, or had released it"
     ended = last.lease_ns and grant.completion and last.invoke.time + last.lease_ns < grant.completion.time
     return "the holder's lease had ended" if ended else None
-
-
-def is_answered(call: Operation) -> bool:
-    return call.outcome == "ok" or operations.refused(call)
 
 
 def answered(step: str, who: str) -> Requirement:

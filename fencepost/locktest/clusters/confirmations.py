@@ -10,7 +10,7 @@ from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned, Roles
 from fencepost.locktest.clusters.lock_states import HELD, STATES
 from fencepost.locktest.clusters.pace import Pace
 from fencepost.locktest.clusters.rounds import Placement
-from fencepost.locktest.run_log import Run
+from fencepost.locktest.judging.run_log import Run
 
 #: A race that one key misses is repeated on this many.
 RACE_COPIES = 4

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from checker.operations import OPEN
+from checker.operations import OPEN, is_answered
 from cluster import systems
-from fencepost.locktest.cases.requirements import BLOCKED_NS, Evidence, Requirement, granted, is_answered
+from fencepost.locktest.cases.requirements import BLOCKED_NS, Evidence, Requirement, granted
 from fencepost.locktest.clusters.faults import ISOLATE, ClusterFault
 from fencepost.locktest.clusters.quiet_rounds import QuietRound
 from fencepost.locktest.clusters.rounds import SNAPSHOT_S, SNAPSHOT_TURNS, Key, Lane

@@ -9,13 +9,13 @@ from dataclasses import replace
 from checker import Finding
 from checker.claims import mutual_exclusion
 from cluster.plurals import counted
-from fencepost.locktest import root_causes
-from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.cases.case_scenario import OF_CLIENTS, Case, Cause, Symptom, Waiver
 from fencepost.locktest.clusters import disk_faults
 from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned
 from fencepost.locktest.clusters.faults import ClusterFault
-from fencepost.locktest.run_log import Run
+from fencepost.locktest.judging import root_causes
+from fencepost.locktest.judging.attempt import Attempt
+from fencepost.locktest.judging.run_log import Run
 from nemesis.faults.power_cuts import OFF_DISK
 
 UNUSED = "the nodes write nothing to their volumes or data directories; `data` names a container's data directory"

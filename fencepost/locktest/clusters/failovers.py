@@ -6,9 +6,9 @@ import math
 from collections.abc import Sequence
 
 from checker.faults.fault_scope import FOREVER, nanoseconds
-from checker.operations import Operation
+from checker.operations import Operation, is_answered
 from checker.timeline import NANOSECONDS
-from fencepost.locktest.cases.requirements import Evidence, granted_if_asked, is_answered
+from fencepost.locktest.cases.requirements import Evidence, granted_if_asked
 from fencepost.locktest.clusters import lock_states
 from fencepost.locktest.clusters.pace import Failover
 from fencepost.locktest.clusters.rounds import Placement, Round

@@ -26,8 +26,8 @@ from cluster.errors import PlaceError
 from cluster.libraries import fork_launcher
 from cluster.libraries.fork_launcher import Launcher, shared_launcher
 from cluster.redaction import redact
-from fencepost.locktest import case_directories
 from fencepost.locktest.clusters.cases import FOLLOWER, LEADER, Roles
+from fencepost.locktest.running import case_directories
 from fencepost.run_folder import RunFolder
 from fencepost.runs import event_loop, phases, userns_fork
 from fencepost.runs.early_end import REASON, EarlyEnd

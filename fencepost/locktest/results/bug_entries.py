@@ -11,10 +11,10 @@ import checker
 from checker.history import HistoryError
 from fencepost.atomic_files import document
 from fencepost.command_hints import command
+from fencepost.diagnosis.blame import Blame
 from fencepost.locktest.results.result import BASICS, Failure, LockTestResult
 from fencepost.report import bug_entry, explanation, request_diagram
-from fencepost.report.blame import Blame
-from fencepost.report.bug_entry import BugEntry, replay_command
+from fencepost.report.bug_entry import BugEntry, explained_by, replay_command
 from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
@@ -36,7 +36,7 @@ def entry_of(failure: Failure, test: Path | None = None) -> BugEntry:
     if failure.folder is None:
         entry = entry.shown_with(*bug_entry.labelled("Calls", [call.describe() for call in failure.calls]))
     if failure.mistake is not None:
-        return failure.mistake.explaining(entry)
+        return explained_by(failure.mistake, entry)
     return replace(entry, seen=plain(failure.seen), hint=failure.hint, shown_as=failure.shown_as)
 
 

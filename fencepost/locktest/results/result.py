@@ -14,15 +14,17 @@ from checker.claims import fencing, node_exits
 from checker.claims.catalog import EXCLUSION
 from cluster.plurals import counted
 from fencepost import vocabulary
+from fencepost.diagnosis.frames import Frame as Frame
+from fencepost.diagnosis.frames import Source as Source
+from fencepost.diagnosis.mistakes import Mistake as Mistake
 from fencepost.exits import Exit, UserError
 from fencepost.findings import lock_tests
+from fencepost.findings.bug_marks import Mark
 from fencepost.findings.lock_tests import Trigger
 from fencepost.findings.violations import Violation
 from fencepost.libraries.checked_calls import CheckedCall
 from fencepost.locktest.results.coverage import FileCoverage
 from fencepost.locktest.results.search_figures import SearchFigures
-from fencepost.report.bug_marks import Mark
-from fencepost.report.mistakes import Mistake as Mistake
 from fencepost.run_folder import RunFolder
 
 FILE = "test.json"
@@ -98,30 +100,6 @@ class KnownLimit(msgspec.Struct, frozen=True):
     usual: bool
     claims: tuple[str, ...] = ()
     cases: tuple[str, ...] = ()
-
-
-class Frame(msgspec.Struct, frozen=True):
-    """A line of the lock's own code."""
-
-    file: str
-    line: int
-    function: str
-    code: str
-
-    @property
-    def place(self) -> str:
-        return f"{self.file}:{self.line} in {self.function}"
-
-
-class Source(msgspec.Struct, frozen=True):
-    """The line at fault and its callers, innermost first. `did` is what the line was seen to do, such as "sent DEL".
-
-    `through` has the library's lines below it, which other requests pass as well.
-    """
-
-    did: str
-    frames: tuple[Frame, ...]
-    through: tuple[Frame, ...] = ()
 
 
 class Failure(msgspec.Struct, frozen=True):

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from checker.bounds import STUCK_S
 from fencepost.locktest.cases import request_cases, requirements
-from fencepost.locktest.cases.baseline_cases import QUEUE_S
+from fencepost.locktest.cases.baseline_cases import QUEUE_S, RARE
 from fencepost.locktest.cases.case_scenario import EXPIRY_SLACK_S, STUCK, Case, Script, Suspect, Waiver, to_ns
 from fencepost.locktest.cases.request_cases import RequestFault
 from fencepost.locktest.lock_under_test import LockUnderTest
@@ -23,8 +23,6 @@ from nemesis.step_signals import HEALED, STARTED, TIMEOUT
 
 #: In a name, this separates the other case from the added fault.
 JOINT = "+"
-#: In a cause, this precedes the call of a request that no trace has shown.
-RARE = "a rare path of "
 FAILED_CLEAN_UP = Waiver(STUCK.claims, "a second fault at the request that recovers from the first", usual=True)
 
 

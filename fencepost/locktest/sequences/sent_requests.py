@@ -14,11 +14,10 @@ from checker.history import Operation
 from cluster.libraries.runtime import request_sites
 from cluster.wire.incidental_requests import HANDSHAKE, INCIDENTAL
 from cluster.wire.log import Record
-from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.cases import baseline_requests
 from fencepost.locktest.cases.baseline_requests import REPEATS_MAX, Request
-from fencepost.run_folder import RunFolder
-from fencepost.runs.results.node_evidence import ORIGIN, Origin
+from fencepost.locktest.judging.attempt import Attempt
+from fencepost.run_folder import ORIGIN, Origin, RunFolder
 from nemesis.faults.clients import client_name, client_number
 from nemesis.kinds import CLIENT_KILL
 from workloads.script_thread_mapping import STEP

@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from fencepost.locktest.cases.baseline_cases import SEQUENCES
 from fencepost.locktest.cases.case_scenario import Cause
-from fencepost.locktest.run_log import Findings, Run
+from fencepost.locktest.judging.run_log import Run, RunLog
 from fencepost.locktest.sequences import actions
 from fencepost.locktest.sequences.model import Traits
 from fencepost.locktest.sequences.recipes import Recipe
@@ -40,27 +40,27 @@ def _failures(recipe: Recipe, runs: Iterable[Run]) -> list[_Failed]:
     return [_Failed(recipe, run, cause, one.data.get("kind")) for run in runs for cause, one in run.causes.items()]
 
 
-def _listed(findings: Findings) -> set[Cause]:
-    return {cause for run in findings.runs if not run.attempt.case.generated for cause in run.causes}
+def _listed(log: RunLog) -> set[Cause]:
+    return {cause for run in log.runs if not run.attempt.case.generated for cause in run.causes}
 
 
-def conclude(findings: Findings) -> None:
+def conclude(log: RunLog) -> None:
     """Give their causes to the failed sequences that the end of a test has cut short, or left no time to reduce."""
-    known = _listed(findings) | findings.reduced.keys()
-    for run in (one for one in findings.runs if one.attempt.case.generated and one.confirms is None):
+    known = _listed(log) | log.reduced.keys()
+    for run in (one for one in log.runs if one.attempt.case.generated and one.confirms is None):
         own = actions.topics(actions.parse(run.name))
         for cause in [one for one in run.causes if one.late is None and one not in known]:
-            alike = (one for one in findings.reduced if (one.claim, one.late) == (cause.claim, None))
-            roots = (one for one in alike if findings.reduced[one] <= own)
+            alike = (one for one in log.reduced if (one.claim, one.late) == (cause.claim, None))
+            roots = (one for one in alike if log.reduced[one] <= own)
             run.attribute(cause, next(roots, Cause(cause.claim, SEQUENCES)))
 
 
 class Shrinker:
     """`runs_of` returns the runs of a recipe, or plans it and returns None until it has run."""
 
-    def __init__(self, traits: Traits, findings: Findings, runs_of: Callable[[Recipe], Sequence[Run] | None]) -> None:
+    def __init__(self, traits: Traits, log: RunLog, runs_of: Callable[[Recipe], Sequence[Run] | None]) -> None:
         self._traits = traits
-        self._findings = findings
+        self._log = log
         self._runs_of = runs_of
         self._waiting: list[_Failed] = []
         #: By claim: the failure that is being reduced, followed by its reductions so far.
@@ -78,7 +78,7 @@ class Shrinker:
         """Plan the next candidates, and return the runs that have now proved to have the fewest actions."""
         known = len(self._reduced)
         while self._waiting:
-            listed = _listed(self._findings)
+            listed = _listed(self._log)
             self._waiting = [one for one in self._waiting if one.cause not in listed and not self._attribute(one)]
             self._chains = {claim: chain for claim, chain in self._chains.items() if chain[0] in self._waiting}
             for failed in sorted(self._waiting, key=lambda one: one.recipe.size):
@@ -86,7 +86,7 @@ class Shrinker:
             if (chain := next(filter(self._reduce, self._chains.values()), None)) is None:
                 break
             self._reduced.append(chain[-1])
-            self._findings.reduced[chain[-1].cause] = actions.topics(chain[-1].recipe.moves)
+            self._log.add_reduction(chain[-1].cause, actions.topics(chain[-1].recipe.moves))
             self._waiting = [one for one in self._waiting if one not in chain]
             for longer in chain:
                 longer.run.attribute(longer.cause, chain[-1].cause)

@@ -20,19 +20,12 @@ from checker import Evidence
 from cluster.systems import lockd_evidence
 from cluster.systems.lockd_evidence import HISTORY, SupportsEvidence
 from fencepost.exits import UserError
+from fencepost.run_folder import ORIGIN, Origin
 
 APPLIED = "applied.jsonl"
 FAILURES = "failures.jsonl"
-ORIGIN = "origin.json"
 
 _encode = msgspec.json.Encoder().encode
-
-
-class Origin(msgspec.Struct, frozen=True):
-    """The start of the history: `at_ns` is the reading of `clock` at the history's time 0."""
-
-    clock: str
-    at_ns: int
 
 
 def begin(folder: Path, place: object, origin_ns: int) -> None:

@@ -8,7 +8,7 @@ from cluster.explore.state_space import State
 from cluster.mutants import MUTANTS
 from cluster.node.core import Core
 from cluster.node.protocol import Acquire, Inspect
-from fencepost.search import model_checking
+from fencepost.lockd_tools import model_checking
 
 
 def test_all_states_of_two_nodes_that_elect_a_leader_are_valid() -> None:

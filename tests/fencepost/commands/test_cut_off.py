@@ -10,7 +10,7 @@ import sys
 
 import pytest
 
-from fencepost.search import simulated_run
+from fencepost.fuzzing.simulated import simulated_run
 from fencepost.terminal_escaping import quoted
 from tests.fencepost.typed import fencepost
 from tests.patience import PATIENCE_S, until

@@ -10,12 +10,12 @@ from bench.finding_pairs import is_new
 from bench.request_faults import BROKEN
 from fencepost.atomic_files import write_json
 from fencepost.findings import storage
+from fencepost.findings.bug_marks import Basis, Mark
 from fencepost.findings.finding import Finding, Size
 from fencepost.findings.lock_tests import FailureRecord
 from fencepost.findings.signature import TEST_FAILURE, Signature
-from fencepost.locktest.failure_marks import of_search
+from fencepost.locktest.judging.failure_marks import of_search
 from fencepost.locktest.results.result import CaseResult, LockTestResult, State
-from fencepost.report.bug_marks import Basis, Mark
 from fencepost.run_folder import RunFolder
 from tests.fencepost.findings.recorded_nights import runs_of
 from tests.fencepost.suites.made_up_runs import Story, night

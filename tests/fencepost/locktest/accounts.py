@@ -4,7 +4,7 @@ import math
 
 from checker.claims.catalog import EXCLUSION
 from checker.explain.finding_messages import FINDINGS_MAX
-from fencepost.locktest import failure_entries
+from fencepost.locktest.judging import failure_entries
 from fencepost.locktest.results.result import State
 from fencepost.runs.results.stored_run import StoredRun
 from tests.fencepost.locktest import second_opinion
@@ -33,8 +33,8 @@ def account(item, attempt, result, folder):
     claims = CLAIMS[item.kind]
     (row,) = (row for row in result.runs if row.folder == failure_entries.relative(attempt, folder))
 
-    def among(findings):
-        return any(finding.claim in claims and finding.key in (item.key, None) for finding in findings)
+    def among(test_state):
+        return any(finding.claim in claims and finding.key in (item.key, None) for finding in test_state)
 
     def contains(excused):
         same = excused.key == item.key if item.kind == NO_GRANT else set(item.events) & set(excused.events)
@@ -62,11 +62,11 @@ def account(item, attempt, result, folder):
     return FAILURE if item.kind == NO_GRANT and broken and row.state is State.BROKEN else None
 
 
-def lacking(result, findings, promises, folder):
+def lacking(result, test_state, promises, folder):
     """Return the items that the result lacks, each with its run. `promises` are those of each run's directory."""
     return [
         (run.attempt.outcome.folder.path.name, item)
-        for run in findings.runs
+        for run in test_state.log.runs
         for item in items_of(run.attempt, promises.get(run.attempt.outcome.folder.path))
         if account(item, run.attempt, result, folder) is None
     ]

@@ -40,18 +40,17 @@ import yaml
 import checker
 from cluster.libraries.runtime import line_trace
 from fencepost.atomic_files import document, write_json
+from fencepost.diagnosis import client_traces
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
-from fencepost.locktest import client_traces, result_aggregation
-from fencepost.locktest.attempt import Attempt
 from fencepost.locktest.clusters import worker
 from fencepost.locktest.clusters.cases import Plan, cluster_of
+from fencepost.locktest.judging.attempt import Attempt
+from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import subject_of
+from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.results import result
-from fencepost.locktest.run_log import Findings
-from fencepost.locktest.tolerance import Tolerance
-from fencepost.run_folder import RunFolder
+from fencepost.run_folder import ORIGIN, RunFolder
 from fencepost.runs.results import judging
-from fencepost.runs.results.node_evidence import ORIGIN
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import adapters
@@ -293,7 +292,7 @@ def replayed(name, folder, tolerance=None, only=None):
     recording, offered = load(name), set()
     folder.mkdir(exist_ok=True)
     write_json(RunFolder(folder).versions, recording["versions"])
-    executor, findings = Replay(recording, folder), Findings()
+    executor, test_state = Replay(recording, folder), LockTestState()
     thorough, lease_ms, seed = recording["options"]
     selected = LockTestSpec(only=only or ()).selects
 
@@ -303,7 +302,7 @@ def replayed(name, folder, tolerance=None, only=None):
 
     async def run():
         traced = any(one.get("lines") for one in recording["runs"])
-        await schedule(lock, executor, findings, len(recording["runs"]) if traced and not cluster_of(lock) else 1)
+        await schedule(lock, executor, test_state, len(recording["runs"]) if traced and not cluster_of(lock) else 1)
 
     with contextlib.chdir(ROOT), mock.patch.dict(os.environ, recording["variables"]), adapters.pinned():
         lock = subject_of(override(for_test(recording["adapter"], LockTestSpec(thorough, lease_ms)), seed=seed))
@@ -315,11 +314,9 @@ def replayed(name, folder, tolerance=None, only=None):
             mock.patch("cluster.places.networks.privileges.unsupported", return_value=None),
         ):
             asyncio.run(run())
-        done = result_aggregation.summarize(
-            lock, findings, folder, recording["server"], 0, [], tolerance or Tolerance()
-        )
+        done = test_state.summarize(lock, folder, recording["server"], 0, [], tolerance or Tolerance())
     msgspec.json.encode(done)  # as the command stores it
-    lacking = accounts.lacking(done, findings, executor.judged_by, folder)
+    lacking = accounts.lacking(done, test_state, executor.judged_by, folder)
     assert not lacking, f"the result of {name} lacks what the second opinion found: {lacking}"
     gone = (one for one in executor.recorded.keys() - executor.asked.keys() - offered if selected(one))
     stale = executor.stale | {one: "is no longer a case" for one in gone if not _RERUN.search(one)}

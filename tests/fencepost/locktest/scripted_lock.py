@@ -12,13 +12,14 @@ import checker
 from checker import Options, Promises
 from checker.history import History
 from cluster.wire.log import WireLog
-from fencepost.locktest import request_plan, result_aggregation, scheduler
-from fencepost.locktest.attempt import Attempt
-from fencepost.locktest.load import Load
+from fencepost.locktest.judging.attempt import Attempt
+from fencepost.locktest.judging.run_log import RunLog
+from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import subject_of
-from fencepost.locktest.run_log import Findings
-from fencepost.locktest.scheduler import Scheduler
-from fencepost.locktest.tolerance import Tolerance
+from fencepost.locktest.planning import request_plan, scheduler
+from fencepost.locktest.planning.scheduler import Scheduler
+from fencepost.locktest.planning.state import LockTestState
+from fencepost.locktest.running.load import Load
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario.lock_test import LockTestSpec
@@ -95,7 +96,7 @@ class FixedLoad(Load):
     has_room_for_cluster = has_room
 
 
-async def schedule(lock, executor, findings, jobs=1, *, requests=True, stop_server=None):
+async def schedule(lock, executor, test_state, jobs=1, *, requests=True, stop_server=None):
     """Run the scheduler with a stand-in for its executor. Without `requests`, only the cluster cases run."""
     executor.load = FixedLoad(jobs)
     with contextlib.ExitStack() as stack:
@@ -105,11 +106,11 @@ async def schedule(lock, executor, findings, jobs=1, *, requests=True, stop_serv
             nothing = SimpleNamespace(jobs={}, works=True, advance=lambda _: None)
             stack.enter_context(mock.patch.object(scheduler, "RequestPlan", return_value=nothing))
             stack.enter_context(mock.patch.object(Scheduler, "_check_basics", mock.AsyncMock()))
-            findings.agenda.complete = True
-        await Scheduler(lock, executor, findings, jobs).run(stop_server)
+            test_state.agenda.complete = True
+        await Scheduler(lock, executor, test_state, jobs).run(stop_server)
 
 
 def result_of(folder, histories, basics=(), tolerance=None, only=(), executor=Executor, **options):
-    lock, findings = subject(only), Findings(**options)
-    asyncio.run(schedule(lock, executor(folder, histories, basics), findings))
-    return result_aggregation.summarize(lock, findings, folder, "redis", 1, [], tolerance or Tolerance())
+    lock, test_state = subject(only), LockTestState(RunLog(**options))
+    asyncio.run(schedule(lock, executor(folder, histories, basics), test_state))
+    return test_state.summarize(lock, folder, "redis", 1, [], tolerance or Tolerance())

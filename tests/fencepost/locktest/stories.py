@@ -12,7 +12,7 @@ from cluster.errors import PlaceError
 from cluster.places.docker import engine
 from cluster.places.docker.compose import compose_cli
 from fencepost.findings.accepted import Accepted
-from fencepost.locktest.tolerance import Tolerance
+from fencepost.locktest.judging.tolerance import Tolerance
 
 ROLES = {"n1": "leader", "n2": "follower", "n3": "follower"}
 TERMS = "lease_ms=3000 wait_ms=0"

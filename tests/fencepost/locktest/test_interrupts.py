@@ -38,7 +38,7 @@ SERVICE = "fencepost.runs.service_under_test:Service"
 PHASES = {
     "installing": ("fencepost.scenario.container_fields", "prepare", "SIGTERM", False),
     "starting": (SERVICE, "start", "SIGINT", False),
-    "running": ("fencepost.locktest.run_log:Findings", "add", "SIGINT", True),
+    "running": ("fencepost.locktest.judging.run_log:RunLog", "add", "SIGINT", True),
     "stopping": (SERVICE, "close", "SIGINT", True),
     "writing": ("fencepost.locktest.results.html_report", "render", "SIGINT", True),
 }

@@ -5,7 +5,7 @@ import pytest
 import checker
 from checker.faults.unseen_syncs import CAVEAT, EVIDENCE
 from checker.severity import headline_of
-from fencepost.locktest.attempt import headline
+from fencepost.locktest.judging.attempt import headline
 from fencepost.report import explanation
 from tests.fencepost.synthetic import Script
 

@@ -7,10 +7,10 @@ import sys
 
 import pytest
 
+from fencepost.fuzzing.simulated.coverage_gaps import Gaps, RunGaps
+from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.runs import runner
 from fencepost.runs.results.caveats import caveats
-from fencepost.search.coverage_gaps import Gaps, RunGaps
-from fencepost.search.simulated_run import simulate
 from tests.fencepost.typed import ROOT, fencepost
 
 LOCKS = """

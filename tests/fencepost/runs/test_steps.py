@@ -8,8 +8,8 @@ import pytest
 
 from checker.history import Event
 from fencepost import scenario as scenarios
+from fencepost.fuzzing.simulated.simulated_run import SimulatedRun, simulate
 from fencepost.scenario import ScenarioError
-from fencepost.search.simulated_run import SimulatedRun, simulate
 
 STORY = """
 name: story

@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+from fencepost.lockd_tools.kill_matrix import Row, weights
 from fencepost.scenario import suite_file
-from fencepost.search.kill_matrix import Row, weights
 
 ROOT = Path(__file__).parents[3]
 

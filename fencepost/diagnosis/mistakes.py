@@ -1,0 +1,253 @@
+"""Recognizes well-known mistakes in the evidence of a violation. Each has a section in `docs/guides/mistakes.md`.
+
+A rule returns one sentence on what was seen, or None. A fault alone is no evidence: the requests and answers must
+show the mistake, and the violation must be one that it can cause.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import msgspec
+
+from checker.claims import availability, fencing, lost_lock, mutual_exclusion, release_answers, semaphore_permits
+from checker.claims.catalog import EXCLUSION
+from checker.operations import CAMPAIGN_RAISED, LOST
+from checker.severity import is_safety
+from fencepost.diagnosis.blame import AFTERMATH, Blame, end_of, start_of
+from nemesis.faults.clients import client_name
+from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, KILL
+
+SPENT_WAIT = "a lease that starts before the wait"
+_FILE_LOCKS = ("flock ", "lockf ", "fcntl ")
+_OF_FALSE_GRANTS = (*EXCLUSION, fencing.CLAIM, lost_lock.CLAIM, release_answers.CLAIM)
+
+
+class Mistake(msgspec.Struct, frozen=True):
+    """A well-known mistake that the evidence matches. `name` is a heading in the manual; `seen` is that evidence."""
+
+    name: str
+    seen: str
+    on_files: bool = False
+
+    @property
+    def page(self) -> str:
+        return f"mistakes#{self.name.replace(' ', '-')}"
+
+
+def _silent_election(blame: Blame) -> str | None:
+    if blame.finding.claim not in (*EXCLUSION, lost_lock.CLAIM) or not blame.grants:
+        return None
+    grant = blame.grants[0]
+    leader = blame.client(grant)
+    later = (call for call in blame.history.by_key[grant.key] if call.index > grant.index)
+    for call in (call for call in later if blame.client(call) == leader):
+        if call.f == "acquire":  # another campaign
+            break
+        if call.completion and (error := (call.completion.value or {}).get(CAMPAIGN_RAISED)):
+            return f"client {leader}'s campaign ended without calling stopped(): it raised {error}"
+    return None
+
+
+def _no_deadline(blame: Blame) -> str | None:
+    if blame.finding.claim != lost_lock.CLAIM or not blame.grants or (question := blame.cited[-1]).f != LOST:
+        return None
+    client = blame.client(question)
+    sent = (one for one in blame.wire if (one.kind, one.client) == ("request", client_name(client)) and not one.file)
+    confirmed = [one.time for one in sent if blame.answered(one, question) and not blame.failed(one, question)]
+    lease_ns = blame.grants[0].lease_ns
+    if not confirmed or not lease_ns or blame.requests(question):
+        return None
+    if (silence_ns := start_of(question) - confirmed[-1]) < lease_ns:
+        return None
+    return (
+        f"client {client} trusted its lease of {lease_ns / 1e9:g} s, although the server had confirmed no request"
+        f" of the last {silence_ns / 1e9:.1f} s"
+    )
+
+
+def _client_clocks(blame: Blame) -> str | None:
+    about_expiry = blame.overlap or blame.finding.claim in (availability.CLAIM, release_answers.CLAIM)
+    if not about_expiry or blame.foreign_release or blame.late_renewal:
+        return None
+    shifted = blame.faults
+    if shifted and all(one.kind == CLIENT_CLOCK for one in shifted):
+        return f"the only fault was a shift of the clock of {', '.join(shifted[0].targets)}"
+    return None
+
+
+def _unreplicated_grant(blame: Blame) -> str | None:
+    if blame.overlap is None:
+        return None
+    first, second = blame.overlap
+    if blame.finding.data.get("endless") and end_of(second) - end_of(first) > (first.lease_ns or 0):
+        return None  # the holder's renewals, or its session, may have failed
+    for fault in blame.faults:
+        down = first.end < fault.start < second.end and (fault.healing is None or second.end < fault.healing)
+        known_to_others = any(refusal.index > fault.start for refusal in blame.refusals)
+        if fault.kind == KILL and down and not known_to_others:
+            return f"{', '.join(fault.targets)} was killed after the first grant, and was still down at the second"
+    return None
+
+
+def _spent_wait(blame: Blame) -> str | None:
+    if (grant := blame.spent_wait) is None or blame.overlap is None:
+        return None
+    waited_ns = blame.decided(grant) - start_of(grant)
+    held_ns = blame.decided(blame.overlap[1]) - blame.decided(grant)
+    return (
+        f"client {blame.client(grant)} waited {waited_ns / 1e9:.1f} s for the lock, and then kept it for at most"
+        f" {held_ns / 1e9:.1f} s of its lease of {(grant.lease_ns or 0) / 1e9:g} s"
+    )
+
+
+def _failing_open(blame: Blame) -> str | None:
+    if len({one.node for one in blame.wire}) > 1:  # a majority may have answered
+        return None
+    for call in filter(None, (blame.call, *blame.grants)):
+        requests = blame.requests(call)
+        # A release that did nothing cannot admit a second holder, and an acquire that did nothing blocks no client.
+        harms = (availability.CLAIM, release_answers.CLAIM) if call.f == "release" else _OF_FALSE_GRANTS
+        if call.outcome != "ok" or blame.finding.claim not in harms:
+            continue
+        last = blame.failed_release if call is blame.last_release else None
+        if (last := last or next(reversed(requests), None)) is not None and blame.failed(last, call):
+            return f"{call.f} reported success, although its last request, {last.label}, failed"
+        faults = (one for one in blame.timeline.active(call.index, call.index) if one.kind == CLIENT_DISCONNECT)
+        cut_off = any(client_name(blame.client(call)) in one.targets for one in faults)
+        if cut_off and not any(blame.answered(one, call) for one in requests):
+            return f"{call.f} reported success while its client was cut off from the server"
+    return None
+
+
+def _blind_retry(blame: Blame) -> str | None:
+    request, call = blame.targeted, blame.call
+    if request is None or call is None or blame.arrival(request) is None or blame.answered(request, call):
+        return None
+    if request not in blame.lock_requests(call):  # the program repeated the call, not the library
+        return None
+    # Repeating these is safe, or would be if the owner were checked.
+    unchecked = blame.late_renewal or (blame.foreign_release and blame.finding.claim == mutual_exclusion.CLAIM)
+    if unchecked or blame.is_harmless(request) or blame.is_outdated(request):
+        return None
+    if any(one.label == request.label and one.index > request.index for one in blame.requests(call)):
+        return f"the server executed {request.label}, its reply did not arrive, and {call.f} sent it again"
+    return None
+
+
+def _interleaved(blame: Blame) -> str | None:
+    """Describe another client's grant between two different requests of the call at fault, if there was one."""
+    if (call := blame.call) is None or not (is_safety(blame.finding.claim) or call.f == "renew"):
+        return None
+    if blame.late_clean_up is not None:  # a request that failed was no check
+        return None
+    requests = (one for one in blame.lock_requests(call) if one.label not in ("MULTI", "BEGIN", "SCRIPT", *AFTERMATH))
+    executed = (one for one in requests if blame.reply(one) not in ("QUEUED", "error NOSCRIPT"))
+    arrivals = [(time, one) for one in executed if (time := blame.arrival(one)) is not None]
+    # A waiter polls while other clients come and go, so only the grants of the overlap matter.
+    for other in blame.grants if blame.finding.claim in EXCLUSION else blame.history.by_key[call.key]:
+        if (other.f, other.outcome) != ("acquire", "ok") or blame.client(other) == blame.client(call):
+            continue
+        before = [one for time, one in arrivals if time < start_of(other)]
+        after = [one for time, one in arrivals if time > end_of(other)]
+        if not before or not after or len(before + after) != len(arrivals):
+            continue
+        check, act = before[-1].label, after[0].label
+        # A write may have taken one permit of a semaphore, and then the other client rightly got another.
+        takes_permit = (blame.finding.claim, call.f) == (semaphore_permits.CLAIM, "acquire")
+        if check != act and (blame.is_harmless(before[-1]) or not takes_permit):
+            return f"client {blame.client(other)} acquired the lock between {check} and {act} of one {call.f}"
+    return None
+
+
+def _token_outside_lock(blame: Blame) -> str | None:
+    return _interleaved(blame) if blame.stale_token or blame.finding.claim == fencing.CLAIM else None
+
+
+def _deleted_file(blame: Blame) -> str | None:
+    if blame.overlap is None:
+        return None
+    requests = (request for grant in blame.overlap for request in blame.requests(grant))
+    locked = {request.label.partition(" ")[2] for request in requests if request.label.startswith(_FILE_LOCKS)}
+    start = min(map(start_of, blame.overlap))
+    end = max(map(end_of, blame.overlap))
+    for request in blame.wire:
+        verb, _, file = request.label.partition(" ")
+        if request.kind != "request" or verb != "unlink" or file not in locked or blame.is_harmless(request):
+            continue
+        call = blame.sender(request)  # a label does not say which lock's file it is
+        if (
+            call
+            and (call.f, call.key) == ("release", blame.finding.key)
+            and start < (blame.arrival(request) or 0) < end
+        ):
+            return f"{blame.named(call)} removed {file}, so the two holders locked different files of that name"
+    return None
+
+
+def _empty_file(blame: Blame) -> str | None:
+    late = blame.targeted
+    if late is None or blame.overlap is None or blame.call not in blame.overlap or not late.label.startswith("write "):
+        return None
+    file = late.label.removeprefix("write ")
+    for request in blame.wire:
+        meanwhile = request.kind == "request" and late.time < request.time < (blame.arrival(late) or 0)
+        if meanwhile and request.label in (f"unlink {file}", f"rename {file}") and not blame.is_harmless(request):
+            return f"{request.client.replace('-', ' ')} removed {file} before the client that created it wrote to it"
+    return None
+
+
+def _unchecked_release(blame: Blame) -> str | None:
+    if (request := blame.foreign_release) is None or blame.call is None:
+        return None
+    freed_nothing = blame.is_read(request) or (blame.declined(request) and blame.call.outcome == "fail")
+    if freed_nothing or (blame.refusals and blame.held_until > (blame.arrival(request) or 0)):
+        return None
+    sender, holder = blame.client(blame.call), blame.client(blame.grants[0])
+    return f"{request.label} from client {sender} reached the server while client {holder} held the lock"
+
+
+def _refused_write(blame: Blame) -> str | None:
+    request, call, grants = blame.request, blame.call, blame.grants
+    if request is None or call is None or (call.f, call.outcome) != ("acquire", "fail") or len(grants) < 2:
+        return None
+    if blame.is_harmless(request):
+        return None
+    during = blame.finding.claim in EXCLUSION and end_of(grants[0]) < (blame.arrival(request) or 0) < end_of(grants[-1])
+    return f"the lock ended early after {request.label} of another client's refused acquire" if during else None
+
+
+def _unchecked_renewal(blame: Blame) -> str | None:
+    if (write := blame.foreign_write) is not None:
+        holder = blame.client(blame.grants[0])
+        return f"{write.label} from {write.client.replace('-', ' ')} succeeded while client {holder} held the lock"
+    if (renewal := blame.late_renewal) is None:
+        return None
+    return f"client {blame.client(renewal)} renewed the lock after losing it to client {blame.client(blame.grants[-1])}"
+
+
+#: By the heading of the manual's section. The first match wins, so the more specific rules come first.
+RULES: dict[str, Callable[[Blame], str | None]] = {
+    SPENT_WAIT: _spent_wait,
+    "client clocks": _client_clocks,
+    "an unreplicated grant": _unreplicated_grant,
+    "an election that ends silently": _silent_election,
+    "no local deadline": _no_deadline,
+    "failing open": _failing_open,
+    "blind retry": _blind_retry,
+    "a token drawn outside the lock": _token_outside_lock,
+    "a deleted lock file": _deleted_file,
+    "an empty lock file": _empty_file,
+    "check then act": _interleaved,
+    "release without an owner check": _unchecked_release,
+    "renewal without an owner check": _unchecked_renewal,
+    "a refused acquire that writes": _refused_write,
+}
+#: These are in no single call, so the request that a fault hit says nothing about their place.
+OF_DESIGN = (SPENT_WAIT, "client clocks", "an unreplicated grant", "no local deadline")
+
+
+def recognize(blame: Blame) -> Mistake | None:
+    if not blame.cited:  # a process crashed, which none of these mistakes explains
+        return None
+    return next((Mistake(name, seen, blame.on_files) for name, rule in RULES.items() if (seen := rule(blame))), None)

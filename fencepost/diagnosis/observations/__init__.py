@@ -1,0 +1,24 @@
+"""Describes what a run shows about a violation that matches no well-known mistake.
+
+Wrong advice costs its reader more than none, so:
+
+1. A rule reads the history and the wire log. It never reads a case's name, title or step IDs: a case says what was
+   tried, and often exposes another bug than the one that it was written for.
+2. `seen` states only recorded facts. A `hint` is added only if those facts are the mistake that it corrects.
+3. The rule that gives the hint also chooses the line, so that the two cannot contradict each other.
+4. After a server's fault, the library is blamed only for what no server can cause.
+"""
+
+from __future__ import annotations
+
+from fencepost.diagnosis.blame import Blame
+from fencepost.diagnosis.observations import calls, overlaps, servers, stuck_locks
+from fencepost.diagnosis.observations.observation import Observation
+
+
+def observe(blame: Blame) -> Observation:
+    """Return the first observation that the evidence supports, or an empty one."""
+    if not blame.cited:
+        return Observation()
+    found = calls.observe(blame) or servers.observe(blame) or overlaps.observe(blame) or stuck_locks.observe(blame)
+    return found or Observation()

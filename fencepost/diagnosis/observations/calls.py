@@ -1,0 +1,175 @@
+"""Observations about one call that raised, took too long, or gave a wrong answer."""
+
+from __future__ import annotations
+
+import re
+
+from checker.claims import acquire_timeouts, availability, lost_lock, recovery, release_answers, unexpected_exceptions
+from checker.error_reasons import Reason
+from checker.history import OPEN, Operation
+from checker.operations import LOST, refused, wait_end, was_leading
+from checker.timeline import NANOSECONDS
+from cluster.wire.fallback_decoder import UNLABELLED
+from fencepost.diagnosis.blame import Blame, end_of, start_of
+from fencepost.diagnosis.observations.observation import Culprit, Observation, ending, seconds
+
+#: Requests that create, or keep alive, a lease that exists apart from any lock.
+NEW_LEASE = re.compile(r"lease/?grant|session/create", re.IGNORECASE)
+_KEEP_ALIVE = re.compile(r"keepalive|session/renew", re.IGNORECASE)
+_REJECTION = re.compile(r"error\b.*|[45]\d\d")
+#: A call that gives up may send this many requests to clean up.
+_CLEAN_UP_REQUESTS_MAX = 3
+#: A client has read a reply within this time.
+_READ_NS = NANOSECONDS // 10
+_DEADLINE = "compute one deadline, and bound every sleep, retry and request by what is left of it"
+
+
+def observe(blame: Blame) -> Observation | None:
+    claim = blame.finding.claim
+    kind = blame.finding.data.get("kind")
+    call = blame.cited[-1]
+    if kind == "late-answer":
+        return _overrun(blame, call)
+    if claim in (acquire_timeouts.CLAIM, unexpected_exceptions.CLAIM):
+        return _ended_early(blame, call)
+    if claim == availability.CLAIM and kind == "keeps-failing":
+        return _keeps_failing(blame, call)
+    if blame.server_faults:
+        return None
+    if claim == lost_lock.CLAIM:
+        return _unnoticed_loss(blame, call)
+    if claim == release_answers.CLAIM:
+        return crossed_replies(blame, call) or _wrong_answer(blame, call)
+    return None
+
+
+def crossed_replies(blame: Blame, call: Operation) -> Observation | None:
+    """Describe a call that ignored its own reply, while another reply was unread on the same connection."""
+    earlier = blame.targeted
+    if earlier is None or earlier.file or (other := blame.sender(earlier)) is None:
+        return None
+    request = next(reversed(blame.lock_requests(call)), None)
+    if request is None or request.connection != earlier.connection or request.index <= earlier.index:
+        return None
+    if (due := blame.reply_arrival(earlier)) is None or due < min(request.time, end_of(other)):
+        return None
+    if blame.sender(request) is other or blame.declined(request) == blame.declined(earlier):
+        return None
+    return Observation(
+        f"client {blame.client(call)} sent {request.label} on a connection on which the reply to another call's"
+        f" {earlier.label} was still unread; the replies were {blame.reply(earlier)} and {blame.reply(request)}",
+        "a call may have read the other's reply: give each its own connection, and close it after a timeout",
+        Culprit(call),
+    )
+
+
+def _overrun(blame: Blame, call: Operation) -> Observation:
+    culprit = Culprit(call, waited=True)
+    requests = blame.lock_requests(call)
+    late = [request for request in requests if request.time > wait_end(call)]
+    name = blame.named(call)
+    if len(late) > _CLEAN_UP_REQUESTS_MAX and late[-1].time - late[0].time > NANOSECONDS:
+        return Observation(f"{name} sent {len(late)} more requests after its time limit", _DEADLINE, culprit)
+    for request in requests:
+        took_ns = min(blame.reply_arrival(request) or call.last_time, call.last_time) - request.time
+        pending = request is requests[-1] or blame.reply(request) is not None
+        if not pending or 2 * took_ns < call.last_time - start_of(call):
+            continue
+        seen = f"{name} waited {seconds(took_ns)} for the reply to {request.label}"
+        if blame.server_faults:
+            return Observation(seen)
+        hint = "bound this request by what is left of the wait"
+        if wait_end(call) - request.time < NANOSECONDS and not request.file:
+            hint += "; many servers take a limit of 0 to mean none"
+        return Observation(seen, hint, Culprit(call, request))
+    seen = f"{name} {ending(call)}, {seconds(call.last_time - wait_end(call))} after its time limit"
+    if blame.server_faults:
+        return Observation(seen)
+    # A call that never returned may be deadlocked, which no deadline would fix.
+    return Observation(seen, _DEADLINE if refused(call) else "", culprit)
+
+
+def _ended_early(blame: Blame, call: Operation) -> Observation:
+    seen = f"{blame.named(call)} {ending(call)}"
+    if call.reason is not Reason.RAISED:
+        return Observation(seen, culprit=Culprit(call, waited=True))
+    shown_as = unexpected_exceptions.CLAIM
+    if blame.server_faults:
+        return Observation(seen, shown_as=shown_as)
+    requests = blame.lock_requests(call)
+    if not requests or not _REJECTION.fullmatch(blame.reply(last := requests[-1]) or ""):
+        in_headline = blame.finding.claim == unexpected_exceptions.CLAIM
+        return Observation("" if in_headline else seen, culprit=Culprit(call), shown_as=shown_as)
+    seen += f", after {last.label} got the reply {blame.reply(last)}"
+    leases = [request for request in requests if NEW_LEASE.search(request.label)]
+    kept_alive = any(_KEEP_ALIVE.search(request.label) for request in requests)
+    if leases and not kept_alive and call.lease_ns and (age_ns := last.time - leases[-1].time) > call.lease_ns:
+        return Observation(
+            f"{seen}. Its lease of {seconds(call.lease_ns)} was created {seconds(age_ns)} earlier, and never renewed",
+            "the lease is created before the wait: keep it alive while waiting, or create one for each attempt",
+            Culprit(call, leases[-1], "whose lease expired during the wait"),
+            shown_as,
+        )
+    return Observation(seen, culprit=Culprit(call, last, "which failed"), shown_as=shown_as)
+
+
+def _keeps_failing(blame: Blame, call: Operation) -> Observation | None:
+    """Describe a client whose calls kept failing, unless its server may have been unable to serve."""
+    if not blame.faults:
+        raised = call.reason is Reason.RAISED
+        return Observation(culprit=Culprit(call), shown_as=unexpected_exceptions.CLAIM if raised else None)
+    if blame.wire and not blame.requests(call):
+        closed = re.search(r"connect|closed|socket|pipe", call.error or "", re.IGNORECASE)
+        if not blame.server_faults or _others_were_served(blame, call):
+            return Observation(
+                f"{blame.named(call)} failed without sending a request, long after the fault had ended",
+                "replace a connection that has failed, and reset the client's state with it" if closed else "",
+                Culprit(call),
+                recovery.CLAIM,
+            )
+    return None if blame.server_faults else Observation(culprit=Culprit(call), shown_as=recovery.CLAIM)
+
+
+def _others_were_served(blame: Blame, call: Operation) -> bool:
+    since = start_of(blame.cited[0])
+    granted = (other for other in blame.history.operations if (other.f, other.outcome) == ("acquire", "ok"))
+    return any(other.node == call.node and since < start_of(other) < end_of(call) for other in granted)
+
+
+def _unnoticed_loss(blame: Blame, call: Operation) -> Observation | None:
+    if not blame.wire or len(blame.grants) < 2:
+        return None
+    holder = blame.grants[0]
+    sent = blame.sent_by(holder, end_of(holder), end_of(call))
+    if not sent:
+        return Observation(f"client {blame.client(holder)} sent no request after it acquired the lock")
+    if (last := sent[-1]).label == UNLABELLED:
+        return None
+    since_loss = (request for request in sent if request.time > end_of(blame.grants[-1]))
+    read = [request for request in since_loss if (blame.reply_arrival(request) or OPEN) < start_of(call) - _READ_NS]
+    refusal = next(filter(blame.declined, read), None)
+    if refusal is not None and call.f == LOST and not was_leading(call) and not blame.lock_requests(call):
+        why = "after the lock had changed hands"
+        return Observation(
+            f"{refusal.label} of client {blame.client(holder)} got {blame.answer(refusal)} {why}",
+            "read the reply to each renewal, and mark the lock as lost unless it confirms the owner",
+            Culprit(blame.sender(refusal), refusal, why),
+        )
+    seen = f"the last request of client {blame.client(holder)}, {last.label},"
+    if not blame.answered(last, call):
+        return Observation(f"{seen} had no reply after {seconds(call.last_time - last.time)}")
+    return Observation(f"{seen} got {blame.answer(last)}")
+
+
+def _wrong_answer(blame: Blame, call: Operation) -> Observation | None:
+    if (call.f, call.outcome) == ("release", "ok"):
+        return Observation(
+            f"{blame.named(call)} reported success after the lock had changed hands",
+            'report that the lock was lost; if release is not meant to, list "answers" in `unpromised`',
+            Culprit(call),
+        )
+    if blame.short_lease is not None:
+        return None
+    if requests := blame.lock_requests(call):
+        return Observation(f"{requests[-1].label} of {blame.named(call)} got {blame.answer(requests[-1])}")
+    return Observation(f"{blame.named(call)} sent no request", culprit=Culprit(call)) if blame.wire else None

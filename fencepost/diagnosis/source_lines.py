@@ -1,0 +1,202 @@
+"""Names the line of a Python lock behind a violation, from the culprit and the lines that its client executed.
+
+The line that did a call's last I/O is often a correct helper. So where the trace shows more, it takes precedence: the
+line that removed another client's lock file, that went on after a refusal or an error, or that kept a call waiting.
+A call is never explained by what another thread of its client did meanwhile.
+"""
+
+from __future__ import annotations
+
+import linecache
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
+from pathlib import Path
+from typing import NamedTuple
+
+from checker.claims.catalog import EXCLUSION
+from checker.error_reasons import Reason
+from checker.history import Operation
+from checker.operations import LOST
+from cluster.libraries.runtime import line_trace
+from cluster.redaction import redact
+from fencepost.diagnosis import culprit
+from fencepost.diagnosis.blame import EXIT, Blame, end_of, start_of
+from fencepost.diagnosis.client_traces import Entry, Traces
+from fencepost.diagnosis.frames import Frame, Source
+from fencepost.diagnosis.observations.observation import Observation
+from fencepost.diagnosis.observations.overlaps import OWN_LOCKS_ONLY
+from nemesis.faults.clients import client_name
+
+CODE_CHARACTERS_MAX = 160
+#: A wait begins and ends with other work, for at most this share of its time.
+_WAIT_EDGE = 0.1
+
+
+class Line(NamedTuple):
+    """An entry of a client's trace, and what its line did. It is `telling` if few bugs would lead to the same one."""
+
+    client: str
+    entry: Entry
+    did: str
+    telling: bool = False
+    #: What the trace shows and the requests do not.
+    observed: Observation | None = None
+
+
+def find(blame: Blame, traces: Traces) -> Line | None:
+    """Return the line at fault, or None if the clients were not traced or the evidence names no line."""
+    if blame.finding.claim in EXCLUSION and not blame.stale_token and (removal := next(_removals(blame, traces), None)):
+        return removal
+    if (found := culprit.find(blame)) is None:
+        return None
+    call = found.call
+    request = found.request
+    client = request.client if request is not None else client_name(blame.client(call)) if call is not None else ""
+    during = [] if call is None else _during(call, blame, traces)
+    entry = None if request is None else traces.sender(request, blame.wire, call)
+    # Unless a fault chose the request, only its time ties it to the call.
+    if request is not None and (call is None or request is blame.targeted or (entry and entry.belongs_to(call))):
+        did = f"called {request.label.replace(' ', ' on ')}" if request.file else f"sent {traces.label(request)}"
+    elif call is not None and found.waited and (entry := _waiting(call, during)) is not None:
+        return Line(client, entry, ", ".join(filter(None, (f"kept {blame.named(call)} waiting", found.why))), True)
+    else:
+        assert call is not None
+        entry, did = _ending(blame, call, during, traces)
+    if entry is None or not entry.frames:
+        return None
+    granted = call in (blame.overlap or ()) and not found.why
+    if call is not None and granted and (ignored := _ignored_failure(entry, during)) is not None:
+        failed = f"{ignored.detail} returned False" if ignored.kind == line_trace.REFUSAL else ignored.detail
+        observed = Observation(hint="raise, or keep waiting, when the attempt to take the lock fails")
+        return Line(client, ignored, f"went on after {failed}, and {blame.named(call)} succeeded", True, observed)
+    return Line(client, entry, ", ".join(filter(None, (did, found.why))))
+
+
+def describe(line: Line, blame: Blame, traces: Traces, root: Path) -> Source:
+    """Return a line with its code and its callers. Files are named relative to `root`."""
+    frames = tuple(_frame(*one, root) for one in line.entry.frames)
+    sent = (one for one in reversed(blame.wire) if (one.kind, one.client) == ("request", line.client))
+    first_of_each = {one.label: one for one in sent}
+    senders = (traces.sender(one, blame.wire, blame.sender(one)) for one in first_of_each.values())
+    shared = max(_shared(line.entry, list(filter(None, senders))), _of_client(line.entry))
+    return Source(line.did, frames[shared:], frames[:shared])
+
+
+def _during(call: Operation, blame: Blame, traces: Traces) -> list[Entry]:
+    entries = traces.between(client_name(blame.client(call)), start_of(call), end_of(call))
+    return [one for one in entries if one.belongs_to(call) or call.f == EXIT]  # exit hooks belong to no call
+
+
+def _removals(blame: Blame, traces: Traces) -> Iterator[Line]:
+    """Yield the removals of a file that another client had opened or created for one of the overlapping grants."""
+    for grant in blame.grants[-2:]:
+        holder = client_name(blame.client(grant))
+        opened = dict[str, int]()
+        for one in _during(grant, blame, traces):
+            if one.kind == line_trace.FILE and one.detail:
+                opened[one.detail] = one.time
+            elif one.kind == line_trace.REMOVAL:  # a temporary file, or a guard
+                opened.pop(one.detail, None)
+        for client in sorted(traces.by_client.keys() - {holder}):
+            for one in traces.between(client, start_of(grant), end_of(blame.grants[-1])):
+                if one.kind == line_trace.REMOVAL and one.time > opened.get(one.detail, one.time):
+                    did = f"removed the file that {blame.named(grant)} had opened"
+                    yield Line(client, one, did, True, _removed(blame, client, one))
+
+
+def _removed(blame: Blame, client: str, removal: Entry) -> Observation:
+    calls = (*blame.process_events, *blame.history.operations)
+    own = (call for call in calls if client_name(blame.client(call)) == client)
+    call = next((call for call in own if start_of(call) <= removal.time <= end_of(call)), None)
+    who = client.replace("-", " ") if call is None else blame.named(call)
+    seen = f"{who} removed a lock file that another client was using"
+    if call in blame.process_events:
+        return Observation(seen, OWN_LOCKS_ONLY)
+    if call in blame.grants:  # it took the lock for stale, and the trace does not show why
+        return Observation(f"{seen}, and then succeeded")
+    return Observation(seen, "never remove a lock file that another client may have opened or created")
+
+
+def _waiting(call: Operation, during: Sequence[Entry]) -> Entry | None:
+    """Return the line on which a call blocked, or the one that took longest in the outermost loop of its wait."""
+    edge = round(_WAIT_EDGE * (call.last_time - start_of(call)))
+    start = start_of(call) + edge
+    end = call.last_time - edge
+    spent: Counter[tuple[tuple[str, int, str], ...]] = Counter()
+    for one, until in zip(during, (*(later.time for _, later in pairwise(during)), end), strict=False):
+        if (ns := min(until, end) - max(one.time, start)) > 0 and one.frames:
+            spent[tuple(reversed(one.frames))] += ns
+    if not spent:
+        return None
+    ((longest, _),) = spent.most_common(1)
+    # Its helper tasks run other functions.
+    stacks = [one for one in spent if one[0][::2] == longest[0][::2]]
+    loops = (depth for depth in range(1, len(longest)) if any(one[:depth] != longest[:depth] for one in stacks))
+    return Entry(start, line_trace.LINE, list(reversed(longest[: next(loops, len(longest))])), "")
+
+
+def _ending(blame: Blame, call: Operation, during: Sequence[Entry], traces: Traces) -> tuple[Entry | None, str]:
+    """Return the entry that shows best how a call ended, and what its line did."""
+    whose = blame.named(call)
+    raised = [one for one in during if one.kind == line_trace.RAISE]
+    if call.reason is Reason.RAISED and raised:
+        return _origin(raised, during), f"raised the exception of {whose}"
+    if "cancel_ms" in call.value and (cancelled := [one for one in raised if one.detail == "CancelledError"]):
+        return cancelled[0], f"was cancelled in {whose}"
+    request = blame.last_request(call)
+    if request and not request.file and (sender := traces.sender(request, blame.wire, call)) in during:
+        return sender, f"sent {traces.label(request)}, the last request of {whose}"
+    if marked := [one for one in during if one.kind in line_trace.INPUT_OUTPUT]:
+        return marked[-1], f"did the last I/O of {whose}"
+    # The harness asks for the token when the call is over. A library's last line says more than its adapter's.
+    lines = [one for one in during if all(function != "token" for *_, function in one.frames)]
+    inside = [one for one in lines if len(one.frames) > 1]
+    did = f"answered {whose}" if call.f == LOST else f"was the last line of {whose}"
+    return next(reversed(inside or lines), None), did
+
+
+def _origin(raised: Sequence[Entry], during: Sequence[Entry]) -> Entry:
+    """Return the last exception, or the one before it if a caller caught that one and only translated it."""
+    if len(raised) < 2:
+        return raised[-1]
+    between = {one.kind for one in during if raised[-2].time < one.time < raised[-1].time}
+    translated = line_trace.PROPAGATION in between and between.isdisjoint(line_trace.INPUT_OUTPUT)
+    return raised[-2] if translated else raised[-1]
+
+
+def _ignored_failure(attempt: Entry, during: Sequence[Entry]) -> Entry | None:
+    """Return the outermost line that learned of the failure of a call's last I/O, if that I/O is `attempt`."""
+    if attempt not in during:
+        return None
+    later = during[during.index(attempt) + 1 :]
+    if any(one.kind in line_trace.INPUT_OUTPUT for one in later):
+        return None
+    failures = (one for one in reversed(later) if one.kind in (line_trace.REFUSAL, line_trace.PROPAGATION))
+    return next((one for one in failures if attempt.is_below(one)), None)
+
+
+def _shared(entry: Entry, senders: Sequence[Entry]) -> int:
+    """Return how many of an entry's innermost frames only pass requests on, for other callers as well."""
+    count = 0
+    for depth, (file, _, function) in enumerate(entry.frames[:-2], 1):
+        if line_trace.LOCKING.search(function):
+            break
+        alike = [one for one in senders if one.frames[:depth] == entry.frames[:depth]]
+        if line_trace.LOCKING.search(Path(file).name) and len(alike) < 2:
+            break  # in the lock's own module, only a line that sends several kinds of request is a helper
+        if any(one.frames[depth : depth + 1] != [entry.frames[depth]] for one in alike):
+            count = depth
+    return count
+
+
+def _of_client(entry: Entry) -> int:
+    """Return how many of an entry's innermost frames are in a server's client that another library calls."""
+    files = [file for file, *_ in entry.frames]
+    depth = next((depth for depth, file in enumerate(files) if not line_trace.is_client(file)), 0)
+    return 0 if files[depth] == files[-1] else depth
+
+
+def _frame(file: str, line: int, function: str, root: Path) -> Frame:
+    name = line_trace.INSTALLED.sub("", file).removeprefix(f"{root.absolute()}/")
+    return Frame(name, line, function, redact(linecache.getline(file, line).strip())[:CODE_CHARACTERS_MAX])

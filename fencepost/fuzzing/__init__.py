@@ -1,0 +1,1 @@
+"""The engines of `fencepost fuzz`, and the choice among them."""

@@ -1,0 +1,103 @@
+"""Fuzzes client libraries with one run for each seed, in the places that cannot keep a server between runs."""
+
+from __future__ import annotations
+
+import math
+import os
+import time
+from collections import deque
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from checker.severity import proves_itself
+from checker.verdict import COVERAGE, Verdict
+from cluster.plurals import counted
+from fencepost.fuzzing.simulated.coverage_gaps import RunGaps
+from fencepost.fuzzing.simulated.fuzz import JobResult, Tally
+from fencepost.locktest import seeded_runs
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
+from fencepost.scenario import Scenario
+from fencepost.suites import local_workers
+from fencepost.suites.local_workers import WAITING_PER_CORE
+from fencepost.suites.planning import GeneratedEntry as GeneratedEntry
+from fencepost.suites.planning import Job
+
+#: How long a run is taken to last until one has ended.
+FIRST_GUESS_S = 30.0
+
+
+class Search:
+    """A fuzzing search over library scenarios, which runs every scenario with each seed in turn.
+
+    Unless `keep_going` is set, it starts no run after a violation or failure. A run that is cut off has no verdict, so
+    with `for_s` only the first starts even if it does not fit.
+    """
+
+    def __init__(
+        self, scenarios: Sequence[Scenario], seeds: Iterable[int], *, keep_going: bool, for_s: float | None
+    ) -> None:
+        self.tally = Tally()
+        self._number = 0
+        cores = os.cpu_count() or 1
+        #: The default number of parallel runs. A cluster's nodes miss their timeouts on a busy machine.
+        self.jobs = max(1, cores // 2) if any(map(seeded_runs.has_cluster, scenarios)) else WAITING_PER_CORE * cores
+        self._plans = ((scenario, seed) for seed in seeds for scenario in scenarios)
+        #: The runs whose violation a slow machine may explain.
+        self._repeats: list[Job] = []
+        self._keep_going = keep_going
+        self._for_s = for_s
+        #: How long the latest runs took.
+        self._durations_s = deque([FIRST_GUESS_S], maxlen=self.jobs)
+
+    def next(self, spent_s: float) -> Job | None:
+        left_s = math.inf if self._for_s is None else self._for_s - spent_s
+        found = bool(self.tally.found or self.tally.failed)
+        if (found and not self._keep_going) or left_s <= 0:
+            return None
+        if self._repeats:
+            self._number += 1
+            return replace(self._repeats.pop(), number=self._number)
+        scenario, seed = next(self._plans, (None, 0))
+        if scenario is None:
+            return None
+        plan = seeded_runs.draw(scenario, seed)
+        if self._number and max(self._durations_s) > left_s:
+            return None
+        self._number += 1
+        return Job(self._number, seed, GeneratedEntry(scenario.path or Path(scenario.name), plan=plan), left_s)
+
+    def run(self, jobs: int, store: Path, on_result: Callable[[JobResult, Path | None], object]) -> Tally:
+        """Run `jobs` scenarios in parallel, passing each result and its run directory to `on_result`."""
+        began = time.monotonic()
+
+        def ended(job: Job, entry: Entry) -> None:
+            self._durations_s.append(entry.seconds)
+            ran = _ran(job, entry)
+            undecided = self.tally.undecided
+            self.tally.add(ran, twice=False)
+            if ran.needs_repeat and self.tally.undecided > undecided:
+                self._repeats.append(job)
+            on_result(ran, entry.folder)
+
+        self.tally.interrupted = local_workers.run(self, jobs, store, lambda: time.monotonic() - began, ended)
+        self.tally.seconds = time.monotonic() - began
+        return self.tally
+
+    def describe(self) -> str:
+        """Summarize the search in one line."""
+        tally = self.tally
+        failed = f", {len(tally.failed)} failed" if tally.failed else ""
+        failed += f", {tally.undecided} without a verdict" if tally.undecided else ""
+        return f"{counted(tally.runs, 'run')} in {tally.seconds:.0f} s: {len(tally.found)} with a violation{failed}"
+
+
+def _ran(job: Job, entry: Entry) -> JobResult:
+    claims = (entry.results or {}).get("claims", {})
+    violated = tuple(name for name, claim in claims.items() if claim["verdict"] == Verdict.INVALID)
+    verdict = str(Verdict.worst(Verdict(claim["verdict"]) for name, claim in claims.items() if name != COVERAGE))
+    gaps = RunGaps.of(entry.name, entry.results) if claims else None
+    failure = entry.message if entry.status in (Status.HARNESS, Status.BAD_FILE, Status.NOT_RUN) else None
+    ran = JobResult(entry.name, job.place, violated, verdict, 0.0, {}, entry.message, failure, gaps=gaps)
+    return replace(ran, needs_repeat=bool(violated) and not any(map(proves_itself, violated)))

@@ -1,0 +1,1 @@
+"""Fuzzes `lockd` in the deterministic simulation."""

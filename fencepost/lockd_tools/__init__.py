@@ -1,0 +1,1 @@
+"""Tools that only apply to `lockd`: mutation testing and model checking."""

@@ -1,0 +1,205 @@
+"""What one run of a case shows: violations, doubts and a gap. None of the three hides another.
+
+A *violation* is a finding that the history proves, and a *doubt* one that it cannot decide. A *gap* is why the run does
+not show its case. The checker has set aside what its known limits excuse. A case's waiver adds those that follow
+from what the case makes a client do.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from functools import cached_property
+
+from checker import COVERAGE, Finding, History, Promises, Results, Verdict
+from checker.claims import acquire_timeouts, availability, node_exits
+from checker.claims.catalog import EXCLUSION
+from checker.faults.known_limits import LIMITS
+from checker.severity import is_safety, worst_first
+from checker.timeline import NANOSECONDS
+from checker.verdict import Excused
+from cluster import systems
+from fencepost.locktest.cases.case_scenario import KEY, Case
+from fencepost.locktest.cases.requirements import Absent, Evidence, Unserved
+from fencepost.locktest.judging import lock_coverage, surprises
+from fencepost.locktest.results.result import State
+from fencepost.runs.results import judging
+from fencepost.runs.results.outcome import Outcome
+
+#: A case that passed with more CPU starvation than this may have missed its violation.
+STARVED_NS, STARVED_SHARE = 2 * NANOSECONDS, 0.1
+
+
+@dataclass(frozen=True)
+class Attempt:
+    case: Case
+    outcome: Outcome
+    history: History | None
+    seconds: float
+
+    @cached_property
+    def evidence(self) -> Evidence:
+        history = self.history or History((), (), {})
+        results = self.outcome.results or Results({}, {}, {}, 0)
+        return Evidence(history, results, self.outcome.folder.wire)
+
+    @cached_property
+    def lines(self) -> frozenset[lock_coverage.Line]:
+        """The lines of the lock's own code that any client ran; none unless the clients are written in Python."""
+        return lock_coverage.reached(self.outcome.folder)
+
+    @property
+    def violated(self) -> tuple[str, ...]:
+        """The violated claims, whether or not they are waived."""
+        return self.evidence.results.violated
+
+    @cached_property
+    def _findings(self) -> list[Finding]:
+        claims = self.evidence.results.claims
+        names = sorted(claims.keys() - {COVERAGE}, key=worst_first)
+        found = [one for name in names for one in claims[name].findings if one.verdict is not Verdict.VALID]
+        if self._ended_early:
+            return found
+        # A late answer explains no missing one.
+        explained = {finding.key for finding in found if finding.claim != acquire_timeouts.CLAIM}
+        explained.update(excused.key for claim, excused in self.excused if claim == availability.CLAIM)
+        return [*found, *surprises.failed_steps(self.case, self.evidence, explained)]
+
+    @property
+    def _ended_early(self) -> bool:
+        """Whether a violation or a harness failure cut the run short."""
+        stopped = self.outcome.enough is not None or self.evidence.timeline.final is None
+        return self.history is None or bool(self.error) or (bool(self.violated) and stopped)
+
+    @cached_property
+    def waived(self) -> list[Finding]:
+        """The findings that the case's waiver covers."""
+        steps = self.case.scenario.workload.steps or ()
+        return [one for one in self._findings if self.case.waiver.covers(one, self.evidence, steps)]
+
+    @cached_property
+    def excused(self) -> list[tuple[str, Excused]]:
+        """What the checker's known limits excuse, each with its claim, the worst first."""
+        claims = self.evidence.results.claims
+        return [(name, one) for name in sorted(claims, key=worst_first) for one in claims[name].excused]
+
+    @cached_property
+    def limits(self) -> list[tuple[str, str]]:
+        """The claim and the reason of each violation that is waived or excused."""
+        waived = (one for one in self.waived if one.claim in (*self.violated, *EXCLUSION))
+        own = [(one.claim, self.case.waiver.reason) for one in waived]
+        return [*own, *((claim, one.limit) for claim, one in self.excused)]
+
+    @cached_property
+    def violations(self) -> list[Finding]:
+        return [one for one in self._findings if one.verdict is Verdict.INVALID and one not in self.waived]
+
+    @cached_property
+    def doubts(self) -> list[Finding]:
+        """The undecided findings. A run that ended early cannot show that a lock becomes free, which is no doubt."""
+        found = (one for one in self._findings if one.verdict is Verdict.UNKNOWN and one not in self.waived)
+        broken = {finding.key for finding in self.violations if finding.claim != acquire_timeouts.CLAIM}
+        if self._ended_early or None in broken:
+            return [doubt for doubt in found if is_safety(doubt.claim)]
+        cited = {call.index for finding in self.violations for call in finding.operations}
+
+        def is_news(doubt: Finding) -> bool:
+            return doubt.key not in broken and cited.isdisjoint(call.index for call in doubt.operations[-1:])
+
+        return [doubt for doubt in found if is_safety(doubt.claim) or is_news(doubt)]
+
+    @property
+    def error(self) -> str | None:
+        """How the harness failed; None if it did not."""
+        return self.outcome.failure or ("nothing was recorded" if self.outcome.results is None else None)
+
+    @cached_property
+    def missed(self) -> str | None:
+        """Why the run did not reach the situation that its case requires; None if it did."""
+        return None if self.history is None else self.case.unmet(self.evidence)
+
+    @cached_property
+    def unmet(self) -> str | None:
+        """Like `missed`, without the unexpected answers of a lock on which a violation was found."""
+        failed = frozenset(one.key for one in self._findings if one.verdict is Verdict.INVALID)
+        failed |= {one.key for _, one in self.excused if one.key is not None and LIMITS[one.limit].promise}
+        return self.case.unmet(replace(self.evidence, failed=failed)) if failed and self.missed else self.missed
+
+    @cached_property
+    def gap(self) -> str | None:
+        results = self.evidence.results
+        floor = () if self.violated else results.below_floor  # it counts on the final phase, which a violation skips
+        idle = "nothing was checked" if results.nothing_judged or not results.claims else None
+        return self.error or next(iter(floor), None) or self.unmet or idle
+
+    @property
+    def unexplained(self) -> bool:
+        """Whether the run missed its case, and neither the lock's nature nor a violation or limit explains that."""
+        if self.evidence.misfired:
+            return True
+        if self.gap is None or self.case.optional or self._ended_early:
+            return False
+        if isinstance(self.unmet, Unserved):  # `--fail-on safety` tolerates the doubt, but not the untested case
+            return bool(self.doubts)
+        return not isinstance(self.unmet, Absent)
+
+    def is_suspect_under(self, promises: Promises, claims: Iterable[str]) -> bool:
+        """Return whether the run shows a node's exit, or is unsafe or doubtful under these promises and claims too."""
+        if self.history is None or not (self.violations or self.doubts):
+            return False
+        scenario = replace(self.outcome.scenario, checks=tuple(filter(is_safety, claims)))
+        rules = judging.rules_of(scenario, systems.create(scenario.system).tokens_span_keys, promises)
+        results = judging.judge(self.history, rules, self.evidence.wire, parts=False)
+        again = replace(self, outcome=replace(self.outcome, results=results))
+        return bool(again.violations or again.doubts) or node_exits.CLAIM in self.violated
+
+    @cached_property
+    def starved(self) -> bool:
+        end = max((one.time for one in self.evidence.history.events[-1:]), default=0)
+        return self.evidence.timeline.busy_ns(0, end) > max(STARVED_NS, STARVED_SHARE * end)
+
+    @cached_property
+    def overlaps(self) -> dict[str, int]:
+        """How often the run had too many holders as a known limit, by reason."""
+        return dict(Counter(reason for claim, reason in self.limits if claim in EXCLUSION))
+
+    @cached_property
+    def guarantees(self) -> dict[str, State]:
+        steps = self.case.scenario.workload.steps or ()
+        states = {}
+        asked = any(step.key == KEY for step in steps if step.do in ("lost", "renew"))  # not only in the warm-up
+        for name, claim in self.evidence.results.claims.items():
+            if claim.verdict is Verdict.NOT_PROMISED or claim.excused:
+                states[name] = State.NOT_PROMISED
+            elif name != COVERAGE:
+                shown = claim.verdict is Verdict.VALID and self.gap is None and (asked or name != "told")
+                states[name] = State.HELD if shown else State.NOT_EXERCISED
+        kinds = (self.waived, State.NOT_PROMISED), (self.doubts, State.UNKNOWN), (self.violations, State.BROKEN)
+        return states | {one.claim: state for findings, state in kinds for one in findings}
+
+    @property
+    def state(self) -> State:
+        worst = State.worst(self.guarantees.values())
+        if self.error:
+            return State.worst([worst, State.ERROR])
+        return State.NOT_EXERCISED if worst is State.NOT_PROMISED and self.gap and not self.waived else worst
+
+    @property
+    def reason(self) -> str:
+        """The reason for `state`; empty if the case passed."""
+        if self.state is not State.ERROR and (findings := self.violations or self.doubts or self.waived):
+            return headline(findings[0])
+        if self.gap or not self.excused:
+            return str(self.gap or "")  # msgspec encodes no subclass of str, such as `Absent`
+        if self.overlaps:
+            return f"two clients held the lock; known limit: {', '.join(self.overlaps)}"
+        _, worst = self.excused[0]
+        return f"{worst.message.removeprefix(f'key {worst.key!r}: ')}; known limit: {worst.limit}"
+
+
+def headline(finding: Finding) -> str:
+    """Return a finding's first line without the key, whose name means nothing to the user."""
+    line = finding.message.partition("\n")[0].removeprefix(f"key {finding.key!r}: ")
+    return re.sub(rf"(?<!\S){re.escape(finding.key)}(?![\w-])", "the lock", line) if finding.key else line

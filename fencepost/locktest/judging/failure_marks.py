@@ -1,0 +1,69 @@
+"""Gives a failure of `fencepost test` the marks by which other failures, and later suite runs, recognize its bug."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from checker.claims import node_exits
+from fencepost.diagnosis.blame import Blame
+from fencepost.findings import bug_marks
+from fencepost.findings.bug_marks import Basis, Mark
+from fencepost.locktest.cases import combined_cases
+from fencepost.locktest.cases.case_scenario import Cause
+from fencepost.locktest.cases.contention_cases import CONTENTION
+from fencepost.locktest.judging import root_causes
+from fencepost.locktest.judging.attempt import Attempt
+from fencepost.locktest.judging.run_log import Run
+from fencepost.locktest.results.result import Failure
+from nemesis.kinds import RANDOM
+
+
+def of_cause(cause: Cause, failure: Failure, blame: Blame, runs: Sequence[Run], *, telling: bool) -> tuple[Mark, ...]:
+    """Return the marks of a cause. `blame` is of its example, whose line is `telling` if few bugs would lead there."""
+    if cause.fault and blame.spent_wait is None:  # otherwise the cluster's fault only made a client wait
+        return _of_cluster(cause, runs)
+    # What a run with several causes shows besides may be another bug.
+    marks = list(of_failure(failure, blame, (run.attempt for run in runs if set(run.causes) == {cause})))
+    if telling:
+        marks.append(Mark(Basis.SYMPTOM, f"{cause.claim} in {_function(failure)}"))
+    return tuple(marks)
+
+
+def of_failure(failure: Failure, blame: Blame, attempts: Iterable[Attempt]) -> tuple[Mark, ...]:
+    """Return the marks of a failure's example, and what its other violations in the `attempts` add."""
+    marks = list(bug_marks.of_violation(blame, _function(failure)))
+    named = failure.mistake and failure.mistake.name
+    for attempt in attempts:
+        for finding in attempt.violations:
+            for mark in bug_marks.of_violation(root_causes.blame_of(attempt, finding)):
+                if not any(map(mark.matches, marks)):
+                    marks.append(mark if mark.what == named else replace(mark, basis=Basis.ENTAILED))
+    return tuple(marks)
+
+
+def of_search(claim: str, *, safety: bool) -> Mark:
+    """Return the mark of a failure under random faults. One race violates now this safety claim, now that one."""
+    return Mark(Basis.WEAKNESS, "random faults", "safety" if safety else claim)
+
+
+def is_repeatable(cause: Cause, example: Run, runs: Sequence[Run]) -> bool:
+    """Return whether a rerun repeated the failure, and one of its cases leaves nothing to chance or to the seed."""
+    cases = (run.attempt.case for run in runs if not run.attempt.case.generated)
+    scripted = any(case.event != CONTENTION and not case.name.startswith(combined_cases.PREFIX) for case in cases)
+    return scripted and example.confirms is not None and cause.fault != RANDOM
+
+
+def _of_cluster(cause: Cause, runs: Sequence[Run]) -> tuple[Mark, ...]:
+    if cause.claim == node_exits.CLAIM:  # only how the node ended tells crashes apart, and that is in the ID
+        return ()
+    searched = of_search(cause.claim, safety=cause.safety)
+    if cause.fault == RANDOM:
+        return (searched,)
+    blames = (root_causes.blame_of(run.attempt, run.causes[cause]) for run in runs if cause in run.causes)
+    own = (mark for blame in blames for mark in bug_marks.weakness(blame, cause.origin))
+    return (*dict.fromkeys(own), replace(searched, basis=Basis.ENTAILED))
+
+
+def _function(failure: Failure) -> str:
+    return "" if failure.source is None else failure.source.frames[0].function

@@ -1,0 +1,188 @@
+"""Gives each violation in a run of a case its cause, from the evidence of that run and of its traces.
+
+A cause is what a signature names, so accepting one failure never accepts another. Only the display merges causes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from itertools import groupby, islice
+
+from checker import Finding
+from checker.claims import client_exits, mutual_exclusion, node_exits
+from checker.explain.finding_messages import FINDINGS_MAX
+from checker.severity import is_safety
+from fencepost.diagnosis.blame import Blame
+from fencepost.locktest.cases.baseline_cases import NO_FAULT, PAUSED, SEQUENCES, USAGE
+from fencepost.locktest.cases.case_scenario import Cause, Suspect, Symptom
+from fencepost.locktest.cases.client_fault_cases import CLOCK_JUMP, DISCONNECTED
+from fencepost.locktest.cases.contention_cases import CONTENTION
+from fencepost.locktest.judging.attempt import Attempt
+from nemesis.kinds import CLIENT_KILL
+from workloads.script_thread_mapping import STEP
+
+CLIENT_EXIT = "a client exited"
+#: The cases of these rows are variations of one event.
+_ALIKE = {PAUSED: DISCONNECTED, DISCONNECTED: DISCONNECTED, CLOCK_JUMP: CLOCK_JUMP}
+
+
+def causes_of(attempt: Attempt) -> dict[Cause, Finding]:
+    """Return the causes of a run's violations that its case does not waive, the worst first, each with a finding."""
+    causes: dict[Cause, Finding] = {}
+    # A node's exit explains why the service does not answer, not the reverse.
+    findings = sorted(_first_few(attempt), key=lambda one: (not is_safety(one.claim), one.claim != node_exits.CLAIM))
+    recurring = _recurring(attempt)
+    for place, finding in enumerate(findings):
+        if not any(_follows(finding, one) for one in findings[:place]):
+            causes.setdefault(_inherited(attempt, finding, recurring) or _cause(attempt, finding), finding)
+        # There may be more, on any key. Those of `mutual-exclusion` make room for each further key.
+        keys = [one.key for one in findings[: place + 1] if one.claim == finding.claim]
+        listed = set(keys) if finding.claim == mutual_exclusion.CLAIM else keys
+        if attempt.case.cause_of is not None and len(listed) >= FINDINGS_MAX:
+            causes.setdefault(attempt.case.cause_of(finding.claim, None), finding)
+    return causes
+
+
+def _first_few(attempt: Attempt) -> Iterator[Finding]:
+    """Yield the first violations of each claim. A later one may follow from a violation that is not listed."""
+    for _, violations in groupby(attempt.violations, lambda finding: finding.claim):
+        yield from islice(violations, FINDINGS_MAX)
+
+
+def symptoms_of(attempt: Attempt, causes: Mapping[Cause, Finding]) -> Iterator[tuple[Symptom, Cause]]:
+    """Yield the symptom of each of a run's violations, with the one of its `causes` that it has or follows from."""
+    for finding in attempt.violations:
+        roots = [cause for cause, first in causes.items() if first is finding or _follows(finding, first)]
+        yield _symptom(attempt, finding), roots[0] if roots else _cause(attempt, finding)
+
+
+def _symptom(attempt: Attempt, finding: Finding) -> Symptom:
+    kind = finding.data.get("kind")
+    if not (cited := blame_of(attempt, finding).cited):
+        return Symptom(finding.claim, kind, None, None)
+    return Symptom(finding.claim, kind, cited[-1].f, cited[-1].value.get(STEP))
+
+
+def _recurring(attempt: Attempt) -> dict[Symptom, Cause]:
+    """Return the symptoms of a case's traces that its run shows again, at the same step."""
+    if not attempt.case.inherited:
+        return {}
+    shown = {_symptom(attempt, finding) for finding in attempt.violations}
+    return {symptom: cause for symptom, cause in attempt.case.inherited if symptom.step and symptom in shown}
+
+
+def _inherited(attempt: Attempt, finding: Finding, recurring: Mapping[Symptom, Cause]) -> Cause | None:
+    """Return the cause in a trace that a finding repeats; None if it is the run's own."""
+    if not attempt.case.inherited:
+        return None
+    symptom = _symptom(attempt, finding)
+    if symptom in recurring or is_safety(finding.claim):
+        return recurring.get(symptom)
+    # A call that is late or refused without a fault is so in other steps too. If the fault was active meanwhile, the
+    # run must also show the trace's own step failing.
+    for known, cause in recurring.items() if finding.faults else attempt.case.inherited:
+        if known.step and known._replace(step=symptom.step) == symptom:
+            return cause
+    return None
+
+
+def _follows(finding: Finding, worse: Finding) -> bool:
+    """Return whether a finding is a consequence of one that is at least as serious.
+
+    It is if it involves one of the same calls. A lock that has already failed also need not stay available.
+    """
+    if not {one.index for one in finding.operations}.isdisjoint(one.index for one in worse.operations):
+        return True
+    if worse.data.get("kind") == client_exits.KIND:  # the lock must go on serving the others
+        return False
+    since_s = min((one.invoked_s for one in worse.operations), default=worse.data.get("exited_s", 0))
+    later = not finding.operations or any((one.completed_s or since_s) >= since_s for one in finding.operations)
+    same_lock = finding.key == worse.key or None in (finding.key, worse.key)
+    return same_lock and later and not is_safety(finding.claim) and finding.claim != node_exits.CLAIM
+
+
+def blame_of(attempt: Attempt, finding: Finding) -> Blame:
+    evidence = attempt.evidence
+    scenario = attempt.case.scenario
+    return Blame(
+        finding, evidence.history, evidence.wire, scenario.workload.clients, on_files=scenario.system == "files"
+    )
+
+
+def suspect(attempt: Attempt, finding: Finding) -> Suspect | None:
+    """Return the request to blame for a violation: one that changed another client's lock, else the fault's target.
+
+    Return None if there is no such request, and the fault did not take effect or did not target a request.
+    """
+    blame = blame_of(attempt, finding)
+    if write := blame.foreign_write:
+        return Suspect(write.label, "the background" if blame.call is None else blame.call.f, late=True)
+    if release := blame.foreign_release:
+        return Suspect(release.label, "release", late=True)
+    return None if missed_fault(attempt) else attempt.case.request
+
+
+def dropped_request(attempt: Attempt) -> str | None:
+    """Return a name such as "DEL in release" for the request that was dropped during a step of the case, or None.
+
+    Some cases drop the first request of a step without knowing its label in advance.
+    """
+    scenario = attempt.case.scenario
+    steps = {fault.step for fault in scenario.nemesis} - {None}
+    call = next((step.do for step in scenario.workload.steps or () if step.id in steps), None)
+    label = next((one.label for one in attempt.evidence.wire if one.kind == "dropped"), None)
+    return f"{label} in {call}" if label and call else None
+
+
+def missed_fault(attempt: Attempt) -> bool:
+    """Return whether the case has faults, none of which took effect."""
+    return bool(attempt.case.scenario.nemesis) and not attempt.evidence.results.coverage.get("faults")
+
+
+def precedes_faults(attempt: Attempt, finding: Finding) -> bool:
+    """Return whether a violation was complete before the first fault of its run began."""
+    first = min((one.start for one in attempt.evidence.timeline.faults), default=0)
+    return bool(finding.operations) and all(one.end is not None and one.end < first for one in finding.operations)
+
+
+def _precedes_node_faults(attempt: Attempt, finding: Finding) -> bool:
+    """Like `precedes_faults`, for a cluster case, which kills clients while it prepares its locks."""
+    faults = (one for one in attempt.evidence.timeline.with_attempts().faults if one.kind != CLIENT_KILL)
+    first_s = min((one.start_s for one in faults), default=0)
+    ends_s = [one.completed_s for one in finding.operations] or [finding.data.get("exited_s")]
+    return all(end_s is not None and end_s < first_s for end_s in ends_s)
+
+
+def may_be_race(attempt: Attempt) -> bool:
+    """Return whether a run's clients contended freely, or two concurrent acquires both succeeded."""
+    shapes = (blame_of(attempt, one).shape for one in attempt.violations)
+    return attempt.case.event == CONTENTION or "race" in shapes
+
+
+def is_faultless(attempt: Attempt) -> bool:
+    """Return whether a run needed neither a fault nor an unusual way to use the lock."""
+    return NO_FAULT in (attempt.case.row, attempt.case.event) or missed_fault(attempt)
+
+
+def _cause(attempt: Attempt, finding: Finding) -> Cause:
+    case = attempt.case
+    if case.cause_of is not None:
+        cause = case.cause_of(finding.claim, finding.key)
+        if finding.claim == node_exits.CLAIM:
+            cause = cause._replace(ending=finding.data.get("ending", CLIENT_EXIT))
+        if cause.circumstance and _precedes_node_faults(attempt, finding):
+            return cause._replace(circumstance="before the fault")
+        return cause
+    blame = blame_of(attempt, finding)
+    faultless = is_faultless(attempt)
+    event = NO_FAULT if missed_fault(attempt) else case.event or _ALIKE.get(case.row, case.name)
+    if case.event == CONTENTION:  # any request may have raced, so none is blamed
+        won = blame.intrusion if event == CONTENTION else None
+        return Cause(finding.claim, event, faultless=faultless, won_by=won.label if won else "")
+    if case.row not in (USAGE, SEQUENCES) and precedes_faults(attempt, finding):
+        return Cause(finding.claim, case.event if case.row == NO_FAULT and case.event else NO_FAULT, faultless=True)
+    if not faultless and blame.short_lease:
+        return Cause(finding.claim, NO_FAULT, faultless=True)
+    if (request := suspect(attempt, finding)) is not None:
+        return Cause(finding.claim, request.call, request.late)
+    return Cause(finding.claim, event, faultless=faultless)

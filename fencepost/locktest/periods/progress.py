@@ -1,0 +1,45 @@
+"""The progress line of a search."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+
+from cluster.plurals import counted
+from fencepost.console.progress import bar
+from fencepost.locktest.periods.searcher import Searcher
+from fencepost.locktest.planning.progress import CaseProgress
+from fencepost.locktest.planning.state import LockTestState
+
+
+class SearchProgress(CaseProgress):
+    """`searcher` returns None until the search has begun."""
+
+    def __init__(self, state: LockTestState, limit_s: float, searcher: Callable[[], Searcher | None]) -> None:
+        super().__init__(state)
+        self._limit_s = limit_s
+        self._searcher = searcher
+
+    def line(self) -> str:
+        parts = [_clock(self.elapsed_s)]
+        if math.isfinite(self._limit_s):
+            done_s = min(self.elapsed_s, self._limit_s)
+            parts = [f"{bar(int(done_s), int(self._limit_s), 10)} {parts[0]} of {_clock(self._limit_s)}"]
+        if self.doing or (searcher := self._searcher()) is None:
+            return "  ".join([*parts, self.doing or "waiting for the servers to start"])
+        totals = searcher.totals
+        clusters = list(searcher.clusters)
+        parts += [counted(len(clusters), "cluster"), counted(totals.faults.total(), "fault")]
+        if totals.leader_changes:
+            parts.append(counted(totals.leader_changes, "leader change"))
+        parts.append(f"{totals.calls / self.elapsed_s:.0f} calls/s")
+        if self.bugs:
+            parts.append(counted(self.bugs, "bug"))
+        if any(one.is_trial for one in clusters):
+            parts.append("trying fewer faults")
+        return "  ".join(parts)
+
+
+def _clock(seconds: float) -> str:
+    minutes, rest = divmod(int(seconds), 60)
+    return f"{minutes}:{rest:02}"

@@ -1,0 +1,159 @@
+"""Decides which periods of a search enter its result, and deletes the others, so that memory and store stay bounded.
+
+A period is kept if it shows anything that no kept one does: a bug, the same bug with fewer kinds of fault, its
+confirmation, or another doubt, limit, gap or check. The rules of `judging` then judge the kept ones like any cases.
+"""
+
+from __future__ import annotations
+
+import json
+import shutil
+import time
+from collections import Counter
+from collections.abc import Hashable, Sequence
+from pathlib import Path
+
+from checker.severity import is_safety
+from fencepost.locktest.judging import confirmation, doubts
+from fencepost.locktest.judging.attempt import Attempt, headline
+from fencepost.locktest.judging.root_causes import causes_of
+from fencepost.locktest.judging.run_log import Run, RunLog
+from fencepost.locktest.periods.reduction import Effort, Kinds, Reduction, listed
+
+#: Has a line for each period with a violation, as soon as it is checked.
+SIGHTINGS = "sightings.jsonl"
+UNSAFE = "unsafe"
+
+
+def bug_of(claim: str) -> str:
+    """Return what tells the bugs of a search apart. One lost write shows as any of the safety violations, by chance."""
+    return UNSAFE if is_safety(claim) else claim
+
+
+class SearchLog:
+    def __init__(self, log: RunLog, folder: Path, began_s: float) -> None:
+        self._log = log
+        self._folder = folder
+        self._began_s = began_s
+        self.reductions: dict[str, Reduction] = {}
+        #: The bugs that are failures.
+        self.confirmed: set[str] = set()
+        self.effort = Effort()
+        #: How many periods were undecided until a repeat settled that.
+        self.settled = 0
+        self._shown: Counter[Hashable] = Counter()
+
+    @property
+    def runs(self) -> list[Run]:
+        return self._log.runs
+
+    def add(self, attempt: Attempt, earlier: Sequence[str]) -> None:
+        """Take a period. `earlier` has the kinds of fault that its cluster had before it, the latest first."""
+        had = frozenset(kinds_until(attempt, earlier))
+        self.effort.seconds[had] += attempt.seconds
+        self.effort.faults[had] += len(attempt.evidence.timeline.faults)
+        if attempt.violations:
+            self._add_violation(attempt, earlier)
+        elif self._log.of(attempt.case.name):
+            self._add_repeat(attempt)
+        elif self._is_news(attempt):
+            self._log.add(attempt)
+        else:
+            _delete(attempt)
+
+    def _is_news(self, attempt: Attempt) -> bool:
+        traits = _traits(attempt)
+        if all(self._shown[trait] for trait in traits):
+            return False
+        self._shown.update(traits)
+        return True
+
+    def _add_repeat(self, attempt: Attempt) -> None:
+        """Add the repeat of an undecided period. If that settles it, forget it, so that its like is news again."""
+        log = self._log
+        first = log.of(attempt.case.name)[0]
+        repeat = log.add(attempt)
+        if first.causes or doubts.unsettled(log, first) or doubts.lasting_error(log, first):
+            return
+        self.settled += 1
+        self._shown.subtract(_traits(first.attempt))
+        log.remove([first])
+        _delete(first.attempt)
+        if not self._is_news(attempt):
+            log.remove([repeat])
+            _delete(attempt)
+
+    def _add_violation(self, attempt: Attempt, earlier: Sequence[str]) -> None:
+        log = self._log
+        causes = causes_of(attempt)
+        known = confirmation.by_cause(log)
+        # A cluster gets no period after a violation, so this is a repetition on another one.
+        repeated = [cause for cause in causes if cause in known and not cause.proves_itself]
+        unconfirmed = [cause for cause in repeated if not confirmation.is_confirmed(log, cause)]
+        run = Run(attempt, causes, confirms=next(iter(unconfirmed or repeated), None))
+        suspects = kinds_until(attempt, earlier, first_shown_s(attempt, attempt.violations[0].claim))
+        self._write_sighting(attempt, frozenset(suspects))
+        reduced = [self._reduce(bug, run, suspects) for bug in dict.fromkeys(bug_of(one.claim) for one in causes)]
+        if any(reduced):
+            log.prepend(run)
+        elif unconfirmed or causes.keys() - known.keys() or self._is_news(attempt):
+            log.append(run)
+        else:
+            _delete(attempt)
+        self.confirmed |= {bug_of(cause.claim) for cause in causes if confirmation.is_confirmed(log, cause)}
+
+    def _reduce(self, bug: str, run: Run, suspects: Sequence[str]) -> bool:
+        """Count a sighting of a bug. Return whether it is the best example so far."""
+        reduction = self.reductions.setdefault(bug, Reduction(run, suspects))
+        reduction.sightings[frozenset(suspects)] += 1
+        if len(suspects) < len(reduction.suspects):
+            reduction.example = run
+            reduction.suspects = suspects
+        return reduction.example is run
+
+    def _write_sighting(self, attempt: Attempt, kinds: Kinds) -> None:
+        sighting = {
+            "seconds": round(time.monotonic() - self._began_s, 1),
+            "period": attempt.case.name,
+            "claims": list(dict.fromkeys(one.claim for one in attempt.violations)),
+            "kinds": listed(kinds),
+            "message": headline(attempt.violations[0]),
+        }
+        with (self._folder / SIGHTINGS).open("a", encoding="utf-8") as file:
+            file.write(json.dumps(sighting) + "\n")
+
+    def can_learn_from(self, kinds: Kinds) -> bool:
+        """Return whether a sighting with these kinds would confirm a bug, or reduce one."""
+        return any(bug not in self.confirmed or kinds < one.kinds for bug, one in self.reductions.items())
+
+
+def kinds_until(attempt: Attempt, earlier: Sequence[str], time_s: float = float("inf")) -> list[str]:
+    """Return the kinds of fault that the period's cluster had had at that time, the latest first."""
+    faults = attempt.evidence.timeline.with_attempts().faults
+    own = [fault.kind for fault in reversed(faults) if fault.start_s <= time_s]
+    return list(dict.fromkeys([*own, *earlier]))
+
+
+def first_shown_s(attempt: Attempt, claim: str) -> float:
+    """Return when the bug that violates this claim first showed in a period."""
+    bug = bug_of(claim)
+    end_s = attempt.evidence.history.events[-1].time / 1e9
+    times_s = []
+    for finding in attempt.violations:
+        if bug_of(finding.claim) == bug:
+            acquires = [one for one in finding.operations if one.f == "acquire"] or finding.operations
+            recorded_s = finding.data.get("exited_s", finding.data.get("read_s", end_s))
+            times_s.append(max((one.completed_s or one.invoked_s for one in acquires), default=recorded_s))
+    return min(times_s)
+
+
+def _traits(attempt: Attempt) -> set[Hashable]:
+    """Return everything about a period, apart from its violations, that can change a result."""
+    traits: set[Hashable] = {(attempt.case.row, *guarantee) for guarantee in attempt.guarantees.items()}
+    traits |= {("doubt", one.claim, one.data.get("kind")) for one in attempt.doubts}
+    traits |= {("limit", *limit) for limit in attempt.limits}
+    return traits | {("error", bool(attempt.error)), ("gap", bool(attempt.gap)), ("starved", attempt.starved)}
+
+
+def _delete(attempt: Attempt) -> None:
+    shutil.rmtree(attempt.outcome.folder.path, ignore_errors=True)

@@ -1,0 +1,1 @@
+"""Decides which case of a test runs next, and when. That includes every rerun."""

@@ -1,0 +1,323 @@
+"""Plans and runs the cluster cases. Each is sized by the `Pace` that the earlier ones have measured.
+
+- A violation or an unclear result may mean that a cluster's state is damaged, so that cluster gets no further case.
+- If the leader is unknown, each node gets one turn. A leader moves away from a fault, so a cluster's next target is the
+  node that it has gone longest without losing. The result names the faults that seem to have missed the leader.
+- If a further cluster does not start, as with fixed addresses, the test goes on with fewer.
+- Before the first case that swaps one majority for another, `quorum_probe` measures whether the service can serve then.
+"""
+
+from __future__ import annotations
+
+import itertools
+import math
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from checker.claims import acquire_timeouts
+from checker.claims.catalog import EXCLUSION
+from checker.faults.known_limits import POWER_LOSS
+from cluster.errors import PlaceError
+from cluster.places.base import SHAPING
+from cluster.plurals import counted
+from fencepost.locktest.cases.case_scenario import Case
+from fencepost.locktest.cases.requirements import Evidence
+from fencepost.locktest.clusters import disk_follow_ups, failovers, faults, quorum_probe
+from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned, Roles
+from fencepost.locktest.clusters.confirmations import confirmations
+from fencepost.locktest.clusters.faults import ClusterFault
+from fencepost.locktest.clusters.pace import Failover, Pace
+from fencepost.locktest.clusters.pool import Cluster, Pool
+from fencepost.locktest.judging.attempt import Attempt
+from fencepost.locktest.judging.run_log import Run
+from fencepost.locktest.planning.next_cases import Done, Job, Value
+from fencepost.locktest.planning.state import LockTestState
+from fencepost.locktest.results.result import State
+from fencepost.locktest.running.case_executor import Executor
+from fencepost.scenario import fault_plan
+from nemesis.faults.clients import client_name
+
+
+class _Cost(NamedTuple):
+    """What speaks against starting a job now, the weightiest first."""
+
+    unsized: bool
+    boots: bool
+    other_clock: bool
+    #: A new cluster should have faulty disks once the failover has been measured, and not before.
+    untimely_disk: bool = False
+    #: -1 if the job looks for the leader and will probably hit it, 1 if it will probably not.
+    misses_leader: int = 0
+    anywhere: bool = False
+    other_disk: bool = False
+
+
+class ClusterPlan:
+    def __init__(self, plan: Plan, executor: Executor, state: LockTestState) -> None:
+        self._plan = plan
+        self._executor = executor
+        self._state = state
+        self._pace = Pace()
+        self.pool = Pool(plan, executor.folder)
+        self._disks = disk_follow_ups.DiskFollowUps(plan, state.omissions.notes)
+        self._cases: dict[str, tuple[Planned, Case]] = {}
+        #: The latest run of each case, as it was built, and what it showed about the loss of its target.
+        self._latest: dict[str, tuple[ClusterCase, Attempt, Failover | None]] = {}
+        #: The faults that have interrupted the other nodes, as the loss of a leader does.
+        self._hit: set[str] = set()
+        #: The roles with which a cluster has started.
+        self._fresh_roles: Roles = {}
+        #: Why a cluster did not start.
+        self._refusal: str | None = None
+        #: How many clusters would start beside the shared server, which may have their addresses, and without it.
+        self.limits = {True: math.inf, False: math.inf}
+        self._beside_server = True
+        self._shaping: set[ClusterFault] = set()
+        self._probing = False
+        self._add(filter(plan.selects, plan.planned()))
+        self._skip_swaps()
+        if any(map(plan.selects, plan.on_disks())) and plan.no_disks is not None:
+            self._skip_disks(plan.no_disks)
+
+    def _add(self, added: Iterable[Planned]) -> None:
+        for planned in added:
+            self._cases[planned.name] = planned, (case := self._plan.shared(planned, {}).case)
+            if fault_plan.needs(case.scenario) & SHAPING:
+                self._shaping.add(planned.fault)
+            self._state.omissions.select()
+            self._state.agenda.add(case)
+        self._state.agenda.reserved = self._disks.most(self._pending())
+
+    def _pending(self) -> list[Planned]:
+        return [planned for name, (planned, _) in self._cases.items() if name not in self._latest]
+
+    def _skip(self, reason: str, only: Callable[[ClusterFault], bool], *, blocks: bool) -> None:
+        for name, (planned, case) in list(self._cases.items()):
+            if only(planned.fault):
+                del self._cases[name]
+                if name not in self._latest:
+                    self._state.skip(case, reason, blocks=blocks)
+
+    def _skip_disks(self, reason: str) -> None:
+        if all(reason != known for known, _ in self._state.omissions.impossible.values()):
+            self._disks.untested(reason)
+        self._state.agenda.reserved = 0
+        self._skip("they need faulty disks", lambda fault: fault.on_disk, blocks=False)
+
+    def _is_swap(self, fault: ClusterFault) -> bool:
+        return quorum_probe.is_swap(fault, self._plan.aim(None, {}))
+
+    def _skip_swaps(self) -> None:
+        if self._plan.quorum == "shrinks":
+            self._state.omissions.note(quorum_probe.NOTE)
+            self._skip("they need a fixed quorum", self._is_swap, blocks=False)
+            self._state.agenda.reserved = self._disks.most(self._pending())
+
+    def _needs_probe(self, job: Job) -> bool:
+        fault = self._cases[job.name][0].fault
+        return self._plan.quorum is None and (fault.target_answers or self._is_swap(fault))
+
+    def jobs(self) -> list[Job]:
+        return [self._job(planned, case) for planned, case in self._cases.values()]
+
+    def _job(self, planned: Planned, case: Case) -> Job:
+        fault = planned.fault
+        pace = self._pace
+        roles = self._plan.roles
+        odds = 1 if planned.target in (None, *roles[:1]) else 0 if roles else 1 / 2
+        value = Value.USUAL
+        outdated = False
+        measures = fault is faults.KILLED and planned.target == (roles or self._plan.nodes)[0]
+        if planned.name in self._latest:
+            built, attempt, failover = self._latest[planned.name]
+            timing = self._plan.timing(fault, pace, follows=built.script.rounds[0].aim.follows)
+            outdated = attempt.unmet is not None and timing.failover_s > built.script.timing.failover_s
+            outdated |= failover is not None and pace.was_too_short(failover, timing) and fault not in pace.given_up
+        elif measures or fault is faults.NONE or planned.name in self._plan.subject.spec.first:
+            value = Value.URGENT
+        value = Value.URGENT if measures and outdated else value
+        # The cuts before single disk calls are variations of the fault that recorded those.
+        kind = fault.name.partition(".")[0] if fault.outage else fault.name
+        return Job(planned.name, case, kind, pace.expected_s(fault, odds), value, on_cluster=True, outdated=outdated)
+
+    def admit(self, waiting: Sequence[Job], running: int, *, beside_server: bool) -> Job | None:
+        """Return which of the most valuable jobs is the cheapest to start now; None if there is no room for it."""
+        pool = self.pool
+        self._beside_server = beside_server
+        measured = any(failover for *_, failover in self._latest.values())
+
+        def cost(job: Job) -> _Cost:
+            fault = (planned := self._cases[job.name][0]).fault
+            # It would have to be repeated once the failover is known.
+            unsized = fault.deposes and not (measured or fault.min_s or job.value is Value.URGENT)
+            # Few clusters can shape links. Left to the end, those cases would wait for a new one while the rest idle.
+            anywhere = not (measured and fault in self._shaping)
+            if (cluster := pool.find(fault)) is None:  # faulty disks would distort the first measurements
+                untimely = fault.on_disk != measured
+                return _Cost(
+                    unsized, boots=True, other_clock=fault.shifts_clock, untimely_disk=untimely, anywhere=anywhere
+                )
+            seeks = fault.deposes and job.value is Value.USUAL and fault.name not in self._hit and not self._plan.roles
+            likely = cluster.lost_at(planned.target) == min(map(cluster.lost_at, self._plan.nodes))
+            aim = -1 if likely else 1
+            return _Cost(
+                unsized,
+                boots=False,
+                other_clock=fault.shifts_clock != cluster.skewed,
+                misses_leader=aim if seeks else 0,
+                anywhere=anywhere,
+                other_disk=fault.on_disk != cluster.on_disk,
+            )
+
+        waiting = [one for one in waiting if one.name in self._cases and not (self._probing and self._needs_probe(one))]
+        if not waiting or running >= self.limits[beside_server]:
+            return None
+        job = min((one for one in waiting if one.value is waiting[0].value), key=cost)
+        cluster = None if job.confirms else pool.find(self._cases[job.name][0].fault)
+        if cluster is None and not pool.idle and sum(one.seconds for one in waiting) < pool.boot_s * running:
+            return None  # the running clusters would have done its work before it has started
+        if cluster is not None and not self._plan.roles and not job.question:
+            targets = (one for one in waiting if one.kind == job.kind and not one.question)
+            job = min(targets, key=lambda one: cluster.lost_at(self._cases[one.name][0].target))
+        booting = 0 if cluster else pool.booting + 1
+        return job if self._executor.load.has_room_for_cluster(running, booting, quiet=job.quiet) else None
+
+    async def run(self, job: Job) -> Done | None:
+        """Return the finished job; None if it has yet to run. Raises PlaceError if no cluster starts at all."""
+        pool = self.pool
+        state = self._state
+        planned = self._cases[job.name][0]
+        if job.confirms is not None:
+            attempt = await self._executor.run(job.case, pool.record_alone)
+            return Done(job, state.log.add(attempt, confirms=job.confirms), job.case)
+        if self._needs_probe(job):
+            await self._probe_quorum(planned.fault)
+            return None
+        if (cluster := await self._cluster(planned.fault)) is None:
+            return None
+        try:
+            built, run = await self._attempt(planned, cluster)
+            if not _may_have_damaged(planned.fault, run.attempt, self._latest[job.name][2]):
+                pool.idle.append(cluster)
+        finally:
+            if cluster not in pool.idle:
+                await pool.discard(cluster)
+        self._disks.saw(planned, run)
+        if planned.fault.untargeted and not run.causes and (reason := disk_follow_ups.off_disk(run.attempt)):
+            self._skip_disks(reason)
+        self._add(self._disks.cases(self._pending()))
+        reruns = confirmations(self._plan, planned, built, run, self._fresh_roles, self._pace)
+        return Done(job, run, job.case, list(reruns))
+
+    async def _probe_quorum(self, fault: ClusterFault) -> None:
+        """Measure the quorum on a cluster that would suit `fault`, and discard that, as it has lost its majority."""
+        plan = self._plan
+        cluster = None
+
+        async def run(case: Case) -> Evidence:
+            assert cluster is not None
+            attempt = await self._executor.run(case, cluster.worker.record)
+            if attempt.violated:
+                self._state.log.add(attempt, earlier=tuple(cluster.used))
+            return attempt.evidence
+
+        self._probing = True
+        try:
+            if (cluster := await self._cluster(fault)) is not None:
+                aim = plan.aim(None, await cluster.worker.roles())
+                plan.base = replace(plan.base, quorum=await quorum_probe.measure(plan.subject, plan.base, aim, run))
+                self._skip_swaps()
+        finally:
+            self._probing = False
+            if cluster is not None:
+                await self.pool.discard(cluster)
+
+    async def _cluster(self, fault: ClusterFault) -> Cluster | None:
+        pool = self.pool
+        beside = self._beside_server
+        if not pool.boot_s:
+            self._pace.direct = all(map(_uses_own_nodes, self._state.log.runs))
+        # Agents that can delay or reset a link relay all its traffic, so one cluster does that for the others.
+        spared = self._plan.base.deployment and (len(pool) or pool.booting) and fault not in self._shaping
+        lacks = self._shaping if spared else ()
+        cases = [(one.fault, case) for one, case in self._cases.values() if one.fault not in lacks]
+        alike = (case for one, case in cases if one.upgrades == fault.upgrades and one.on_disk <= fault.on_disk)
+        crowded = beside or pool.booting or len(pool) > bool(pool.idle)
+        try:
+            return await pool.take(fault, [spec for case in alike for spec in case.scenario.nemesis], lacks)
+        except PlaceError as problem:
+            again = self._refusal is not None
+            self._refusal = str(problem).partition("\n")[0]
+            if crowded or len(pool):
+                self.limits[beside] = max(not beside, min(len(pool), self.limits[beside] - 1))
+                await pool.discard(*[pool.idle.pop() for _ in pool.idle[1:]])
+            elif fault.on_disk and pool.boot_s and not self._disks.work:
+                self._skip_disks(f"the cluster did not start on the faulty disk: {problem}")
+                self.limits[beside] = math.inf
+            else:
+                if (again or not pool.boot_s) and not fault.upgrades:
+                    self._skip("their cluster did not start", lambda one: one.on_disk >= fault.on_disk, blocks=True)
+                raise PlaceError(f"the cluster did not start: {problem}") from problem
+        return None
+
+    async def _attempt(self, planned: Planned, cluster: Cluster) -> tuple[ClusterCase, Run]:
+        fault = planned.fault
+        pace = self._pace
+        roles = await cluster.worker.roles()
+        self._fresh_roles = self._fresh_roles or roles
+        pace.boot_s = self.pool.boot_s
+        built = self._plan.shared(planned, roles, pace, fresh=not cluster.used)
+        case = self._disks.inheriting(planned, built.case)
+        attempt = self._disks.judged(built, await self._executor.run(case, cluster.worker.record))
+        earlier = tuple(cluster.used)
+        round = built.script.rounds[0]
+        if fault is not faults.NONE:
+            cluster.used.append(planned.name)
+        cluster.skewed |= fault.shifts_clock
+        if fault.deposes:
+            cluster.lost.append(round.aim.node)
+        failover = failovers.observe(round, attempt.evidence)
+        if fault is faults.RESTART_ALL:
+            pace.restart_s = failovers.outage_s(round, attempt.evidence)
+            pace.restart_excused = attempt.state is State.NOT_PROMISED
+        if failover and math.isinf(failover.seconds) and planned.target and self._plan.must_fail_over(fault):
+            # Whatever its role, the other nodes depend on the target.
+            attempt = replace(attempt, case=replace(attempt.case, essential=True))
+        if failover and failover.interrupted:
+            self._hit.add(fault.name)
+        pace.saw(fault, attempt.seconds, failover)
+        self._latest[planned.name] = built, attempt, failover
+        return built, self._state.log.add(attempt, earlier=earlier)
+
+    async def close(self) -> None:
+        self._state.agenda.reserved = 0
+        if math.isfinite(limit := self.limits[False]):
+            self._state.omissions.note(f"no more than {counted(int(limit), 'cluster')} would start: {self._refusal}")
+        self._state.omissions.note(*self._pace.notes(self._plan.subject))
+        seen = (built.script.rounds[0].fault for built, _, failover in self._latest.values() if failover)
+        missed = ", ".join(sorted({fault.name for fault in seen if fault.fails_over} - self._hit))
+        # A lagging node interrupts even a service without a leader, because it must catch up.
+        if missed and self._hit - {faults.LAGGING.name} and not self._plan.roles:
+            self._state.omissions.note(f"without a `leader` probe, these faults may have missed the leader: {missed}")
+        await self.pool.close()
+
+
+def _uses_own_nodes(run: Run) -> bool:
+    """Return whether each client of a run sent its recorded requests only to its own node."""
+    scenario = run.attempt.case.scenario
+    nodes = itertools.cycle(scenario.node_names())
+    own = dict(zip(map(client_name, range(scenario.workload.clients)), nodes, strict=False))
+    return all(one.node == own.get(one.client) for one in run.attempt.evidence.wire)
+
+
+def _may_have_damaged(fault: ClusterFault, attempt: Attempt, failover: Failover | None) -> bool:
+    """Return whether a run may have left its cluster changed or broken, such as split for good."""
+    state = attempt.state
+    # A lock that is kept alive rightly ends in most faults. Nodes give up on one another only in a long one.
+    long = failover is not None and failover.lasted_s > faults.LONG_S / 2
+    excused = state is State.NOT_PROMISED and (fault.shifts_clock or long)
+    excused |= any(claim not in EXCLUSION or one.limit == POWER_LOSS for claim, one in attempt.excused)
+    stuck = state is State.NOT_EXERCISED and not (fault.optional and failover and math.isfinite(failover.seconds))
+    unclear = any(one.claim != acquire_timeouts.CLAIM for one in attempt.doubts)  # a late answer damages nothing
+    return fault.upgrades or excused or stuck or unclear or bool(attempt.violated or attempt.error)

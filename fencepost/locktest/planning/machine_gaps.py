@@ -1,0 +1,50 @@
+"""Lists the kinds of fault that a test wants but this machine cannot inject.
+
+Their cases are never planned, so the test would otherwise pass without a word about them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from cluster.places.networks import privileges
+from cluster.places.processes import faketime, vdso_clock
+from fencepost.locktest.cases import server_cases
+from fencepost.locktest.clusters import disk_faults
+from fencepost.locktest.clusters.cases import Plan
+from fencepost.locktest.judging.omissions import Omissions
+from fencepost.locktest.lock_under_test import LockUnderTest, with_nodes
+
+
+def record(subject: LockUnderTest, plan: Plan | None, omissions: Omissions) -> None:
+    """Record each such kind as not tested. The test is incomplete if `-k` selected one."""
+    for row, reason in (*_of_cluster(subject, plan), *_of_clocks(subject, plan)):
+        omissions.not_supported(row, reason, blocks=bool(subject.spec.only))
+
+
+def _of_cluster(subject: LockUnderTest, plan: Plan | None) -> Iterator[tuple[str, str]]:
+    if plan is not None:
+        rows = [planned.fault.row for planned in plan.on_disks() if plan.selects(planned)]
+        # A service without volumes has no disks on any machine.
+        if rows and plan.no_disks is not None and plan.no_disks == disk_faults.machine_problem(plan.base):
+            yield from ((row, plan.no_disks) for row in rows)
+    elif server_cases.is_clustered(subject.base) and (problem := privileges.unsupported()):
+        wanted = Plan(subject, with_nodes(subject.base, server_cases.CLUSTER_NODES))
+        if any(map(wanted.selects, (*wanted.planned(), *wanted.on_disks()))):
+            yield "cluster faults", f"the nodes need network namespaces: {problem}"
+
+
+def _of_clocks(subject: LockUnderTest, plan: Plan | None) -> Iterator[tuple[str, str]]:
+    rows = [] if plan is None else [one.fault.row for one in plan.on_clocks() if plan.selects(one)]
+    if subject.networked and subject.base.nodes == 1 and subject.spec.selects(server_cases.CLOCK_CASE):
+        rows.append(server_cases.CLOCK_JUMP)
+    if rows and (problem := _clock_problem(subject.base.place)):
+        yield from ((row, problem) for row in rows)
+
+
+def _clock_problem(place: str) -> str | None:
+    if place == "local":
+        problem = vdso_clock.refusal()
+        return problem if problem and faketime.library() is None else None
+    # In Docker a privileged helper patches the nodes, so this process's own privileges say nothing.
+    return None if vdso_clock.supported() else vdso_clock.refusal()

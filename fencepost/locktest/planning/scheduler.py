@@ -1,0 +1,237 @@
+"""Runs a test's cases. `next_cases` chooses them from the two plans, and `Load` says when there is room for one.
+
+It adds every run to the `RunLog`, and judges none. If the basic checks contradict a promise, the cases start over under
+the observed behaviour, because their scripts and their verdicts both depend on the promises. Of the earlier runs, those
+remain that are suspect under that behaviour too.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
+
+from checker.claims import mutual_exclusion
+from checker.promises import OF_SEVERAL, missing
+from cluster.libraries.fork_launcher import shared_launcher
+from fencepost.findings.sightings import BASIC_CHECKS
+from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
+from fencepost.locktest.cases import basic_check_cases
+from fencepost.locktest.clusters.cases import Plan, cluster_of
+from fencepost.locktest.judging import confirmation
+from fencepost.locktest.judging.attempt import Attempt
+from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
+from fencepost.locktest.planning import machine_gaps
+from fencepost.locktest.planning.cluster_plan import ClusterPlan
+from fencepost.locktest.planning.next_cases import STARVED, Done, Job, Value, next_cases
+from fencepost.locktest.planning.request_plan import RequestPlan
+from fencepost.locktest.planning.state import LockTestState
+from fencepost.locktest.running.case_executor import Executor, logged
+from fencepost.runs.results.outcome import Outcome
+
+
+class Scheduler:
+    def __init__(
+        self, subject: LockUnderTest, executor: Executor, state: LockTestState, jobs: int | None = None
+    ) -> None:
+        self._subject = subject
+        self._executor = executor
+        self._state = state
+        self._jobs = jobs
+        self._load = executor.load
+        self._agenda = state.agenda
+        self._requests = RequestPlan(subject, executor, state)
+        base = None if subject.spec.explore else cluster_of(subject)  # a cluster has a search of its own
+        plan = None if base is None else Plan(subject, base)
+        if subject.spec.explore is None:
+            machine_gaps.record(subject, plan, state.omissions)
+        self._clusters = plan and ClusterPlan(plan, executor, state)
+        # A local server's namespaces end with it, and would take the processes of other clusters along.
+        self._overlap = jobs != 1 and (subject.base.deployment is not None or not needs_namespaces(subject.base))
+        #: The time that is kept for the cluster cases if they have to run after the others.
+        self._reserved_s = self._agenda.spare_s / 2 if subject.spec.budget_ns else 0
+        self._began_s: dict[str, float] = {}
+        self._done: list[Done] = []
+        self._running: dict[asyncio.Task[None], Job] = {}
+        self._basics: asyncio.Task[None] | None = None
+        self._server_runs = True
+
+    async def run(self, stop_server: Callable[[], Awaitable[object]] | None = None) -> None:
+        """Run all cases. `stop_server` is called once no case needs the shared server any more."""
+        subject = self._subject
+        state = self._state
+        try:
+            async with asyncio.TaskGroup() as group:
+                await self._dispatch(group, stop_server)
+        finally:
+            if self._clusters:
+                await self._clusters.close()
+        if (observed := self._observed()) is not subject:
+            promises = self._executor.promises = observed.promises
+            kept = {run for run in state.log.runs if run.attempt.is_suspect_under(promises, observed.base.checks)}
+            state.log.remove(set(state.log.runs) - kept)
+        elif confirmation.forks_differ(state.log):
+            observed = replace(subject, spec=replace(subject.spec, fork=False))
+            confirmation.distrust_forks(state.log)
+            self._load.stop_forking()
+        else:
+            return
+        state.omissions.start_over()
+        self._agenda.clear()
+        async with contextlib.nullcontext() if observed.forks else shared_launcher(fork=False):
+            await Scheduler(observed, self._executor, state, self._jobs).run(stop_server)
+
+    def _observed(self) -> LockUnderTest:
+        subject = self._subject
+        promises = replace(self._subject.promises, **self._state.log.observed)
+        if promises == subject.promises:
+            return subject
+        claims = dict.fromkeys((*subject.base.checks, mutual_exclusion.CLAIM, *OF_SEVERAL))
+        checks = (one for one in claims if not missing(one, promises))
+        return replace(subject, promises=promises, base=replace(subject.base, checks=tuple(checks)))
+
+    async def _dispatch(self, group: asyncio.TaskGroup, stop_server: Callable[[], Awaitable[object]] | None) -> None:
+        unchecked = any(map(self._subject.spec.selects, ("try", BASIC_CHECKS))) and not self._state.log.basics
+        while True:
+            waiting = self._choose()
+            contradicted = self._observed() is not self._subject
+            if again := contradicted or confirmation.forks_differ(self._state.log):
+                # All cases will start over. Until then, only reruns can show which failures the forks explain.
+                waiting = [job for job in waiting if job.question not in (None, STARVED) and not contradicted]
+            # A lock that wrongly promises to outlast its lease has two holders in the very first case.
+            lasts = self._state.omissions.unusable and self._subject.promises.lease != "ends"
+            if unchecked and (
+                self._requests.works or (lasts and any(one.safety for one in confirmation.by_cause(self._state.log)))
+            ):
+                unchecked = False
+                self._basics = group.create_task(self._check_basics())
+            needed = again or self._basics or not all(job.on_cluster for job in (*waiting, *self._running.values()))
+            if self._server_runs and not needed:
+                self._server_runs = False
+                if stop_server is not None:
+                    await stop_server()
+            tasks: list[asyncio.Task[None]] = []
+            while not any(task.done() for task in tasks):
+                self._start(group, waiting)
+                if not (tasks := [*self._running, *filter(None, [self._basics])]):
+                    return
+                booting = self._clusters and self._clusters.pool.booting >= max(1, len(self._running))
+                last = "" if self._running else "the basic checks"
+                self._agenda.waiting_for = "a cluster to start" if booting else last
+                await self._load.wait(tasks)
+            self._running = {task: job for task, job in self._running.items() if not task.done()}
+            self._basics = None if self._basics and self._basics.done() else self._basics
+
+    def _choose(self) -> list[Job]:
+        """Return the jobs that wait, and that can finish in time."""
+        requests = self._requests
+        running = list(self._running.values())
+        spare_s = self._agenda.spare_s
+        while True:
+            before = [*requests.jobs.values()], requests.works
+            planned = [*requests.jobs.values(), *(self._clusters.jobs() if self._clusters and requests.works else ())]
+            waiting = next_cases(planned, self._done, running, self._state.log, spare_s)
+            requests.advance({job.name for job in (*waiting, *running) if job.question != STARVED})
+            self._done = [one for one in self._done if one.job.on_cluster or one.job.name in requests.jobs]
+            if ([*requests.jobs.values()], requests.works) == before:  # nothing new was planned
+                break
+        # A run that was too short showed too little, so its case is left out unless the repeat fits.
+        self._agenda.open |= {job.name: job.case for job in waiting if job.outdated and not job.confirms}
+        self._forecast(planned, waiting)
+        later = self._clusters and not (self._overlap and self._clusters.limits[True])
+        reserved_s = self._reserved_s if later and any(job.on_cluster for job in waiting) else 0
+        requests_s = spare_s - reserved_s if self._server_runs else 0
+        return [job for job in waiting if (job.seconds < spare_s if job.on_cluster else requests_s > 0)]
+
+    def _forecast(self, planned: Sequence[Job], waiting: Sequence[Job]) -> None:
+        """Tell the agenda how long the waiting jobs need, at the rate at which their like have run so far."""
+        agenda = self._agenda
+        now_s = time.monotonic()
+        began_s = self._began_s
+        ends_s = [0.0]
+        agenda.needed_s = None
+        agenda.beyond_limit = []
+        for on_cluster in sorted({job.on_cluster for job in (*waiting, *self._running.values())}):
+            begun = [job for job in planned if job.on_cluster is on_cluster and job.name in began_s]
+            measuring = any(job.value is Value.URGENT and job.name in agenda.open for job in begun)
+            if measuring or not agenda.complete or all(job.name in agenda.open for job in begun):
+                return
+            left_s = [max(0, job.seconds - (now_s - began_s[job.name])) * (job.name in agenda.open) for job in begun]
+            rate = (sum(job.seconds for job in begun) - sum(left_s)) / (now_s - min(began_s[job.name] for job in begun))
+            start_s = 0.0
+            rate = max(1, rate)
+            for job in (one for one in waiting if one.on_cluster is on_cluster):
+                ends_s.append(start_s + job.seconds)
+                if ends_s[-1] > agenda.spare_s and job.name in agenda.open:
+                    agenda.beyond_limit.append(job.case)
+                start_s += job.seconds / rate
+            ends_s += left_s
+        agenda.needed_s = max(ends_s)
+
+    def _start(self, group: asyncio.TaskGroup, waiting: list[Job]) -> None:
+        """Start the best of the waiting jobs for which there is room, and remove them from the list."""
+        running = self._running.values()
+
+        def is_free(job: Job) -> bool:
+            return job.confirms is None or all(one.question != job.question for one in running)
+
+        def start(job: Job) -> None:
+            waiting[:] = [one for one in waiting if one is not job]
+            self._began_s.setdefault(job.name, time.monotonic())
+            self._running[group.create_task(self._run(job))] = job
+
+        clusters = sum(job.on_cluster for job in running)
+        if self._clusters and (self._overlap or not self._server_runs):
+            ready = [job for job in waiting if job.on_cluster and is_free(job)]
+            if (chosen := self._clusters.admit(ready, clusters, beside_server=self._server_runs)) is not None:
+                start(chosen)
+                clusters += 1
+        for job in [one for one in waiting if not one.on_cluster]:
+            if not self._load.has_room(len(running) - clusters, clusters, quiet=job.quiet):
+                if not job.quiet:
+                    return
+            elif is_free(job):
+                self._load.starting.add(job.case.name)
+                start(job)
+
+    async def _run(self, job: Job) -> None:
+        self._state.log.begin(job.case.name, job.confirms)
+        try:
+            done = await (self._clusters if job.on_cluster and self._clusters else self._requests).run(job)
+        except Exception as problem:
+            outcome = Outcome(job.case.scenario, self._executor.folder, None, logged(problem, job.name))
+            done = Done(job, self._state.log.add(Attempt(job.case, outcome, None, 0), confirms=job.confirms), job.case)
+        finally:
+            self._load.starting.discard(job.case.name)
+        if done is not None:
+            self._done.append(done)
+            if job.name in self._agenda.open or not job.case.generated:
+                self._agenda.close(job.name)
+            if not job.on_cluster and job.confirms is None:
+                self._requests.new[job.name] = done.run
+
+    async def _check_basics(self) -> None:
+        self._state.omissions.select()
+        for launcher in (contextlib.nullcontext(), shared_launcher(fork=False)):
+            try:
+                async with launcher:
+                    answers = await self._executor.basics()
+            except Exception as problem:
+                answers = [CheckResult("a free lock", logged(problem, "try"), CheckStatus.UNKNOWN)]
+            self._state.log.add_basics(answers)
+            if all(one.mark in (CheckStatus.FINE, CheckStatus.NOTE) for one in answers):
+                return
+            await self._repeat_failed_checks()
+
+    async def _repeat_failed_checks(self) -> None:
+        """Run each failed check's calls as a case. That precedes the second round, so no failure lacks its cause."""
+        for check in self._state.log.basics:
+            if not check.answer.calls or check.answer.tried in self._state.log.repeated_checks:
+                continue
+            if check.answer.promise:  # all cases are about to start over, which must not wait
+                continue
+            async with shared_launcher(fork=False, trace=True):
+                case = basic_check_cases.case(self._subject, check.name, check.answer)
+                self._state.log.add_repeated_check(check.answer.tried, await self._executor.run(case))

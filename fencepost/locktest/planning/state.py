@@ -1,0 +1,44 @@
+"""The state that the planners of one `fencepost test` share."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from fencepost.exits import Exit
+from fencepost.locktest.cases.case_scenario import Case
+from fencepost.locktest.judging import result_aggregation
+from fencepost.locktest.judging.omissions import Omissions
+from fencepost.locktest.judging.run_log import RunLog
+from fencepost.locktest.judging.tolerance import Tolerance
+from fencepost.locktest.lock_under_test import LockUnderTest
+from fencepost.locktest.planning.agenda import Agenda
+from fencepost.locktest.results.result import LockTestResult
+
+
+@dataclass(frozen=True, slots=True)
+class LockTestState:
+    """What has run, what has yet to run, and what will not run."""
+
+    log: RunLog = field(default_factory=RunLog)
+    agenda: Agenda = field(default_factory=Agenda)
+    omissions: Omissions = field(default_factory=Omissions)
+
+    def skip(self, case: Case, reason: str, *, blocks: bool = True) -> None:
+        """Take a case off the agenda. If that `blocks`, the test is incomplete."""
+        self.agenda.close(case.name)
+        self.omissions.skip(case, reason, blocks=blocks)
+
+    def summarize(
+        self,
+        subject: LockUnderTest,
+        folder: Path,
+        server: str,
+        seconds: float,
+        ended: Sequence[tuple[Exit, str]],
+        tolerance: Tolerance,
+    ) -> LockTestResult:
+        """Return the result that the test has if it ends now, with its open cases left out."""
+        omissions = replace(self.omissions, unfinished=dict(self.agenda.open))
+        return result_aggregation.summarize(subject, self.log, omissions, folder, server, seconds, ended, tolerance)

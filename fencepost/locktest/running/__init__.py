@@ -1,0 +1,1 @@
+"""Runs single cases, and measures how many of them the machine can carry."""

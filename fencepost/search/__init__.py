@@ -1,1 +1,0 @@
-"""Searches over many runs: fuzzing, shrinking, mutation testing and state exploration."""

@@ -1,0 +1,152 @@
+"""An entry names a line, a mistake or a hint only if its run shows it."""
+
+import pytest
+
+from fencepost.diagnosis import culprit, mistakes, observations
+from fencepost.locktest.results.bug_entries import entry_of
+from tests.fencepost.locktest.constructed_runs import EXPIRED, STUCK, blame, fault, grant, refused
+from tests.fencepost.locktest.replay import replayed
+
+EXCLUSION = "mutual-exclusion"
+SURVIVES = ("restart", "failover", "minority")
+
+
+def test_a_call_that_the_program_repeats_is_no_blind_retry(tmp_path):
+    (failure,) = replayed("aioredlock_43", tmp_path).failures
+    assert {part.mistake.name for part in failure.parts} == {"renewal without an owner check"}
+    assert {part.id for part in failure.parts} == {"f3f922f5", "f6735f56", "f571b87a", "fcc3dc4e"}
+
+
+def test_a_server_s_fault_gets_no_line_and_an_exception_its_text(tmp_path):
+    failures = {failure.id: failure for failure in replayed("tooz_1708836", tmp_path).failures}
+    stalled = entry_of(failures["f50bb1d2"])
+    assert (stalled.where, stalled.fix, stalled.hint, "disk-stall" in stalled.seen) == ((), "", "", True)
+    raised = failures["f05ffc64"]
+    assert (raised.shown_claim, raised.source.frames[0].function) == ("errors", "__init__")
+    assert "ToozError: Not Found" in raised.seen
+    assert "before the wait" in raised.hint
+
+
+def test_a_lease_that_a_wait_used_up_is_one_bug_on_a_cluster_too(tmp_path):
+    (failure,) = replayed("mongolock_3", tmp_path).failures
+    assert failure.mistake.name == "a lease that starts before the wait"
+    assert {part.id for part in failure.also} == {"f016ce68", "f3138d7a", "fc78c770", "f6c147fb"}
+
+
+def test_creating_a_file_is_no_check(tmp_path):
+    (failure,) = replayed("filelock_551-empty", tmp_path).failures
+    assert failure.mistake.name == "an empty lock file"
+
+
+def test_a_forked_child_s_release_is_blamed_and_not_the_next_acquire(tmp_path):
+    (failure,) = (one for one in replayed("forked-flock", tmp_path).failures if "fork-exit" in one.cases)
+    assert failure.source.frames[0].function == "_release"
+
+
+@pytest.mark.slow
+def test_a_cluster_that_does_not_serve_again_is_no_stuck_lock(tmp_path):
+    test = replayed("pysyncobj", tmp_path, only=("cluster.power-one",))
+    outages = [failure for failure in (*test.failures, *test.unconfirmed) if failure.claim == "available"]
+    assert {(one.shown_claim, "503" in one.seen, one.hint) for one in outages} == {("recovery", True, "")}
+
+
+@pytest.mark.parametrize(
+    ("name", "word"),
+    [
+        ("LostWakeup", "subscribing"),
+        ("walrus_110", "expiry"),
+        ("CrossesReplies", "connection"),
+        ("k8s-patch", "atomic"),
+        ("SetThenExpire", "expiry"),
+        ("GivesUpAGrant", "undo"),
+        ("WatchdogDies", "renewal"),
+        ("EntersAfterTenSeconds", "refuses"),
+        ("filelock_640", "cancelled"),
+        ("rounds-lease", "rounded"),
+        ("round1-lock06", "check again"),
+        ("round2-lock08", "connection"),
+        ("round2-lock16", "reply to each renewal"),
+        ("round2-lock20", "durably"),
+        ("redis_py_489", "several holders share"),
+        ("round2-lock12", "limit of 0"),
+        ("round2-lock13", "new owner"),
+    ],
+)
+def test_a_hint_comes_with_its_evidence(name, word, tmp_path):
+    entry = entry_of(replayed(name, tmp_path).failures[0])
+    assert word in entry.hint
+    assert entry.seen
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["racy-free", "round2-lock03", "round2-lock05", pytest.param("kubernetes", marks=pytest.mark.slow), "crashing"],
+)
+def test_without_evidence_there_is_no_advice(name, tmp_path):
+    entry = entry_of(replayed(name, tmp_path).failures[0])
+    assert (entry.where, entry.fix, entry.hint) == ((), "", "")
+
+
+def waits(tenths):
+    return "> 3 PING; " * tenths
+
+
+WAITER = (
+    f"{grant(1)}; 0 acquire k lease_ms=6000 wait_ms=9000; > 0 SET nil; {waits(30)}1 release k; 1 ok; > 0 SET OK; 0 ok"
+)
+LOOKALIKES = {
+    "a clock that shifts afterwards": f"{grant(0)}; {grant(1)}; {fault('client-clock', 'client-1')}",
+    "a grant that the survivors knew": f"{grant(0)}; {fault('kill', 'n1')}; {refused(1)}; {grant(1)}",
+    "a refused release": f"{EXPIRED}; {grant(1)}; 0 release k; > 0 EVAL 0; 0 fail not-held; {grant(2)}",
+    "a release that left the lock": f"{EXPIRED}; {grant(1)}; 0 release k; > 0 EVAL; 0 ok; {refused(2)}; {grant(2)}",
+    "a repeated read": f"{grant(1)}; 0 acquire k; unanswered 0 GET; > 0 GET; > 0 SET; 0 ok",
+    "a handshake is no check": f"0 acquire k; > 0 CLIENT; held 0 SET; {grant(1)}; delivered 0 SET; 0 ok",
+    "a refused acquire that reads": f"0 acquire k; held 0 GET; {grant(1)}; delivered 0 GET; 0 fail; {grant(2)}",
+    "an overwrite is no refusal": "0 acquire k lease_ms=9000; > 0 HSET 1; 0 ok; 1 acquire k; > 1 HSET 0; 1 ok",
+    "a waiter's lock that ends sooner": f"{WAITER}; {grant(2)}",
+    "a waiter's lock that ends later": f"{WAITER}; {waits(38)}{refused(2)}; {grant(2)}",
+    "a waiter's lock that a fault ends": f"{WAITER}; {fault('pause', 'n1')}; {waits(28)}{grant(2)}",
+}
+
+
+@pytest.mark.parametrize("name", LOOKALIKES)
+def test_what_only_resembles_a_mistake_gets_no_advice(name):
+    found = blame(EXCLUSION, LOOKALIKES[name], survives=SURVIVES)
+    assert (mistakes.recognize(found), observations.observe(found).hint) == (None, "")
+
+
+def test_a_waiter_s_lock_that_ends_one_lease_after_it_asked():
+    assert blame(EXCLUSION, f"{WAITER}; {waits(28)}{grant(2)}").spent_wait.process == 0
+
+
+def exits(client, requests):
+    event = 'nemesis client-kill {"fault": "f", "targets": ["client-%d"], "detail": {"shape": "exit"}, %s}'
+    before, after = (event % (client, rest) for rest in ('"action": "inject"', '"action": "injected", "evidence": "x"'))
+    return f"{before}; {requests}; {after}"
+
+
+@pytest.mark.parametrize(("requests", "blamed"), [("> 1 DEL 1", True), ("> 1 GET value", False)])
+def test_an_exit_hook_is_blamed_only_if_it_wrote(requests, blamed):
+    found = blame(EXCLUSION, f"{grant(0)}; {refused(1)}; {exits(1, requests)}; {grant(2)}")
+    at_fault = culprit.find(found)
+    assert (at_fault and at_fault.call.f) == ("exit" if blamed else None)
+    assert bool(observations.observe(found).hint) is blamed
+
+
+def test_a_lock_that_a_restarted_server_keeps_gets_no_line():
+    healed = 'nemesis kill {"fault": "f", "action": "healed", "targets": ["n1"]}'
+    found = blame("available", f"{fault('kill', 'n1')}; {healed}; {waits(400)}{grant(0, 100)}; {STUCK}")
+    assert culprit.find(found) is None
+
+
+@pytest.mark.parametrize(("reply", "blamed"), [("1", True), ("0", False)])
+def test_a_late_clean_up_is_blamed_and_not_the_request_that_failed(reply, blamed):
+    steps = f"0 acquire k; unanswered 0 EVAL; held 0 DEL; {grant(1)}; delivered 0 DEL {reply}; 0 info; {grant(2)}"
+    found = blame(EXCLUSION, steps)
+    assert (culprit.find(found).request.label == "DEL") is blamed
+    assert not (blamed and mistakes.recognize(found))
+
+
+def test_an_acquire_without_a_request_is_blamed_and_not_its_rival():
+    found = blame(EXCLUSION, f"{grant(0)}; 0 release k; > 0 EVAL 1; 0 ok; 0 acquire k lease_ms=9000; 0 ok; {grant(1)}")
+    assert culprit.find(found).call.process == 0

@@ -1,0 +1,180 @@
+"""Which request is blamed for a violation, and which well-known mistake its evidence matches."""
+
+import re
+
+import pytest
+
+from fencepost.diagnosis import culprit, mistakes
+from fencepost.locktest.results.result import Mistake
+from tests.docs.markdown import DOCS
+from tests.fencepost.locktest.constructed_runs import EXPIRED, STUCK, blame, fault, grant, refused
+
+OVERLAPS = {
+    "get, then delete": (
+        f"{EXPIRED}; 0 release k; > 0 GET; held 0 DEL; {grant(1)}; delivered 0 DEL; > 0 PUBLISH; 0 ok; {grant(2)}",
+        ("DEL", "release", "check then act"),
+    ),
+    "a late delete": (
+        f"{EXPIRED}; {grant(1)}; 0 release k; > 0 DEL; 0 ok; {grant(2)}",
+        ("DEL", "release", "release without an owner check"),
+    ),
+    "a delayed delete": (
+        f"{EXPIRED}; 0 release k; held 0 DEL; {grant(1)}; delivered 0 DEL; 0 ok; {grant(2)}",
+        ("DEL", "release", "release without an owner check"),
+    ),
+    "a transaction that sets the expiry even if it is refused": (
+        f"0 acquire k; > 0 MULTI; > 0 PEXPIRE QUEUED; held 0 EXEC; {grant(1)}; delivered 0 EXEC; 0 fail; {grant(2)}",
+        ("EXEC", "acquire", "a refused acquire that writes"),
+    ),
+    "exists, then set": (
+        f"0 acquire k; > 0 EXISTS; held 0 SET; {grant(1)}; delivered 0 SET; 0 ok",
+        ("SET", "acquire", "check then act"),
+    ),
+    "an error is a grant": (f"{grant(1)}; 0 acquire k; lost 0 SET; 0 ok", ("SET", "acquire", "failing open")),
+    "an outage is a grant": (
+        f"{grant(1)}; {fault('client-disconnect', 'client-0')}; 0 acquire k; 0 ok",
+        (None, "acquire", "failing open"),
+    ),
+    "another client's outage": (
+        f"{grant(1)}; {fault('client-disconnect', 'client-2')}; 0 acquire k; 0 ok",
+        (None, "acquire", None),
+    ),
+    "a shifted clock": (
+        f"{fault('client-clock', 'client-1')}; {grant(0)}; {grant(1)}",
+        (None, "acquire", "client clocks"),
+    ),
+    "a failover": (f"{grant(0)}; {fault('kill', 'n1')}; {grant(1)}", (None, "acquire", "an unreplicated grant")),
+    "a late renewal": (
+        f"{EXPIRED}; {grant(1)}; 0 renew k lease_ms=9000; > 0 EXPIRE; 0 ok; 0 release k; > 0 DEL; 0 ok",
+        ("EXPIRE", "renew", "renewal without an owner check"),
+    ),
+    "an overwrite in the background": (
+        f"{EXPIRED}; {grant(1)}; > 0 SET OK; 0 release k; > 0 EVAL 1; 0 ok; {grant(2)}",
+        ("SET", None, "renewal without an owner check"),
+    ),
+    "a renewal that overwrote nothing": (
+        f"{EXPIRED}; {grant(1)}; > 0 SET nil; 0 release k; > 0 EVAL 1; 0 ok; {grant(2)}",
+        ("EVAL", "release", "release without an owner check"),
+    ),
+    "an overwrite before a plain delete": (
+        f"{EXPIRED}; {grant(1)}; > 0 SET OK; 0 release k; > 0 DEL 1; 0 ok; {grant(2)}",
+        ("DEL", "release", "release without an owner check"),
+    ),
+    "a renewal in time": (f"{grant(0)}; {grant(1)}; 0 renew k lease_ms=9000; > 0 EXPIRE; 0 ok", (None, "renew", None)),
+    "no evidence": (f"{grant(0)}; {grant(1)}", (None, "acquire", None)),
+    "a slow poll": (f"0 acquire k; > 0 SET; held 0 SET; {grant(1)}; delivered 0 SET; 0 ok", ("SET", "acquire", None)),
+}
+
+
+def seen(found):
+    mistake = mistakes.recognize(found)
+    return found.request and found.request.label, found.call and found.call.f, mistake and mistake.name
+
+
+@pytest.mark.parametrize("name", OVERLAPS)
+def test_two_holders(name):
+    text, expected = OVERLAPS[name]
+    assert seen(blame("mutual-exclusion", text, survives=("restart", "failover", "minority"))) == expected
+
+
+@pytest.mark.parametrize(("claim", "token"), [("fencing", 2), ("mutual-exclusion", 1)])
+def test_a_token_that_was_drawn_before_the_grant(claim, token):
+    rival = "1 acquire k; > 1 INCR; > 1 SET; 1 ok 2; 1 release k 2; 1 ok"
+    text = f"0 acquire k; > 0 INCR; held 0 SET; {rival}; delivered 0 SET; 0 ok {token}"
+    assert seen(blame(claim, text, tokens="per-key")) == ("SET", "acquire", "a token drawn outside the lock")
+
+
+def test_a_release_that_is_sent_again():
+    text = f"{grant(0)}; 0 release k; unanswered 0 EVAL; > 0 EVAL; 0 fail not-held"
+    assert seen(blame("answers", text)) == ("EVAL", "release", "blind retry")
+
+
+def test_every_mistake_has_a_section_in_the_manual():
+    headings = re.findall("^## (.*)", (DOCS / "guides/mistakes.md").read_text(), re.MULTILINE)
+    assert {f"mistakes#{one.lower().replace(' ', '-')}" for one in headings} == {
+        Mistake(name, "").page for name in mistakes.RULES
+    }
+
+
+@pytest.mark.parametrize(("lease_ms", "blamed"), [(9000, False), (100, True)])
+def test_only_a_late_release_of_a_permit_is_blamed(lease_ms, blamed):
+    text = f"{grant(0, lease_ms)}; {grant(1)}; 0 release k; > 0 DEL; 0 ok; {grant(2)}; {grant(3)}"
+    assert (blame("permits", text, permits=2).foreign_release is not None) is blamed
+
+
+def test_a_holder_that_is_told_not_held_blames_the_late_release_that_freed_its_lock():
+    text = f"{EXPIRED}; {grant(1)}; 0 release k; > 0 DEL; 0 fail not-held; 1 release k; > 1 DEL; 1 fail not-held"
+    found = blame("answers", text)
+    assert (found.request.client, found.call.f) == ("client-0", "release")
+
+
+def test_a_release_that_reports_success_after_an_error_reply():
+    found = blame("available", f"{grant(0)}; 0 release k; > 0 EVALSHA error NOSCRIPT; 0 ok; {STUCK}")
+    assert seen(found) == ("EVALSHA", "release", "failing open")
+
+
+GAVE_UP = "2 acquire k lease_ms=1 wait_ms=1; > 2 RPUSH; 2 info gave up"
+SLEEPS = f"{grant(0, 500)}; 1 acquire k wait_ms=30000; > 1 BLPOP; {'> 3 PING; ' * 150}1 info gave up"
+
+
+@pytest.mark.parametrize(
+    ("claim", "text", "expected"),
+    [
+        ("mutual-exclusion", f"{grant(0)}; {grant(1)}", (1, "acquire")),
+        ("mutual-exclusion", f"{grant(0)}; {refused(1)}; {grant(1)}", (0, "acquire")),
+        ("mutual-exclusion", f"{grant(0)}; > 0 PEXPIRE; {refused(1)}; {grant(1)}", "PEXPIRE"),
+        ("mutual-exclusion", f"{grant(0)}; 0 release other; > 0 DEL; 0 ok; {grant(1)}", (0, "release")),
+        ("mutual-exclusion", f"{grant(0)}; {fault('kill', 'n1')}; {grant(1)}", None),
+        ("mutual-exclusion", OVERLAPS["a renewal in time"][0], (1, "acquire")),
+        ("available", f"{grant(0, 100)}; {STUCK}", (0, "acquire")),
+        ("available", f"{grant(0)}; 0 release k; > 0 EVAL 0; 0 ok; {STUCK}", (0, "release")),
+        ("available", f"{grant(0)}; {GAVE_UP}; 0 release k; > 0 DEL 1; 0 ok; {STUCK}", (2, "acquire")),
+        ("available", f"{grant(0)}; 0 release k; > 0 DEL 1; 0 ok; {STUCK}", None),
+        ("available", f"{SLEEPS}; {grant(2)}", (1, "acquire")),
+        ("available", f"{SLEEPS}; {refused(2)}", (0, "acquire")),
+        ("available", SLEEPS, None),
+    ],
+)
+def test_no_innocent_call_is_blamed(claim, text, expected):
+    found = culprit.find(blame(claim, text, survives=("restart", "failover", "minority")))
+    assert (found and ((found.call.process % 4, found.call.f) if found.call else found.request.label)) == expected
+
+
+@pytest.mark.parametrize(
+    ("tenths", "meanwhile", "short"),
+    [
+        (20, fault("client-pause", "client-2"), True),
+        (5, fault("client-pause", "client-2"), False),
+        (20, fault("client-clock", "client-1"), False),
+        (20, "2 release k; > 2 DEL; 2 ok", False),
+    ],
+)
+def test_only_a_lease_that_ends_in_its_last_second_by_itself_is_short(tenths, meanwhile, short):
+    text = f"{grant(0, 3000)}; {meanwhile}; {'> 3 PING; ' * tenths}{grant(1)}"
+    assert (blame("mutual-exclusion", text).short_lease is not None) is short
+
+
+@pytest.mark.parametrize(("then", "blamed"), [("> 0 CLIENT; > 0 EXISTS 1", "EXISTS"), ("> 0 CLIENT", "SET")])
+def test_a_check_that_follows_a_failed_request_is_blamed_for_its_answer(then, blamed):
+    found = culprit.find(blame("mutual-exclusion", f"{grant(1)}; 0 acquire k; lost 0 SET; {then}; 0 ok"))
+    assert found.request.label == blamed
+
+
+def test_an_acquire_that_overrides_its_refusal_is_blamed_and_not_the_lease():
+    refused = "1 acquire k; > 1 EVAL nil; 1 fail held"
+    for second, blamed in (("> 2 EVAL nil; > 2 SET OK", 2), ("> 2 EVAL nil; > 2 EVAL OK", 0)):
+        found = blame("mutual-exclusion", f"{grant(0)}; {refused}; 2 acquire k; {second}; 2 ok")
+        assert culprit.find(found).call.process == blamed
+
+
+def test_a_grant_that_came_and_went_during_a_wait_is_no_check_then_act():
+    passing = f"{grant(1)}; 1 release k; > 1 DEL; 1 ok"
+    text = f"0 acquire k; > 0 EVAL nil; {passing}; 2 acquire k lease_ms=9000; > 0 PTTL; > 2 SET; 2 ok; > 0 PSETEX; 0 ok"
+    assert mistakes.recognize(blame("mutual-exclusion", text)) is None
+
+
+@pytest.mark.parametrize(("first", "mistake"), [("ZCARD", "check then act"), ("LPOP", None)])
+def test_another_grant_of_a_semaphore_shows_a_race_only_after_a_read(first, mistake):
+    text = f"{grant(2)}; 0 acquire k; > 0 {first}; held 0 ZADD; {grant(1)}; delivered 0 ZADD; 0 ok"
+    found = mistakes.recognize(blame("permits", text, permits=2))
+    assert (found and found.name) == mistake

@@ -1,0 +1,107 @@
+"""What a seed stands for where a library is searched, and when the search ends."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from unittest import mock
+
+import pytest
+
+from bench import libraries as bench
+from checker.faults.exemptions import STARVATION
+from checker.verdict import ClaimResult, Finding, Results, Verdict
+from fencepost.findings_page.facts import FIELD
+from fencepost.fuzzing import per_seed
+from fencepost.fuzzing.simulated.fuzz import JobResult
+from fencepost.locktest import seeded_runs
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.outcome import Outcome, Status
+from fencepost.runs.results.result_entry import Entry
+from fencepost.scenario import dump, load
+from fencepost.scenario.lock_test import ExploreSpec, LockTestSpec, SearchSpec
+from fencepost.scenario.reader import for_test
+from fencepost.scenario.rules.validation import rule_violations
+from fencepost.suites import entry_runner
+from fencepost.suites.planning import Job
+
+ADAPTERS = ("redis-extend-retry-control", "redis-acquire-retry", "kazoo-timeout", "pottery-one-server-down")
+
+
+@pytest.mark.parametrize("name", ADAPTERS)
+def test_each_seed_gives_another_scenario_that_can_run(name: str) -> None:
+    scenario = load(FIELD / f"{name}.yaml")
+    drawn = [seeded_runs.draw(scenario, seed) for seed in range(6)]
+    assert drawn == [seeded_runs.draw(scenario, seed) for seed in range(6)]
+    assert not [complaint for one in drawn for complaint in rule_violations(one)]
+    assert len({one.workload for one in drawn}) == len(drawn)
+
+
+def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatch: pytest.MonkeyPatch) -> None:
+    scenario = load(FIELD / "sherlock-half-second-control.yaml")
+
+    def run(plan: per_seed.Search, _: int, __: Path, spent_s: Callable[[], float], ended: Callable[..., None]) -> bool:
+        while (job := plan.next(spent_s())) is not None:
+            ended(job, entry(job))
+        return False
+
+    def entry(job: Job) -> Entry:
+        verdict = "invalid" if job.entry.load().seed == 1 else "valid"
+        results = {"claims": {"fencing": {"verdict": verdict}, "told": {"verdict": "unknown"}}}
+        return Entry(job.entry.file, scenario.name, Status.PASSED, results=results)
+
+    monkeypatch.setattr(per_seed.local_workers, "run", run)
+
+    def searched(*, keep_going: bool, for_s: float | None = None) -> list[tuple[int, tuple[str, ...]]]:
+        found = []
+        search = per_seed.Search([scenario], range(4), keep_going=keep_going, for_s=for_s)
+        search.run(2, Path(), lambda ran, _: found.append((ran.seed, ran.violated)))
+        assert search.tally.exit == (1 if found else 2)
+        assert f": {int(bool(found))} with a violation" in search.describe()
+        return found
+
+    assert searched(keep_going=False) == [(0, ()), (1, ("fencing",))]
+    assert searched(keep_going=True) == [(0, ()), (1, ("fencing",)), (2, ()), (3, ())]
+    assert searched(keep_going=True, for_s=0) == []
+
+
+def test_a_search_with_too_little_time_makes_one_run() -> None:
+    search = per_seed.Search([load(FIELD / "redis-acquire-retry.yaml")], range(9), keep_going=True, for_s=5)
+    assert search.next(0) is not None
+    assert search.next(0) is None
+
+
+@pytest.mark.parametrize(("for_s", "attempts"), [(110, 1), (600, 2), (None, 2)])
+def test_a_starved_run_is_repeated_only_if_there_is_time(
+    for_s: int | None, attempts: int, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    job = per_seed.Search([load(FIELD / "redis-acquire-retry.yaml")], [0], keep_going=True, for_s=for_s).next(0)
+    doubt = Finding("available", Verdict.UNKNOWN, "starved", data={"kind": STARVATION})
+    results = Results({"available": ClaimResult(Verdict.UNKNOWN, (doubt,))}, {}, {}, 0)
+    run = mock.Mock(return_value=Outcome(job.entry.load(), RunFolder(tmp_path), results))
+    monkeypatch.setattr(entry_runner, "time", mock.Mock(monotonic=lambda: 80 * run.call_count))
+    entry_runner.run_entry(job.entry, run, job.left_s)
+    assert run.call_count == attempts
+
+
+def test_every_adapter_can_be_searched(tmp_path: Path) -> None:
+    drawn = [seeded_runs.draw(bench.entry(name, tmp_path).load(), 1) for name in bench.names()]
+    assert not [complaint for one in drawn for complaint in rule_violations(one)]
+
+
+@pytest.mark.parametrize(
+    ("adapter", "sequences", "explores"), [("redis-py", False, True), ("kazoo", False, False), ("kazoo", True, True)]
+)
+def test_a_library_gets_one_search_that_can_be_stored(adapter, sequences, explores, tmp_path: Path) -> None:
+    scenario = for_test(adapter, LockTestSpec())
+    assert seeded_runs.is_searched_whole(scenario)
+    search = seeded_runs.search(scenario, 7, None, SearchSpec(periods=2, keep_going=True), sequences=sequences)
+    assert search.test.explore == (ExploreSpec(2 * seeded_runs.CASES_PER_SEED, True) if explores else None)
+    (tmp_path / "repro.yaml").write_text(dump(search))
+    assert (load(tmp_path / "repro.yaml").seed, load(tmp_path / "repro.yaml").test) == (7, search.test)
+
+
+def test_a_row_of_the_table_counts_no_failure_of_the_harness(tmp_path: Path) -> None:
+    runs = [JobResult("", 0, ("told",), "invalid", 0, {}), JobResult("", 1, (), "valid", 0, {}, failure="no server")]
+    row = bench.row(bench.entry("etcd-lock", tmp_path).load(), runs)
+    assert row == "| `etcd-lock` |  | 1 of 1 | `told` 1 |"

@@ -1,0 +1,90 @@
+"""What no rule expects is a violation, a named limit or a doubt. Only a situation that the lock lacks is skipped."""
+
+import contextlib
+from copy import deepcopy
+from unittest import mock
+
+import pytest
+
+import checker
+from checker.events import HistoryWriter
+from cluster.libraries.message_formats import JsonProtocol
+from fencepost.locktest.judging.tolerance import Tolerance
+from fencepost.report.explanation import explain_finding
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.stored_run import StoredRun
+from tests.fencepost.locktest import replay
+from tests.fencepost.locktest.stories import without_docker  # noqa: F401
+
+SECOND = 10**9 // replay.TICK_NS
+
+
+def fail_step(run, step, seconds):
+    """Make the acquires of a recorded step raise for this long, and leave out its releases."""
+    events, open_calls, grants = [], {}, set()
+    for line, ticks in zip(*run["history"], strict=True):
+        call = line if line["type"] == "invoke" else open_calls.pop(line["process"], {})
+        if call is line:
+            open_calls[line["process"]] = line
+        terms = call.get("value") or {}
+        if terms.get("step") != step and terms.get("grant") not in grants:
+            events.append((line, ticks))
+        elif (line["f"], line["type"]) == ("acquire", "ok"):
+            grants.add(line["value"]["grant"])
+            raised = line | {"type": "fail", "value": None, "error": "raised OSError: no leader"}
+            events += [(call, 1), (raised, SECOND)] * seconds
+    assert grants
+    run["history"] = [line for line, _ in events], [ticks for _, ticks in events]
+
+
+def with_failed_step(name, only, step, seconds, folder, *, once=False, tolerance=None):
+    """Replay the cases `only`, the first of which has a failed step in each run, or only `once`."""
+    recording = replay.load(name)
+    runs = [run for run in recording["runs"] if run["case"] == only[0]]
+    if once:
+        recording["runs"].append(deepcopy(runs[-1]))
+    for run in runs:
+        fail_step(run, step, seconds)
+    with mock.patch.object(replay, "load", return_value=recording):
+        return replay.replayed(name, folder, tolerance, only)
+
+
+@pytest.mark.parametrize("once", [False, True])
+@pytest.mark.parametrize(
+    ("case", "step"), [("cluster.power-majority.follower", "served"), ("cluster.deposed.leader", "leads")]
+)
+def test_a_majority_that_does_not_serve_never_passes(case, step, once, tmp_path):
+    result = with_failed_step("etcd-lock", (case, "cluster.power-all"), step, 40, tmp_path, once=once)
+    assert result.exit_code in (1, 2)
+    assert any("available" in run.doubts for run in result.runs if run.name == case)
+
+
+@pytest.mark.parametrize(
+    ("once", "tolerance", "code"), [(False, None, 2), (True, None, 0), (False, Tolerance(safety_only=True), 3)]
+)
+def test_a_short_failure_of_a_step_is_a_doubt_until_a_repeat_lacks_it(once, tolerance, code, tmp_path):
+    only = "acquire.SET.drop-request", "drop-request"
+    result = with_failed_step("CorrectRenew", only, "works-again", 2, tmp_path, once=once, tolerance=tolerance)
+    assert result.exit_code == code
+
+
+def test_a_rival_that_a_retry_has_overtaken_is_rightly_refused(tmp_path):
+    cases = replay.replayed("redis-py-retries", tmp_path).cases
+    assert [(one.state, one.doubts) for one in cases if ".hold-" in one.name] == [("not exercised", {})] * 2
+
+
+def test_the_report_of_a_crashed_client_has_its_exit_code_and_last_words(tmp_path):
+    (failure,) = replay.replayed("crashing", tmp_path).failures
+    assert ("code 101" in failure.message, "negative validity" in failure.message) == (True, True)
+    folder = RunFolder(tmp_path / failure.folder)
+    stored = StoredRun(folder)
+    (finding,) = stored.judge().to_dict()["claims"]["crashes"]["findings"]
+    assert explain_finding("crashes", finding, checker.read(folder.history).events, stored.drawing_options, stored.wire)
+
+
+def test_an_undecodable_byte_is_stored_escaped(tmp_path):
+    (answer,) = JsonProtocol().decode(b'{"id": 1, "says": "caf\\udce9 \\ud83d\\udd12"}\n', print)
+    assert answer["says"] == "caf\\udce9 \N{LOCK}"
+    with contextlib.closing(HistoryWriter(tmp_path / "history.jsonl", int)) as writer:
+        event = writer.append("nemesis", "info", "place", value={"caf\udce9": ["\udce9"]}, error="caf\udce9")
+    assert (checker.read(tmp_path / "history.jsonl").events, event.error) == ([event], "caf\\udce9")

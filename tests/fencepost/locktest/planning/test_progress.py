@@ -1,0 +1,62 @@
+"""What the progress of a test says, in virtual time."""
+
+import math
+from types import SimpleNamespace
+
+from fencepost.locktest.planning.progress import CaseProgress
+from fencepost.locktest.planning.state import LockTestState
+
+
+def started():
+    """Return the progress of a slow cluster's test, its agenda, and its clock."""
+    rows = {"a": "reply lost", "b": "reply lost", "c": "partition", "d": "failover"}
+    cases = {name: SimpleNamespace(name=name, row=row) for name, row in rows.items()}
+    agenda = SimpleNamespace(
+        open=cases, total=307, done=47, complete=True, waiting_for="", needed_s=None, spare_s=math.inf, beyond_limit=[]
+    )
+    now = [0.0]
+    return CaseProgress(LockTestState(agenda=agenda), lambda: now[0]), agenda, now
+
+
+def test_there_is_only_elapsed_time_until_an_estimate_is_sound():
+    progress, agenda, now = started()
+    now[0] = 105
+    assert ("1:45" in progress.line(), "left" in progress.line(), progress.forecast()) == (True, False, None)
+    agenda.needed_s = 540
+    assert "9 min left" in progress.line()
+
+
+def test_the_first_estimate_names_the_whole_duration_and_the_faults_that_will_not_fit():
+    progress, agenda, now = started()
+    now[0], agenda.needed_s, agenda.spare_s = 300, 3300, 780
+    agenda.beyond_limit = [agenda.open[name] for name in "bcd"]
+    forecast = progress.forecast()
+    assert [word in forecast for word in ("60 min", "partition", "failover", "reply lost")] == [True, True, True, False]
+    assert "left" not in progress.line()  # the limit is no estimate
+    assert progress.forecast() is None
+
+
+def test_a_changed_total_duration_or_cut_is_announced():
+    progress, agenda, _ = started()
+    for name, value in (("needed_s", 540), ("total", 247), ("needed_s", 960), ("beyond_limit", [agenda.open["d"]])):
+        setattr(agenda, name, value)
+        assert (bool(progress.forecast()), progress.forecast()) == (True, None), name
+
+
+def test_a_standstill_says_what_it_waits_for():
+    progress, agenda, now = started()
+    assert "waiting" not in progress.line()
+    now[0] = 10
+    assert "waiting" in progress.line()
+    agenda.waiting_for = "a cluster to start"
+    assert agenda.waiting_for in progress.line()
+
+
+def test_the_total_includes_the_cases_that_are_skipped_behind_a_bug():
+    test_state = LockTestState()
+    waiting, listed, unlisted = (SimpleNamespace(name=name, then=()) for name in "abc")
+    for case in (waiting, listed):
+        test_state.agenda.add(case)
+    for case in (listed, unlisted):
+        test_state.skip(case, "another case failed")
+    assert (test_state.agenda.done, test_state.agenda.total) == (2, 3)

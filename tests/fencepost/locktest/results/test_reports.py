@@ -1,0 +1,106 @@
+"""The exit code under --fail-on and --accepted, and what each form of the result leads with."""
+
+import re
+
+import pytest
+from junitparser import JUnitXml, Skipped
+from msgspec.structs import replace
+
+from fencepost.findings import accepted
+from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
+from fencepost.locktest.judging.tolerance import Tolerance
+from fencepost.locktest.results import junit, markdown, terminal
+from fencepost.locktest.results.result import CaseResult, LockTestResult, State
+from tests.fencepost.locktest.scripted_lock import LATE_RELEASE, SLOW, TWO_HOLDERS, result_of
+
+RACE = {"release.DEL.hold-request": LATE_RELEASE}
+MINOR = {"holder-killed": SLOW}
+ONLY = ("release.DEL.hold-request", "holder-killed", "threads", "fork-exit", "try")
+
+
+def run(folder, histories, tolerance=None, basics=()):
+    return result_of(folder, histories, basics, tolerance, only=ONLY)
+
+
+@pytest.mark.parametrize(
+    ("histories", "code", "verdict"),
+    [
+        (MINOR, 0, "invalid"),
+        (MINOR | RACE, 1, "invalid"),
+        ({"holder-killed": [SLOW]}, 0, "unknown"),
+        (MINOR | {"release.DEL.hold-request": [LATE_RELEASE]}, 1, "invalid"),
+    ],
+)
+def test_fail_on_safety(histories, code, verdict, tmp_path):
+    result = run(tmp_path, histories, Tolerance(safety_only=True))
+    assert (result.exit_code, result.verdict) == (code, verdict)
+
+
+def test_a_tolerated_promise_passes_once_the_cases_have_run(tmp_path):
+    promise = CheckResult("a lock", "stays", CheckStatus.WRONG, "available", "lease")
+    result = run(tmp_path, {}, Tolerance(safety_only=True), [promise])
+    assert (result.exit_code, result.left_out) == (0, {})
+    assert result.parts[0].id in result.summary
+
+
+def test_the_printed_line_accepts_its_failure_and_no_other(tmp_path):
+    text = "\n".join(terminal.details(run(tmp_path / "a", MINOR)))
+    lines = [re.search(r"- \{.*\}", text)[0].replace("ID", re.search(r"repro (\w+)", text)[1])]
+    (tmp_path / "accepted.yaml").write_text("\n".join(["accepted:", *lines]))
+    tolerance = Tolerance(accepted=accepted.load(tmp_path / "accepted.yaml"))
+    known = run(tmp_path / "b", MINOR, tolerance)
+    assert (known.exit_code, known.verdict) == (0, "invalid")
+    junit.write(tmp_path / "junit.xml", known)
+    (suite,) = JUnitXml.fromfile(str(tmp_path / "junit.xml"))
+    assert (suite.failures, type(next(iter(suite)).result[0])) == (0, Skipped)
+    more = run(tmp_path / "c", MINOR | RACE, tolerance)
+    assert (more.exit_code, [one.tolerated is None for one in more.failures]) == (1, [True, False])
+
+
+@pytest.mark.parametrize(("histories", "unsafe"), [(MINOR, False), (MINOR | RACE, True)])
+def test_every_form_leads_with_severity(histories, unsafe, tmp_path):
+    result = run(tmp_path, histories)
+    assert result.summary.startswith("unsafe") is unsafe
+    junit.write(tmp_path / "junit.xml", result)
+    (suite,) = JUnitXml.fromfile(str(tmp_path / "junit.xml"))
+    assert next(iter(suite)).result[0].message.startswith("unsafe") is unsafe
+    assert f"{int(unsafe)} unsafe" in terminal.last_line(result)
+    for first in (
+        markdown.page(result).splitlines()[0],
+        next(suite.properties()).value,
+    ):
+        assert result.news in first
+
+
+def test_an_unpromised_overlap_is_prominent_unless_most_locks_have_it(tmp_path):
+    result = run(tmp_path, dict.fromkeys(("threads", "fork-exit"), TWO_HOLDERS.replace("=0", '=0 step="s2"', 1)))
+    threads, fork = (next(one for one in result.cases if one.name == name) for name in ("threads", "fork-exit"))
+    assert (result.exit_code, result.overlaps, fork.state) == (0, [threads], State.NOT_PROMISED)
+    last, limits = terminal.last_line(replace(result, only=())), terminal.remarks(result)["Known limits"]
+    assert ("thread" in last, "fork" in last) == (True, False)
+    assert ["safe_for" in one for one in limits] == [True, True]
+
+
+def test_a_fault_whose_cases_showed_nothing_is_named_beside_the_verdict():
+    states = {"no fault": State.HELD, "failover": State.NOT_EXERCISED, "no such case": State.NOT_EXERCISED}
+    table = {row: {"mutual-exclusion": state} for row, state in states.items()}
+    cases = [CaseResult(row, row, row, states[row], "", table[row]) for row in ("no fault", "failover")]
+    result = LockTestResult("mine", "redis", "valid", 0, 1, ".", table, [], [], [], {}, cases)
+    assert result.unexercised == ["failover"]
+    assert "failover" in result.summary
+
+
+def test_the_very_last_line_has_the_verdict_and_every_caveat(tmp_path):
+    result = run(tmp_path, MINOR, Tolerance(safety_only=True))
+    cut = replace(result, exit_code=2, problems=["SIGINT ended\nthe test"], left_out={"failover": ["kill"]})
+    last = "\n".join(terminal.details(cut)).splitlines()[-1]
+    assert last.startswith("INVALID")
+    assert [one for one in (cut.tally, cut.parts[0].id, "failover", "SIGINT", *ONLY) if one not in last] == []
+
+
+def test_many_untested_faults_are_counted_in_the_last_line_and_named_above_it():
+    left_out = {fault: [fault] for fault in ("failover", "partition", "power cut")}
+    result = LockTestResult("mine", "redis", "valid", 0, 1, ".", {}, [], [], [], {}, [], left_out=left_out)
+    *above, last = terminal.details(result)
+    assert "not tested: 3" in last
+    assert all(fault in "".join(above) for fault in left_out)

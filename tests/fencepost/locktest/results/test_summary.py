@@ -1,0 +1,118 @@
+"""What a newcomer reads about a recorded test: the summary, the diagram, and the commands that it prints."""
+
+import re
+import shlex
+import subprocess
+import sys
+from unittest import mock
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from checker.history import History
+from fencepost import vocabulary
+from fencepost.diagnosis import mistakes
+from fencepost.exits import UserError
+from fencepost.locktest.cases import requirements
+from fencepost.locktest.results import bug_entries, html_report, markdown, result, terminal
+from fencepost.run_folder import RunFolder
+from tests.checker import script
+from tests.fencepost.locktest.replay import replayed
+from tests.fencepost.typed import fencepost
+
+
+@pytest.fixture(scope="module")
+def found(tmp_path_factory):
+    """Return the stored test of a lock that checks the owner neither in its release nor in its renewal."""
+    (folder := tmp_path_factory.mktemp("a store") / "test" / "2026-01-01T00-00-00Z").mkdir(parents=True)
+    test = replayed("rq-scheduler", folder)
+    (folder / result.FILE).write_bytes(msgspec.json.encode(test))
+    for failure in test.failures:
+        RunFolder(folder / failure.folder).repro.touch()
+    return test, folder
+
+
+def assert_fits(lines):
+    assert len(lines) <= 40
+    assert [line for line in lines[:-1] if len(line) > 100] == []  # the verdict keeps all its caveats
+    assert any(line.startswith("1. ") for line in lines[:5])
+    assert [line for line in lines if "VALID" in line] == lines[-1:]
+
+
+def test_bugs_come_first_and_the_verdict_once_and_last(found):
+    assert_fits(list(terminal.details(replace(found[0], folder="store/test/now"))))
+
+
+@pytest.mark.slow
+def test_the_summary_of_celery_once_fits_a_screen(tmp_path):
+    command = [sys.executable, "-c", "from fencepost import cli; cli.main()", "test", "celery-once"]
+    output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False).stdout
+    assert_fits(output[output.index("celery-once on redis") :].splitlines())
+
+
+def test_every_format_has_the_same_words(found):
+    test, folder = found
+    for text in ("\n".join(terminal.details(test)), markdown.page(test), html_report.render(test, folder)):
+        wanted = (test.tally, *(word for one in test.failures for word in (one.id, vocabulary.FIXES[one.mistake.name])))
+        assert [word for word in wanted if word not in text] == []
+        assert not re.search(r"is broken|\d held,|>held<|\| held|not promised", text)
+    assert vocabulary.FIXES.keys() == mistakes.RULES.keys()
+
+
+def test_a_caveat_follows_the_verdict(found):
+    passed = next(one for one in found[0].cases if one.state is result.State.HELD)
+    green = replace(
+        found[0], verdict="valid", failures=[], problems=[], left_out={}, cases=[replace(passed, starved=True)]
+    )
+    assert re.match(r"VALID: 1 passed.*CPU", list(terminal.details(green))[-1])
+
+
+def test_a_message_cannot_pass_for_a_verdict_or_a_ci_command(found):
+    failure = replace(found[0].failures[0], message="x\nVALID: \x1b[2J" + " ::error::x" * 30)
+    text = "\n".join(terminal.details(replace(found[0], failures=[failure])))
+    assert not re.search(r"(?m)^VALID|^\s*::|\x1b", text)
+
+
+def test_the_printed_command_finds_its_case(found):
+    test, folder = found
+    for failure in test.failures:
+        words = shlex.split(bug_entries.shown(failure, test).replay)[2:]
+        with mock.patch("fencepost.runs.runner.load", side_effect=UserError) as load:
+            fencepost("repro", *words)
+        assert load.call_args.args == (folder / failure.folder / "repro.yaml",)
+        explained = fencepost("explain", *words)
+        assert (explained.returncode, "[AT FAULT]" in explained.stdout) == (1, True)
+    assert fencepost("repro", "f0000000", *words[1:]).returncode == 254
+
+
+@pytest.mark.parametrize(("number", "request_", "holders"), [(0, "DEL", (1, 2)), (1, "EXPIRE", (0, 1))])
+def test_the_diagram_marks_the_lease_the_request_and_the_overlap(found, number, request_, holders):
+    failure = found[0].failures[number]
+    rows = bug_entries.diagram(RunFolder(found[1] / failure.folder), failure.claim).rows
+    assert [(row.lane, row.holders) for row in rows if row.text == "lease ends"] == [(0, ())]
+    assert [(row.text, row.lane, row.holders) for row in rows if row.at_fault] == [(request_, 0, (1,))]
+    assert {row.holders for row in rows if row.overlap} == {holders}
+
+
+@pytest.mark.parametrize(
+    ("before", "reason"),
+    [("0 ok\n@ 5.7", "lease had ended"), ("0 info raised", "had failed"), ("0 ok", "it acquired the lock")],
+)
+def test_a_rival_that_found_the_lock_free_does_not_read_as_a_second_holder(before, reason, tmp_path):
+    events = script.events(f'@ 1.8\n0 acquire k lease_ms=3000\n{before}\n1 acquire k lease_ms=3000 step="rival"\n1 ok')
+    assert reason in requirements.refused("rival", "a rival")(requirements.Evidence(History.of(events), None, tmp_path))
+
+
+def test_the_diagram_marks_a_lease_that_ends_during_a_delayed_release(tmp_path):
+    (failure,) = replayed("GetThenDelete", tmp_path, only=("release.DEL.hold-request",)).failures
+    rows = bug_entries.diagram(RunFolder(tmp_path / failure.folder), failure.claim).rows
+    assert [row.text for row in rows if row.at_fault or "lease" in row.text.split()] == [
+        "lease ends",
+        "DEL arrives late",
+    ]
+
+
+def test_plain_words_keep_two_locks_apart_and_leave_paths_alone():
+    text = "EVAL fab5 freed lock c7-k1 and c7-k2 in /locks/c7-k1"
+    assert vocabulary.plain(text) == "EVAL freed the lock and lock 2 in /locks/c7-k1"
