@@ -34,6 +34,8 @@ from fencepost.locktest.judging import confirmation
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.lock_under_test import LockUnderTest, with_nodes
 from fencepost.locktest.periods import periods
+from fencepost.locktest.periods.bounds import Measurements
+from fencepost.locktest.periods.gaps import Gaps
 from fencepost.locktest.periods.reduction import TRIAL_PERIODS, Kinds, listed
 from fencepost.locktest.periods.search_log import SearchLog, bug_of, kinds_until
 from fencepost.locktest.periods.totals import Totals
@@ -88,6 +90,8 @@ class Searcher:
         self._executor = executor
         self._state = state
         self.totals = Totals(plan.base.seed)
+        self._gaps = Gaps(self.totals)
+        self._measurements = Measurements()
         self.log = SearchLog(state.log, executor.folder.path, began_s)
         usable = periods.usable_kinds(plan)
         self._kinds = usable if spec.kinds is None else [kind for kind in usable if kind in spec.kinds]
@@ -226,7 +230,7 @@ class Searcher:
             attempt = await self._executor.run(case, record, own_keys=False)
             del self._unfinished[case.name]
             cluster.due_s = math.inf
-            self.totals.add(attempt, self.plan.subject.promises)
+            self._count(attempt)
             self.log.add(attempt, cluster.had)
             self._errors = self._errors + 1 if attempt.error else 0
             if not attempt.violations:
@@ -240,6 +244,11 @@ class Searcher:
                 return
             cluster.had = kinds_until(attempt, cluster.had)
             cluster.last_calls = last_calls(attempt) if self.plan.resilient else ()
+
+    def _count(self, attempt: Attempt) -> None:
+        self.totals.add(attempt, self.plan.subject.promises)
+        self._gaps.add(attempt)
+        self._measurements.add(attempt)
 
     def _may_settle(self, case: Case) -> bool:
         return bool(self._state.log.of(case.name)) and confirmation.wants_repeat(self._state.log, case.name)
@@ -264,14 +273,14 @@ class Searcher:
             self._periods_left -= 1
             given = self.spec.kinds is not None
             kinds = cluster.kinds if given else periods.draw_kinds(cluster.kinds, draws, self.totals.faults)
-        scenario = periods.draw(self.plan, kinds, draws, self.totals.bounds(kinds, self.boot_s), round(seconds))
+        scenario = periods.draw(self.plan, kinds, draws, self._measurements.bounds(kinds, self.boot_s), round(seconds))
         return _case(replace(scenario, name=f"search.{cluster.number}.{number}"), kinds, self.plan.subject.promises)
 
     def conclude(self, *, hurried: bool) -> list[tuple[Exit, str]]:
         """Judge the periods that were cut off, note what was not tested, and return why the search is incomplete."""
         state = self._state
         for attempt in () if hurried else self._executor.cancelled():
-            self.totals.add(attempt, self.plan.subject.promises)
+            self._count(attempt)
             if attempt.violations:
                 self.log.add(attempt, self._unfinished[attempt.case.name].had)
         reasons = periods.ruled_out(self.plan)
@@ -285,9 +294,9 @@ class Searcher:
             state.omissions.note(f"{counted(self.log.settled, 'period')} had no verdict, but passed when repeated")
         if state.omissions.unusable or self._has_its_bug():
             return self.problems
-        for kind, reason, blocks in self.totals.untested(self._kinds):
+        for kind, reason, blocks in self._gaps.untested(self._kinds):
             state.omissions.not_tested(kind, reason, blocks=blocks or self.spec.kinds is not None)
-        if shortfall := self.totals.shortfall(with_faults=self.spec.kinds != ()):
+        if shortfall := self._gaps.shortfall(with_faults=self.spec.kinds != ()):
             self.problems.append((Exit.COVERAGE, shortfall))
         return self.problems
 
