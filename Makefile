@@ -9,7 +9,7 @@ INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no
 # Let Python cache bytecode: each node and command is a process, and takes twice as long to start without it.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test test-fast test-slow test-changed test-all needs lint docs bench lock lowest clean
+.PHONY: demo test test-fast test-properties test-slow test-changed test-all needs lint docs bench lock lowest clean
 
 demo: .venv/runtime
 	$(BIN)/fencepost run workloads/scenarios/demo.yaml
@@ -22,6 +22,14 @@ test: needs
 # The tests that need no servers, containers or browser; tests/fast lists them as pytest arguments.
 test-fast: .venv/development
 	$(BIN)/python -m pytest -m "not slow and not containers" --numprocesses auto --dist loadgroup @tests/fast
+
+# The property tests with a fresh seed, or with SEED. The other targets always use the seed in pyproject.toml.
+test-properties: .venv/development
+	@seed=$(or $(SEED),$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')); echo "seed $$seed"; \
+	$(BIN)/python -m pytest -q -m "hypothesis and not slow" --hypothesis-seed=$$seed \
+	  $$(grep -rlE --include='test_*.py' '^from hypothesis' tests | sort) || \
+	  { echo "Repeat all with: make test-properties SEED=$$seed"; \
+	    echo "Repeat one with: $(BIN)/python -m pytest --hypothesis-seed=$$seed FILE::TEST"; exit 1; }
 
 # The slow tests of one area; CONTRIBUTING.md lists the groups.
 test-slow: needs

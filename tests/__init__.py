@@ -5,6 +5,7 @@ compatibility      what earlier releases stored, and what was written against th
 emulated           fault mechanisms in an emulated arm64 machine with cgroup v2
 fuzz               random input for whatever reads bytes from outside; `corpus` has what was found
 test_layout        this map, and the rule on imports below
+test_seeds         property tests draw the same examples in every run
 test_slow_groups   every slow test is in a group
 
 What several suites use lies here at the top:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import gc
 import signal
 from collections.abc import Generator
@@ -18,8 +19,17 @@ pytest_plugins = ["tests.cpu_times"]
 pytest.register_assert_rewrite("tests.checker", "tests.cluster", "tests.fencepost", "tests.nemesis")
 
 # Machines are noisy: how long one example takes says nothing of the code. Time is measured by `bench/`.
-settings.register_profile("fencepost", deadline=None, suppress_health_check=[HealthCheck.too_slow])
+# `--hypothesis-seed` alone decides the examples: no stored ones are added, and CI does not get a seed of its own.
+settings.register_profile(
+    "fencepost", deadline=None, suppress_health_check=[HealthCheck.too_slow], database=None, derandomize=False
+)
 settings.load_profile("fencepost")
+# Hypothesis also draws the literals of the modules that are imported so far, which depend on a worker's earlier tests.
+# It has no setting against that. Its oldest supported releases draw none.
+with contextlib.suppress(ImportError):
+    from hypothesis.internal.conjecture import providers
+
+    providers._get_local_constants = lambda: providers._local_constants  # this set stays empty
 
 # Shells start what they run in the background with Ctrl-C ignored, and that is inherited: tests interrupt processes.
 # Where there is a handler here, there is none in them; and what was to be ignored here still is.

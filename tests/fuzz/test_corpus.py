@@ -25,6 +25,7 @@ def test_the_corpus(target: str) -> None:
         targets.TARGETS[target](one.read_bytes())
 
 
+@pytest.mark.hypothesis
 @pytest.mark.parametrize("target", targets.TARGETS)
 def test_random_bytes_and_spliced_inputs(target: str) -> None:
     inputs = [one.read_bytes() for one in sorted((targets.CORPUS / target).iterdir())[:200]]

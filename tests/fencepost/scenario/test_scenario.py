@@ -235,7 +235,18 @@ moments = st.none() | st.one_of(
 def fault_specs(draw: st.DrawFn) -> FaultSpec:
     kind = draw(st.sampled_from(["partition", *KINDS]))
     spec = draw(aimed_specs(kind))
-    return replace(spec, options=draw(options(kind)), when=draw(moments))
+    spec = replace(spec, options=draw(options(kind)), when=draw(moments))
+    return draw(walks(spec)) if spec.is_walk else spec
+
+
+def walks(spec: FaultSpec) -> st.SearchStrategy[FaultSpec]:
+    """A walk runs once, and only with the faults that it has moves for."""
+
+    def of_kinds(named: list[str]) -> FaultSpec:
+        given = dict(spec.options) | {"kinds": tuple(named)}
+        return replace(spec, at_ns=spec.at_ns or 0, every_ns=None, options=tuple(sorted(given.items())))
+
+    return st.lists(st.sampled_from(["kill", "pause", "partition"]), min_size=1, unique=True).map(of_kinds)
 
 
 @st.composite
@@ -276,7 +287,8 @@ def scenarios(draw: st.DrawFn) -> Scenario:
     workload = draw(workload_specs())
     claims = [claim for claim in checker.CLAIMS if claim != "resource" or kinds.uses_resource(workload.kind)]
     checks = draw(st.lists(st.sampled_from(claims), min_size=1, unique=True).map(tuple))
-    faults = draw(st.lists(fault_specs(), max_size=5).map(tuple))
+    faults = draw(st.lists(fault_specs(), max_size=5))
+    second_walks = [spec for spec in faults if spec.is_walk][1:]
     return Scenario(
         name=draw(names),
         workload=workload,
@@ -287,7 +299,7 @@ def scenarios(draw: st.DrawFn) -> Scenario:
         snapshot_every=draw(st.none() | st.integers(2, 10**9)),
         seed=draw(st.integers(0, 2**63 - 1)),
         clock_error=draw(st.floats(0, 1, exclude_max=True)),
-        nemesis=tuple(spec for spec in faults if not wrong(spec)),
+        nemesis=tuple(spec for spec in faults if not wrong(spec) and spec not in second_walks),
         recovery=draw(st.sampled_from(("all", "quorum"))),
         checks=checks,
         network=draw(st.sampled_from([None, "namespaces", "proxies"])),
@@ -309,6 +321,13 @@ def expectations(checks: tuple[str, ...]) -> st.SearchStrategy[Expectation]:
 @given(scenarios())
 @settings(max_examples=60, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
 def test_a_scenario_survives_being_written(tmp_path: Path, scenario: Scenario) -> None:
+    assert load(written(tmp_path, dump(scenario))) == scenario
+
+
+@given(walks(FaultSpec("random", every_ns=20 * S, for_ns=10 * S, options=(("pace", "cluster"),))))
+@settings(max_examples=10, suppress_health_check=[HealthCheck.function_scoped_fixture])
+def test_a_walk_survives_being_written(tmp_path: Path, walk: FaultSpec) -> None:
+    scenario = replace(load(written(tmp_path, LEAST)), nemesis=(walk,))
     assert load(written(tmp_path, dump(scenario))) == scenario
 
 

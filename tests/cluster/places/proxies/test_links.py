@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
+import random
 import socket
 import struct
 import time
@@ -117,7 +117,7 @@ async def test_a_cut_is_one_way(pair: Pair) -> None:
 
 async def test_much_data_survives_cuts_unaltered_and_in_bounded_memory(pair: Pair) -> None:
     (_, a_out), (b_in, _) = await pair.connect()
-    sent = os.urandom(8 * 1024 * 1024)
+    sent = random.Random(0).randbytes(8 * 1024 * 1024)
     pair.links.set_cuts([THERE])
     a_out.write(sent)
     await asyncio.sleep(SILENCE_S)
@@ -334,7 +334,7 @@ async def test_a_plain_link_passes_on_at_once_what_was_late(pair: Pair) -> None:
 async def test_a_narrow_link_pushes_back_and_loses_nothing(pair: Pair) -> None:
     (_, a_out), (b_in, _) = await pair.connect()
     pair.links.shape({THERE: Shaping(rate=1000)})
-    sent = os.urandom(4 * RECEIVE_BUFFER_BYTES)
+    sent = random.Random(0).randbytes(4 * RECEIVE_BUFFER_BYTES)
     a_out.write(sent)
     await asyncio.sleep(SILENCE_S)
     assert pair.links.counts(THERE).held_bytes <= 3 * RECEIVE_BUFFER_BYTES, "what waits in a link is bounded"
