@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import itertools
 import math
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -37,6 +37,7 @@ from fencepost.locktest.results.result import State
 from fencepost.locktest.running.case_executor import Executor
 from fencepost.scenario import fault_plan
 from nemesis.faults.clients import client_name
+from nemesis.spec import FaultSpec
 
 
 class _Cost(NamedTuple):
@@ -145,43 +146,60 @@ class ClusterPlan:
         """Return which of the most valuable jobs is the cheapest to start now; None if there is no room for it."""
         pool = self.pool
         self._beside_server = beside_server
-        measured = any(failover for *_, failover in self._latest.values())
-
-        def cost(job: Job) -> _Cost:
-            fault = (planned := self._cases[job.name][0]).fault
-            # It would have to be repeated once the failover is known.
-            unsized = fault.deposes and not (measured or fault.min_s or job.value is Value.URGENT)
-            # Few clusters can shape links. Left to the end, those cases would wait for a new one while the rest idle.
-            anywhere = not (measured and fault in self._shaping)
-            if (cluster := pool.find(fault)) is None:  # faulty disks would distort the first measurements
-                untimely = fault.on_disk != measured
-                return _Cost(
-                    unsized, boots=True, other_clock=fault.shifts_clock, untimely_disk=untimely, anywhere=anywhere
-                )
-            seeks = fault.deposes and job.value is Value.USUAL and fault.name not in self._hit and not self._plan.roles
-            likely = cluster.lost_at(planned.target) == min(map(cluster.lost_at, self._plan.nodes))
-            aim = -1 if likely else 1
-            return _Cost(
-                unsized,
-                boots=False,
-                other_clock=fault.shifts_clock != cluster.skewed,
-                misses_leader=aim if seeks else 0,
-                anywhere=anywhere,
-                other_disk=fault.on_disk != cluster.on_disk,
-            )
-
-        waiting = [one for one in waiting if one.name in self._cases and not (self._probing and self._needs_probe(one))]
+        waiting = [job for job in waiting if self._can_start(job)]
         if not waiting or running >= self.limits[beside_server]:
             return None
-        job = min((one for one in waiting if one.value is waiting[0].value), key=cost)
+        job = min((one for one in waiting if one.value is waiting[0].value), key=self._cost)
         cluster = None if job.confirms else pool.find(self._cases[job.name][0].fault)
-        if cluster is None and not pool.idle and sum(one.seconds for one in waiting) < pool.boot_s * running:
-            return None  # the running clusters would have done its work before it has started
-        if cluster is not None and not self._plan.roles and not job.question:
-            targets = (one for one in waiting if one.kind == job.kind and not one.question)
-            job = min(targets, key=lambda one: cluster.lost_at(self._cases[one.name][0].target))
+        if cluster is not None:
+            job = self._with_likeliest_leader(job, waiting, cluster)
+        elif not pool.idle and sum(one.seconds for one in waiting) < pool.boot_s * running:
+            return None  # the running clusters would finish the work before another has started
         booting = 0 if cluster else pool.booting + 1
         return job if self._executor.load.has_room_for_cluster(running, booting, quiet=job.quiet) else None
+
+    def _can_start(self, job: Job) -> bool:
+        return job.name in self._cases and not (self._probing and self._needs_probe(job))
+
+    @property
+    def _measured(self) -> bool:
+        """Whether a case has shown how the service takes the loss of a node."""
+        return any(failover for *_, failover in self._latest.values())
+
+    def _cost(self, job: Job) -> _Cost:
+        fault = self._cases[job.name][0].fault
+        measured = self._measured
+        # The case would have to be repeated once the failover is known.
+        unsized = fault.deposes and not (measured or fault.min_s or job.value is Value.URGENT)
+        # Few clusters can shape links. Left to the end, those cases would wait for a new one while the rest idle.
+        anywhere = not (measured and fault in self._shaping)
+        if (cluster := self.pool.find(fault)) is None:
+            untimely = fault.on_disk != measured  # faulty disks would distort the first measurements
+            return _Cost(unsized, boots=True, other_clock=fault.shifts_clock, untimely_disk=untimely, anywhere=anywhere)
+        return _Cost(
+            unsized,
+            boots=False,
+            other_clock=fault.shifts_clock != cluster.skewed,
+            misses_leader=self._misses_leader(job, cluster),
+            anywhere=anywhere,
+            other_disk=fault.on_disk != cluster.on_disk,
+        )
+
+    def _misses_leader(self, job: Job, cluster: Cluster) -> int:
+        """Return the value of `_Cost.misses_leader`."""
+        planned = self._cases[job.name][0]
+        has_missed = planned.fault.deposes and job.value is Value.USUAL and planned.fault.name not in self._hit
+        if self._plan.roles or not has_missed:
+            return 0
+        likely = cluster.lost_at(planned.target) == min(map(cluster.lost_at, self._plan.nodes))
+        return -1 if likely else 1
+
+    def _with_likeliest_leader(self, job: Job, waiting: Sequence[Job], cluster: Cluster) -> Job:
+        """Return the first run of the job's fault whose target the cluster has gone longest without losing."""
+        if self._plan.roles or job.question:
+            return job
+        first_runs = (one for one in waiting if one.kind == job.kind and not one.question)
+        return min(first_runs, key=lambda one: cluster.lost_at(self._cases[one.name][0].target))
 
     async def run(self, job: Job) -> Done | None:
         """Return the finished job; None if it has yet to run. Raises PlaceError if no cluster starts at all."""
@@ -238,28 +256,44 @@ class ClusterPlan:
         beside = self._beside_server
         if not pool.boot_s:
             self._pace.direct = all(map(_uses_own_nodes, self._state.log.runs))
-        # Agents that can delay or reset a link relay all its traffic, so one cluster does that for the others.
-        spared = self._plan.base.deployment and (len(pool) or pool.booting) and fault not in self._shaping
-        lacks = self._shaping if spared else ()
-        cases = [(one.fault, case) for one, case in self._cases.values() if one.fault not in lacks]
-        alike = (case for one, case in cases if one.upgrades == fault.upgrades and one.on_disk <= fault.on_disk)
-        crowded = beside or pool.booting or len(pool) > bool(pool.idle)
+        crowded = beside or pool.booting > 0 or len(pool) > min(1, len(pool.idle))
         try:
-            return await pool.take(fault, [spec for case in alike for spec in case.scenario.nemesis], lacks)
+            return await pool.take(fault, *self._equipment(fault))
         except PlaceError as problem:
-            again = self._refusal is not None
-            self._refusal = str(problem).partition("\n")[0]
-            if crowded or len(pool):
-                self.limits[beside] = max(not beside, min(len(pool), self.limits[beside] - 1))
-                await pool.discard(*[pool.idle.pop() for _ in pool.idle[1:]])
-            elif fault.on_disk and pool.boot_s and not self._disks.work:
-                self._skip_disks(f"the cluster did not start on the faulty disk: {problem}")
-                self.limits[beside] = math.inf
-            else:
-                if (again or not pool.boot_s) and not fault.upgrades:
-                    self._skip("their cluster did not start", lambda one: one.on_disk >= fault.on_disk, blocks=True)
-                raise PlaceError(f"the cluster did not start: {problem}") from problem
+            await self._refused(fault, problem, beside_server=beside, crowded=crowded)
         return None
+
+    def _equipment(self, fault: ClusterFault) -> tuple[list[FaultSpec], Collection[ClusterFault]]:
+        """Return the faults that a new cluster for `fault` is equipped for, and those that it cannot get."""
+        has_others = len(self.pool) > 0 or self.pool.booting > 0
+        # Agents that can delay or reset a link relay all its traffic, so one cluster does that for the others.
+        spared = self._plan.base.deployment and has_others and fault not in self._shaping
+        lacks = self._shaping if spared else ()
+        specs: list[FaultSpec] = []
+        for planned, case in self._cases.values():
+            other = planned.fault
+            has_its_disks = fault.on_disk or not other.on_disk
+            if other not in lacks and other.upgrades == fault.upgrades and has_its_disks:
+                specs += case.scenario.nemesis
+        return specs, lacks
+
+    async def _refused(self, fault: ClusterFault, problem: PlaceError, *, beside_server: bool, crowded: bool) -> None:
+        """Go on without a cluster that did not start: with fewer, or without disk faults. Raises PlaceError."""
+        pool = self.pool
+        has_failed_before = self._refusal is not None
+        self._refusal = str(problem).partition("\n")[0]
+        if crowded or len(pool):
+            least = 0 if beside_server else 1
+            self.limits[beside_server] = max(least, min(len(pool), self.limits[beside_server] - 1))
+            await pool.discard(*[pool.idle.pop() for _ in pool.idle[1:]])
+        elif fault.on_disk and pool.boot_s and not self._disks.work:
+            self._skip_disks(f"the cluster did not start on the faulty disk: {problem}")
+            self.limits[beside_server] = math.inf
+        else:
+            hopeless = has_failed_before or not pool.boot_s
+            if hopeless and not fault.upgrades:
+                self._skip("their cluster did not start", lambda one: one.on_disk or not fault.on_disk, blocks=True)
+            raise PlaceError(f"the cluster did not start: {problem}") from problem
 
     async def _attempt(self, planned: Planned, cluster: Cluster) -> tuple[ClusterCase, Run]:
         fault = planned.fault

@@ -18,6 +18,7 @@ from fencepost.locktest.cases.baseline_cases import ACQUIRE, CALL, Situation
 from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.judging import confirmation, doubts
+from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.judging.run_log import Run
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.planning.next_cases import Value
@@ -119,18 +120,31 @@ class Explorer:
         recipe = self._recipes.get(run.name) or Recipe(listed=case)
         if case.generated:
             self._shrinker.add(recipe, self._state.log.of(run.name))
-        repeatable = not (case.own_server or CONTENTION in (case.row, case.event)) and case.forks
-        promised = case.waiver.claims.isdisjoint(EXCLUSION) and case.scenario.checks == self._subject.base.checks
-        if not (repeatable and promised) or attempt.violated or attempt.doubts or attempt.gap:
+        if not self._can_take_faults(attempt):
             return
-        requests = [one for one in sent_requests.of_run(attempt) if one.request.label not in self._setup]
-        requests = [one for one in requests if "warm-" not in one.step] if len(recipe.aims) < AIMS_MAX else []
+        requests = self._targets(recipe, attempt)
         self._reveal(recipe, requests)
         if recipe.moves:
             self._latest = recipe, requests
-            if news := {*attempt.lines, *(one.code for one in requests)} - self._reached:
-                self._reached |= news
+            reached = {*attempt.lines, *(one.code for one in requests)}
+            if not reached <= self._reached:
+                self._reached |= reached
                 self._corpus.append(self._latest)
+
+    def _can_take_faults(self, attempt: Attempt) -> bool:
+        """Return whether a run passed all checks, and whether its case would send the same requests again."""
+        case = attempt.case
+        races = CONTENTION in (case.row, case.event)
+        repeatable = case.forks and not case.own_server and not races
+        promised = case.waiver.claims.isdisjoint(EXCLUSION) and case.scenario.checks == self._subject.base.checks
+        return repeatable and promised and not (attempt.violated or attempt.doubts or attempt.gap)
+
+    def _targets(self, recipe: Recipe, attempt: Attempt) -> list[Sent]:
+        """Return the requests of a run at which a further fault may be aimed."""
+        if len(recipe.aims) >= AIMS_MAX:
+            return []
+        requests = sent_requests.of_run(attempt)
+        return [one for one in requests if one.request.label not in self._setup and "warm-" not in one.step]
 
     def _reveal(self, recipe: Recipe, requests: Sequence[Sent]) -> None:
         for sent in requests if self.leads_to_added(recipe.name) else ():

@@ -79,30 +79,66 @@ def next_cases(
     spare_s: float = math.inf,
 ) -> list[Job]:
     """Return the jobs that are worth starting, the best first. `spare_s` is the time that the test has left."""
+    limited = math.isfinite(spare_s)
+    wanted = _wanted(planned, done, running, log)
+    if not limited:
+        wanted.sort(key=_longest_first)
+    begun = {job.name for job in running} | {one.job.name for one in done}
+    turns = Counter(job.kind for job in planned if job.name in begun)
+    ranked = []
+    for job in wanted:
+        turn = turns[job.kind]
+        if job.question is None:
+            turns[job.kind] += 1
+        value = _value(job, first_of_kind=turn == 0, limited=limited)
+        rank = value, turn if limited else 0
+        ranked.append((rank, job if value is job.value else replace(job, value=value)))
+    return [job for _, job in sorted(ranked, key=lambda one: one[0])]
+
+
+def _longest_first(job: Job) -> float:
+    """Return a sort key. A confirmation is the exception, since the shortest case makes the best example."""
+    return job.seconds if job.confirms else -job.seconds
+
+
+def _value(job: Job, *, first_of_kind: bool, limited: bool) -> Value:
+    if job.quiet:
+        return Value.LAST
+    if job.confirms and not limited:
+        # The confirmations of one cause run in series, so a late start would delay the end of the test.
+        return Value.URGENT
+    if job.value is Value.USUAL and first_of_kind:
+        return Value.NEW_FAULT
+    return job.value
+
+
+def _wanted(planned: Sequence[Job], done: Sequence[Done], running: Collection[Job], log: RunLog) -> list[Job]:
+    """Return the next run of each planned case that needs one, and whose question has reruns left."""
     history: dict[str, list[Done]] = {}
     for one in done:
         history.setdefault(one.job.name, []).append(one)
-    costly = (one.job for one in done if one.job.question and _left_open(one, log))
-    spent = Counter(job.question for job in (*costly, *running) if job.question)
+    spent = _spent(done, running, log)
     busy = {job.name for job in running}
-    wanted = list[Job]()
     is_repeated = cache(partial(confirmation.is_repeated, log))
-    for job in (one for one in planned if one.name not in busy):
+    wanted = []
+    for job in planned:
+        if job.name in busy:
+            continue
         options = _reruns(job, history[job.name], log, is_repeated) if job.name in history else [job]
-        if (chosen := next((one for one in options if spent[one.question] < RERUNS_MAX), None)) is not None:
-            wanted.append(chosen)
-            spent[chosen.question] += bool(chosen.question and not chosen.confirms)  # those of one cause take turns
-    limited = math.isfinite(spare_s)
-    turns = Counter(job.kind for job in planned if job.name in busy or job.name in history)
-    ranked = []
-    for job in wanted if limited else sorted(wanted, key=lambda one: one.seconds if one.confirms else -one.seconds):
-        turn = turns[job.kind]
-        turns[job.kind] += job.question is None
-        value = Value.NEW_FAULT if job.value is Value.USUAL and not turn else job.value
-        # The reruns of one cause follow one another, so they would be the last to end.
-        value = Value.LAST if job.quiet else Value.URGENT if job.confirms and not limited else value
-        ranked.append(((value, turn * limited), job if value is job.value else replace(job, value=value)))
-    return [job for _, job in sorted(ranked, key=lambda one: one[0])]
+        chosen = next((option for option in options if spent[option.question] < RERUNS_MAX), None)
+        if chosen is None:
+            continue
+        wanted.append(chosen)
+        # The confirmations of one cause run in series, so a waiting one uses none of the budget yet.
+        if chosen.question and not chosen.confirms:
+            spent[chosen.question] += 1
+    return wanted
+
+
+def _spent(done: Sequence[Done], running: Collection[Job], log: RunLog) -> Counter[Hashable]:
+    """Return how many reruns each question has used."""
+    in_vain = (one.job for one in done if one.job.question and _left_open(one, log))
+    return Counter(job.question for job in (*in_vain, *running) if job.question)
 
 
 def _left_open(rerun: Done, log: RunLog) -> bool:
@@ -110,41 +146,83 @@ def _left_open(rerun: Done, log: RunLog) -> bool:
     return bool(rerun.job.confirms) or rerun.job.question == STARVED or confirmation.wants_repeat(log, rerun.run.name)
 
 
-def _reruns(job: Job, history: Sequence[Done], log: RunLog, is_repeated: Callable[[Cause], bool]) -> Iterator[Job]:
+class _History:
+    """The finished jobs of one case."""
+
+    def __init__(self, done: Sequence[Done]) -> None:
+        self.done = done
+        #: The first run and its repeats, without the confirmations.
+        self.own = [one for one in done if one.job.confirms is None]
+        self.last = self.own[-1]
+        self.attempt = self.last.run.attempt
+        self.repeats = [one.job for one in self.own if one.job.question]
+        #: Whether the latest run of any kind lacked CPU.
+        self.starved = done[-1].run.attempt.starved
+
+    @property
+    def is_clear(self) -> bool:
+        """Whether the first run gave a result that no repeat would improve."""
+        return len(self.own) == 1 and not (self.attempt.gap or self.attempt.doubts or self.starved)
+
+
+def _reruns(job: Job, done: Sequence[Done], log: RunLog, is_repeated: Callable[[Cause], bool]) -> Iterator[Job]:
     """Yield the reruns that a case's runs call for, the most useful first."""
-    own = [one for one in history if one.job.confirms is None]
-    last = own[-1]
-    attempt = own[-1].run.attempt
-    starved = history[-1].run.attempt.starved
-    examples = [steps for one in own for steps in one.confirmations if not is_repeated(steps[0][0])]
-    if examples and job.shrinks and not confirmation.cases_interfere(log):
-        examples = []
-    if not (examples or attempt.gap or attempt.doubts or starved or job.outdated or len(own) > 1):
+    history = _History(done)
+    unconfirmed = [steps for one in history.own for steps in one.confirmations if not is_repeated(steps[0][0])]
+    if unconfirmed and job.shrinks and not confirmation.cases_interfere(log):
+        unconfirmed = []
+    if history.is_clear and not unconfirmed and not job.outdated:
         return
-    random = job.value is Value.LAST  # another draw is worth as much as its repeat
-    job = replace(job, value=min(job.value, Value.RERUN))
-    for steps in examples:
-        question: Hashable = steps[0][0].kin
-        tried = sum(one.job.question == question for one in history)
-        if not (attempt.case.own_server or job.on_cluster) and confirmation.cases_interfere(log):
-            # Only a run of this very case can show that other cases broke it.
-            question = job.name
-            tried = len(steps) if confirmation.passed_alone(log, last.run.name) else len(history) - len(own)
-        for cause, case in steps[tried:][:1]:
-            yield replace(job, case=case, question=question, confirms=cause, quiet=starved and tried > 0)
-    if attempt.unmet and attempt.case.fallback is not None and not last.run.causes:
-        yield replace(job, case=attempt.case.fallback)
-    repeats = [one.job for one in own if one.job.question]
+    rerun = replace(job, value=min(job.value, Value.RERUN))
+    for steps in unconfirmed:
+        yield from _confirmation(rerun, steps, history, log)
+    attempt = history.attempt
+    if attempt.unmet and attempt.case.fallback is not None and not history.last.run.causes:
+        yield replace(rerun, case=attempt.case.fallback)
+    yield from _repeats(replace(rerun, case=history.last.repeat), history, log, is_random=job.value is Value.LAST)
+
+
+def _confirmation(job: Job, steps: Sequence[tuple[Cause, Case]], history: _History, log: RunLog) -> Iterator[Job]:
+    """Yield the first of the `steps` that has not been tried yet, if there is one."""
+    question: Hashable = steps[0][0].kin
+    tried = sum(one.job.question == question for one in history.done)
+    shared_a_server = not (history.attempt.case.own_server or job.on_cluster)
+    if shared_a_server and confirmation.cases_interfere(log):
+        # Only a run of this very case can show that other cases broke it.
+        question = job.name
+        if confirmation.passed_alone(log, history.last.run.name):
+            return
+        tried = len(history.done) - len(history.own)
+    if tried < len(steps):
+        cause, case = steps[tried]
+        yield replace(job, case=case, question=question, confirms=cause, quiet=history.starved and tried > 0)
+
+
+def _repeats(job: Job, history: _History, log: RunLog, *, is_random: bool) -> Iterator[Job]:
+    """Yield the ordinary runs that could give a case a clearer result."""
+    attempt = history.attempt
     inapplicable = attempt.case.optional and attempt.state is State.NOT_EXERCISED and not job.outdated
-    if inapplicable or len(repeats) + 1 >= RUNS_MAX:
+    if inapplicable or len(history.repeats) + 1 >= RUNS_MAX:
         return
-    job = replace(job, case=last.repeat)
-    again = any(not one.outdated for one in repeats)
-    if job.outdated and not last.run.causes:
+    failed = bool(history.last.run.causes)
+    # A cluster case costs too much to repeat a pass, and another random case is worth as much as a repeat.
+    has_cheap_repeat = not (history.repeats or job.on_cluster or is_random)
+    if job.outdated and not failed:
         yield replace(job, question=job.name)
-    elif confirmation.wants_repeat(log, last.run.name):
-        open_doubts = doubts.unsettled(log, own[0].run) + attempt.doubts
-        if not again or any(starved or one.data.get("kind") == STARVATION for one in open_doubts):  # also the servers'
-            yield replace(job, question=(job.kind, attempt.state, again), quiet=again)
-    elif starved and not (repeats or job.on_cluster or last.run.causes or random):
+    elif confirmation.wants_repeat(log, history.last.run.name):
+        yield from _clarifications(job, history, log)
+    elif history.starved and has_cheap_repeat and not failed:
         yield replace(job, question=STARVED, value=Value.LAST)
+
+
+def _clarifications(job: Job, history: _History, log: RunLog) -> Iterator[Job]:
+    """Yield the repeat of a case with a gap or a doubt. Only a lack of CPU justifies a second one."""
+    was_repeated = any(not repeat.outdated for repeat in history.repeats)
+    if not was_repeated or _lacked_cpu(history, log):
+        yield replace(job, question=(job.kind, history.attempt.state, was_repeated), quiet=was_repeated)
+
+
+def _lacked_cpu(history: _History, log: RunLog) -> bool:
+    """Return whether starvation of the clients or the servers may explain a case's doubts."""
+    open_doubts = doubts.unsettled(log, history.own[0].run) + history.attempt.doubts
+    return any(history.starved or doubt.data.get("kind") == STARVATION for doubt in open_doubts)

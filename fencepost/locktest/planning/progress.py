@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 from cluster.plurals import counted
 from fencepost.console.progress import STATUS_EVERY_S, Status, about, bar
@@ -27,25 +27,50 @@ class CaseProgress(Status):
         agenda = self._state.agenda
         if agenda.done != self._done:
             self._done, self._advanced_s = agenda.done, self.elapsed_s
-        done, total = (len(self._state.log.basics) + number for number in (agenda.done, agenda.total))
-        count = f"{bar(done, total)} {done}/{total}" if agenda.complete else f"{done} done"
-        parts = [count * bool(agenda.total), counted(self.bugs, "bug") * bool(self.bugs), super().line()]
-        if self._explores and agenda.complete and not agenda.open:
-            parts[0] = f"{counted(done, 'case')} and {self._state.log.forgotten} random ones"
+        parts = [self._count(), counted(self.bugs, "bug") if self.bugs else "", super().line()]
+        if self._only_draws():
             parts.append(f"{about(agenda.spare_s)} left" if math.isfinite(agenda.spare_s) else "")
         elif not self.doing:
-            if agenda.needed_s is not None and agenda.open:
-                limited = agenda.spare_s < agenda.needed_s
-                parts.append(f"limit in {about(agenda.spare_s)}" if limited else f"{about(agenda.needed_s)} left")
-            stalled = self.elapsed_s - self._advanced_s >= STATUS_EVERY_S
-            slow = "long cases" * stalled if agenda.open else "the last reruns"
-            early = "the cases without faults" if agenda.total else "the servers to start"
-            cause = agenda.waiting_for or (slow if agenda.complete else early)
-            parts.append(cause and f"waiting for {cause}")
+            cause = self._cause_of_wait()
+            parts += [self._time_left(), cause and f"waiting for {cause}"]
         return "  ".join(filter(None, parts))
 
+    def _only_draws(self) -> bool:
+        """Return whether a search has finished the listed cases, and runs random ones."""
+        agenda = self._state.agenda
+        return self._explores and agenda.complete and not agenda.open
+
+    def _count(self) -> str:
+        agenda = self._state.agenda
+        checks = len(self._state.log.basics)
+        done, total = checks + agenda.done, checks + agenda.total
+        if self._only_draws():
+            return f"{counted(done, 'case')} and {self._state.log.forgotten} random ones"
+        if not agenda.total:
+            return ""
+        return f"{bar(done, total)} {done}/{total}" if agenda.complete else f"{done} done"
+
+    def _time_left(self) -> str:
+        agenda = self._state.agenda
+        if agenda.needed_s is None or not agenda.open:
+            return ""
+        if agenda.spare_s < agenda.needed_s:
+            return f"limit in {about(agenda.spare_s)}"
+        return f"{about(agenda.needed_s)} left"
+
+    def _cause_of_wait(self) -> str:
+        agenda = self._state.agenda
+        if agenda.waiting_for:
+            return agenda.waiting_for
+        if not agenda.complete:
+            return "the cases without faults" if agenda.total else "the servers to start"
+        if not agenda.open:
+            return "the last reruns"
+        stalled = self.elapsed_s - self._advanced_s >= STATUS_EVERY_S
+        return "long cases" if stalled else ""
+
     def forecast(self) -> str | None:
-        """Return how long the whole test takes and what its limit leaves out; None unless that is news."""
+        """Return how long the whole test takes and what its limit leaves out; None if the user knows that already."""
         agenda = self._state.agenda
         (total, earlier_s, limited) = self._announced
         if agenda.needed_s is None or self._explores:
@@ -56,13 +81,16 @@ class CaseProgress(Status):
         if alike and (limited or not cut):
             return None
         self._announced = agenda.total, whole_s, bool(cut)
-        cases = (*agenda.open.values(), *(run.attempt.case for run in self._state.log.runs))
-        lost = ", ".join(sorted({*cut.values()} - {case.row for case in cases if case.name not in cut}))
-        text = f"The whole test{' now' * bool(total)} takes {about(whole_s)}."
+        text = f"The whole test {'now takes' if total else 'takes'} {about(whole_s)}."
         if total and total != agenda.total:
             text += f" The number of cases changed by {agenda.total - total:+}."
         if cut:
             text += f" --for will leave out about {len(cut)}."
-        if lost:
-            text += f" No time for: {lost}."
+        if lost := self._rows_left_out(cut):
+            text += f" No time for: {', '.join(lost)}."
         return text
+
+    def _rows_left_out(self, cut: Mapping[str, str]) -> list[str]:
+        """Return the kinds of fault of which no case will run. `cut` has the row of each case that is left out."""
+        cases = (*self._state.agenda.open.values(), *(run.attempt.case for run in self._state.log.runs))
+        return sorted({*cut.values()} - {case.row for case in cases if case.name not in cut})

@@ -96,42 +96,61 @@ class RequestPlan:
 
     def advance(self, unsettled: Collection[str]) -> None:
         """Plan the cases that follow from the runs so far. The `unsettled` cases are running, or will run again."""
-        state = self._state
-        subject = self._subject
-        disputed = (one.answer.claim for one in state.log.basics if one.wrong and one.again and not one.confirmed)
-        unrepeated = any(map(is_safety, disputed))
+        disputed = self._has_disputed_check()
         self._unfinished -= self.new.keys()
         for name in [one for one in self.new if one not in unsettled]:
-            run = self.new.pop(name)
-            later = self.jobs[name].case.then
-            self._unseen.append(run)
-            shared = (one for each in state.log.of(name) if not each.attempt.case.own_server for one in each.causes)
-            unrepeated |= not self.jobs[name].shrinks and any(
-                one.safety and not confirmation.is_repeated(state.log, one) for one in shared
-            )
-            if name in self._situations and name not in self._traces:
-                self._read_trace(self._situations[name], run)
-            for case in (one for one in later if one.name not in self.jobs):
-                state.agenda.close(case.name)  # `_add` lists those again that apply
-            unsupported = run.attempt.waived and run.attempt.missed
-            if run.attempt.gap is None and not unsupported:
-                self._add_all(later)
-            elif run.causes:
-                for case in (one for one in later if subject.spec.selects(one.name)):
-                    state.skip(case, f"{name} did not show that the lock supports them", blocks=False)
-        if unrepeated and neighbour_cases.BESIDE_OTHERS not in self.jobs:
-            self._add(neighbour_cases.holder(subject), Value.URGENT)
-        contended = REFUSED if REFUSED.name in self._situations else WAIT
-        if not self.works and self._traces.keys() >= {ACQUIRE.name, contended.name}:
-            if (reason := self._unusable(contended)) is not None:
-                state.omissions.give_up(reason)
-                return
-            self.works = True
-            self._add_all([*standard_cases.cases(subject), *named_cases.cases(subject), *server_cases.cases(subject)])
+            disputed |= self._failed_only_beside_others(name)
+            self._settle(name, self.new.pop(name))
+        if disputed and neighbour_cases.BESIDE_OTHERS not in self.jobs:
+            # Other cases on the shared server may have caused a violation that did not recur without them.
+            self._add(neighbour_cases.holder(self._subject), Value.URGENT)
+        if not self.works:
+            self._plan_if_usable()
         if self.works and self._unplanned:
             self._plan_faults()
         if self.works and not self._unplanned:
             self._explore(unsettled)
+
+    def _has_disputed_check(self) -> bool:
+        """Return whether a basic check of safety failed on the shared server, but not on a server of its own."""
+        disputed = (check for check in self._state.log.basics if check.wrong and check.again and not check.confirmed)
+        return any(is_safety(check.answer.claim) for check in disputed)
+
+    def _failed_only_beside_others(self, name: str) -> bool:
+        """Return whether a case was unsafe on the shared server, and no confirming run has repeated that."""
+        if self.jobs[name].shrinks:  # it has had no confirming run yet
+            return False
+        log = self._state.log
+        shared = (run for run in log.of(name) if not run.attempt.case.own_server)
+        return any(cause.safety and not confirmation.is_repeated(log, cause) for run in shared for cause in run.causes)
+
+    def _settle(self, name: str, run: Run) -> None:
+        """Learn from the last run of a case, and plan or skip the cases that depend on its result."""
+        self._unseen.append(run)
+        if name in self._situations and name not in self._traces:
+            self._read_trace(self._situations[name], run)
+        dependent = self.jobs[name].case.then
+        for case in dependent:
+            if case.name not in self.jobs:
+                self._state.agenda.close(case.name)  # `_add` lists the case again if it applies
+        unsupported = run.attempt.waived and run.attempt.missed
+        if run.attempt.gap is None and not unsupported:
+            self._add_all(dependent)
+        elif run.causes:
+            for case in (one for one in dependent if self._subject.spec.selects(one.name)):
+                self._state.skip(case, f"{name} did not show that the lock supports them", blocks=False)
+
+    def _plan_if_usable(self) -> None:
+        """Plan the listed cases once the first two traces have shown that the lock works."""
+        subject = self._subject
+        contended = REFUSED if REFUSED.name in self._situations else WAIT
+        if not self._traces.keys() >= {ACQUIRE.name, contended.name}:
+            return
+        if (reason := self._unusable(contended)) is not None:
+            self._state.omissions.give_up(reason)
+            return
+        self.works = True
+        self._add_all([*standard_cases.cases(subject), *named_cases.cases(subject), *server_cases.cases(subject)])
 
     def _explore(self, unsettled: Collection[str]) -> None:
         explorer = self._explorer
@@ -164,10 +183,13 @@ class RequestPlan:
         if not self._unplanned:
             self._explorer.start()
             state.agenda.complete = True
-            requests = [request for trace in state.log.protocol.values() for request in trace]
-            if self._subject.networked and requests and not any(request.can_fail for request in requests):
-                reason = "the requests are encrypted, or Fencepost knows no error reply in their protocol"
-                state.omissions.not_tested(request_cases.REJECTED, reason)
+            self._note_lack_of_error_replies()
+
+    def _note_lack_of_error_replies(self) -> None:
+        requests = [request for trace in self._state.log.protocol.values() for request in trace]
+        if self._subject.networked and requests and not any(request.can_fail for request in requests):
+            reason = "the requests are encrypted, or Fencepost knows no error reply in their protocol"
+            self._state.omissions.not_tested(request_cases.REJECTED, reason)
 
     def _read_trace(self, situation: Situation, run: Run) -> None:
         attempt = run.attempt

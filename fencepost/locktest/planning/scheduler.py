@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 
@@ -25,7 +24,8 @@ from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
 from fencepost.locktest.planning import machine_gaps
 from fencepost.locktest.planning.cluster_plan import ClusterPlan
-from fencepost.locktest.planning.next_cases import STARVED, Done, Job, Value, next_cases
+from fencepost.locktest.planning.forecast import Forecast
+from fencepost.locktest.planning.next_cases import STARVED, Done, Job, next_cases
 from fencepost.locktest.planning.request_plan import RequestPlan
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.running.case_executor import Executor, logged
@@ -52,7 +52,9 @@ class Scheduler:
         self._overlap = jobs != 1 and (subject.base.deployment is not None or not needs_namespaces(subject.base))
         #: The time that is kept for the cluster cases if they have to run after the others.
         self._reserved_s = self._agenda.spare_s / 2 if subject.spec.budget_ns else 0
-        self._began_s: dict[str, float] = {}
+        self._forecast = Forecast(state.agenda)
+        #: Whether the basic checks have yet to start.
+        self._unchecked = any(map(subject.spec.selects, ("try", BASIC_CHECKS))) and not state.log.basics
         self._done: list[Done] = []
         self._running: dict[asyncio.Task[None], Job] = {}
         self._basics: asyncio.Task[None] | None = None
@@ -93,82 +95,87 @@ class Scheduler:
         return replace(subject, promises=promises, base=replace(subject.base, checks=tuple(checks)))
 
     async def _dispatch(self, group: asyncio.TaskGroup, stop_server: Callable[[], Awaitable[object]] | None) -> None:
-        unchecked = any(map(self._subject.spec.selects, ("try", BASIC_CHECKS))) and not self._state.log.basics
         while True:
             waiting = self._choose()
             contradicted = self._observed() is not self._subject
-            if again := contradicted or confirmation.forks_differ(self._state.log):
-                # All cases will start over. Until then, only reruns can show which failures the forks explain.
-                waiting = [job for job in waiting if job.question not in (None, STARVED) and not contradicted]
-            # A lock that wrongly promises to outlast its lease has two holders in the very first case.
-            lasts = self._state.omissions.unusable and self._subject.promises.lease != "ends"
-            if unchecked and (
-                self._requests.works or (lasts and any(one.safety for one in confirmation.by_cause(self._state.log)))
-            ):
-                unchecked = False
+            starts_over = contradicted or confirmation.forks_differ(self._state.log)
+            if contradicted:
+                waiting = []
+            elif starts_over:
+                # Before the cases start over, reruns have to show which failures the forks explain.
+                waiting = [job for job in waiting if job.question not in (None, STARVED)]
+            if self._basics_are_due():
+                self._unchecked = False
                 self._basics = group.create_task(self._check_basics())
-            needed = again or self._basics or not all(job.on_cluster for job in (*waiting, *self._running.values()))
-            if self._server_runs and not needed:
+            if self._server_runs and not starts_over and not self._needs_server(waiting):
                 self._server_runs = False
                 if stop_server is not None:
                     await stop_server()
-            tasks: list[asyncio.Task[None]] = []
-            while not any(task.done() for task in tasks):
-                self._start(group, waiting)
-                if not (tasks := [*self._running, *filter(None, [self._basics])]):
-                    return
-                booting = self._clusters and self._clusters.pool.booting >= max(1, len(self._running))
-                last = "" if self._running else "the basic checks"
-                self._agenda.waiting_for = "a cluster to start" if booting else last
-                await self._load.wait(tasks)
-            self._running = {task: job for task, job in self._running.items() if not task.done()}
-            self._basics = None if self._basics and self._basics.done() else self._basics
+            if not await self._run_until_one_ends(group, waiting):
+                return
+
+    def _basics_are_due(self) -> bool:
+        if not self._unchecked:
+            return False
+        if self._requests.works:
+            return True
+        # A lock that wrongly promises to outlast its lease has two holders in the very first case.
+        may_expire = self._state.omissions.unusable and self._subject.promises.lease != "ends"
+        return bool(may_expire) and any(cause.safety for cause in confirmation.by_cause(self._state.log))
+
+    def _needs_server(self, waiting: Sequence[Job]) -> bool:
+        return self._basics is not None or not all(job.on_cluster for job in (*waiting, *self._running.values()))
+
+    async def _run_until_one_ends(self, group: asyncio.TaskGroup, waiting: list[Job]) -> bool:
+        """Start waiting jobs as room appears, until a task ends. Return False if there is nothing to wait for."""
+        tasks: list[asyncio.Task[None]] = []
+        while not any(task.done() for task in tasks):
+            self._start(group, waiting)
+            tasks = [*self._running, *filter(None, [self._basics])]
+            if not tasks:
+                return False
+            self._agenda.waiting_for = self._cause_of_wait()
+            await self._load.wait(tasks)
+        self._running = {task: job for task, job in self._running.items() if not task.done()}
+        if self._basics is not None and self._basics.done():
+            self._basics = None
+        return True
+
+    def _cause_of_wait(self) -> str:
+        if self._clusters and self._clusters.pool.booting >= max(1, len(self._running)):
+            return "a cluster to start"
+        return "" if self._running else "the basic checks"
 
     def _choose(self) -> list[Job]:
         """Return the jobs that wait, and that can finish in time."""
+        planned, waiting = self._plan()
+        # A run that was too short showed too little, so its case is left out unless the repeat fits.
+        self._agenda.open |= {job.name: job.case for job in waiting if job.outdated and not job.confirms}
+        self._forecast.update(planned, waiting, self._running.values())
+        return self._in_time(waiting)
+
+    def _plan(self) -> tuple[list[Job], list[Job]]:
+        """Let the plans react to the runs so far. Return all planned jobs, and those that are worth starting."""
         requests = self._requests
         running = list(self._running.values())
-        spare_s = self._agenda.spare_s
         while True:
             before = [*requests.jobs.values()], requests.works
-            planned = [*requests.jobs.values(), *(self._clusters.jobs() if self._clusters and requests.works else ())]
-            waiting = next_cases(planned, self._done, running, self._state.log, spare_s)
+            planned = [*requests.jobs.values()]
+            if self._clusters and requests.works:
+                planned += self._clusters.jobs()
+            waiting = next_cases(planned, self._done, running, self._state.log, self._agenda.spare_s)
             requests.advance({job.name for job in (*waiting, *running) if job.question != STARVED})
             self._done = [one for one in self._done if one.job.on_cluster or one.job.name in requests.jobs]
             if ([*requests.jobs.values()], requests.works) == before:  # nothing new was planned
-                break
-        # A run that was too short showed too little, so its case is left out unless the repeat fits.
-        self._agenda.open |= {job.name: job.case for job in waiting if job.outdated and not job.confirms}
-        self._forecast(planned, waiting)
-        later = self._clusters and not (self._overlap and self._clusters.limits[True])
-        reserved_s = self._reserved_s if later and any(job.on_cluster for job in waiting) else 0
-        requests_s = spare_s - reserved_s if self._server_runs else 0
-        return [job for job in waiting if (job.seconds < spare_s if job.on_cluster else requests_s > 0)]
+                return planned, waiting
 
-    def _forecast(self, planned: Sequence[Job], waiting: Sequence[Job]) -> None:
-        """Tell the agenda how long the waiting jobs need, at the rate at which their like have run so far."""
-        agenda = self._agenda
-        now_s = time.monotonic()
-        began_s = self._began_s
-        ends_s = [0.0]
-        agenda.needed_s = None
-        agenda.beyond_limit = []
-        for on_cluster in sorted({job.on_cluster for job in (*waiting, *self._running.values())}):
-            begun = [job for job in planned if job.on_cluster is on_cluster and job.name in began_s]
-            measuring = any(job.value is Value.URGENT and job.name in agenda.open for job in begun)
-            if measuring or not agenda.complete or all(job.name in agenda.open for job in begun):
-                return
-            left_s = [max(0, job.seconds - (now_s - began_s[job.name])) * (job.name in agenda.open) for job in begun]
-            rate = (sum(job.seconds for job in begun) - sum(left_s)) / (now_s - min(began_s[job.name] for job in begun))
-            start_s = 0.0
-            rate = max(1, rate)
-            for job in (one for one in waiting if one.on_cluster is on_cluster):
-                ends_s.append(start_s + job.seconds)
-                if ends_s[-1] > agenda.spare_s and job.name in agenda.open:
-                    agenda.beyond_limit.append(job.case)
-                start_s += job.seconds / rate
-            ends_s += left_s
-        agenda.needed_s = max(ends_s)
+    def _in_time(self, waiting: Sequence[Job]) -> list[Job]:
+        spare_s = self._agenda.spare_s
+        requests_s = spare_s if self._server_runs else 0
+        clusters_follow = self._clusters and not (self._overlap and self._clusters.limits[True])
+        if clusters_follow and any(job.on_cluster for job in waiting):
+            requests_s -= self._reserved_s
+        return [job for job in waiting if (job.seconds < spare_s if job.on_cluster else requests_s > 0)]
 
     def _start(self, group: asyncio.TaskGroup, waiting: list[Job]) -> None:
         """Start the best of the waiting jobs for which there is room, and remove them from the list."""
@@ -179,7 +186,7 @@ class Scheduler:
 
         def start(job: Job) -> None:
             waiting[:] = [one for one in waiting if one is not job]
-            self._began_s.setdefault(job.name, time.monotonic())
+            self._forecast.begin(job)
             self._running[group.create_task(self._run(job))] = job
 
         clusters = sum(job.on_cluster for job in running)
