@@ -111,9 +111,12 @@ class HistoryWriter(Recorder):
         except UnicodeEncodeError:
             event = Event(*map(escape_surrogates, msgspec.structs.astuple(event)))
             line = self._encoder.encode(event) + b"\n"
+        self._write(line)
+        return event
+
+    def _write(self, line: bytes) -> None:
         while line:
             line = line[os.write(self._file, line) :]
-        return event
 
     def close(self) -> None:
         os.close(self._file)

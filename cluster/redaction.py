@@ -1,7 +1,11 @@
 """Keeps a run's secrets out of messages and stored files.
 
-Secrets are registered for the whole process, because they can surface anywhere: in a server's log, in a library's
-exception, in Compose's error output.
+A secret is known by its form (`secret_spans`), or because it was registered. Secrets are registered for the whole
+process, because they can surface anywhere: in a server's log, in a library's exception, in Compose's error output.
+
+Text is masked twice. `redact` and `StreamRedactor` take what other programs say, before it is shortened or wrapped,
+which could make a secret unrecognizable. `mask` and `mask_document` take all that Fencepost stores or prints, whatever
+its origin. They leave a registered secret such as "redis" alone, because there it is also the name of a system.
 """
 
 from __future__ import annotations
@@ -12,16 +16,21 @@ import json
 import logging
 import os
 import re
-from collections.abc import Iterator
-from typing import NamedTuple
+from collections.abc import Iterable, Iterator
+from typing import Any, NamedTuple
 from urllib.parse import quote, quote_plus
 
-from cluster import secret_forms
+from cluster import secret_forms, secret_spans
+from cluster.secret_forms import UNIQUE_LENGTH_MIN, WORD_LENGTH_MAX
+from cluster.secret_spans import Span
 
 MASK = "***"
-#: A secret may occur in a file by chance if it is very short, or if it is a plain word.
-UNIQUE_LENGTH_MIN, WORD_LENGTH_MAX = 7, 12
 SUBSTRING_LENGTH_MIN = 6
+#: A stream waits for the end of a line, up to this length. Of a longer line it keeps enough for a secret and its name.
+LINE_BYTES_MAX, CONTEXT_BYTES = 64 * 1024, 2_000
+
+#: The fields whose strings the checker compares.
+_IDENTIFYING_FIELDS = ("key", "keys", "value")
 
 _SECRET_NAME = re.compile(r"(PASSWORD|PASSWD|PASS|SECRET|(?<!CLUSTER_)TOKEN|SECRET_KEY|ACCESS_KEY)$", re.IGNORECASE)
 _SWITCHES = ("", "yes", "no", "true", "false", "0", "1", "none", "simple")
@@ -31,10 +40,13 @@ class _Spelling(NamedTuple):
     text: str
     encoded: bytes
     as_word: bool
+    distinctive: bool
 
 
-#: Longest first, so that a secret that contains another is masked whole. Replaced, never mutated: threads read it.
+#: Replaced, never mutated: threads read it.
 _spellings: tuple[_Spelling, ...] = ()
+#: For each masked identifier, the number of each original.
+_aliases: dict[str, dict[str, int]] = {}
 
 
 def is_secret(name: str, value: str) -> bool:
@@ -55,11 +67,13 @@ def register(secret: str, *, suspected: bool = False) -> None:
     forms = {secret, in_json, in_go, json.dumps(secret)[1:-1], repr(secret)[1:-1], repr(raw)[2:-1]}
     forms |= {in_json.replace("/", "\\/"), json.dumps(in_json, ensure_ascii=False)[1:-1]}  # PHP; JSON inside JSON
     forms |= {html.escape(secret), html.escape(secret, quote=False)}
+    forms.add(html.escape(secret).replace("&quot;", "&#34;").replace("&#x27;", "&#39;"))  # Jinja
     forms |= {quote(raw, safe=""), quote(raw), quote_plus(raw)}
     as_word = suspected and len(secret) < SUBSTRING_LENGTH_MIN
-    added = {_Spelling(form, form.encode(errors="surrogateescape"), as_word) for form in forms}
+    distinctive = secret_forms.is_distinctive(secret)
+    added = {_Spelling(form, form.encode(errors="surrogateescape"), as_word, distinctive) for form in forms}
     if not added.issubset(_spellings):
-        _spellings = tuple(sorted(added.union(_spellings), key=lambda one: (-len(one.text), one)))
+        _spellings = tuple(sorted(added.union(_spellings)))
 
 
 def register_environment() -> None:
@@ -74,12 +88,89 @@ def _secrets_in(variables: tuple[tuple[str, str], ...]) -> tuple[str, ...]:
 
 
 def redact(text: str) -> str:
-    """Return the text with every registered secret masked."""
-    for spelling, _, as_word in _spellings:
-        if spelling in text:
-            word = rf"(?<![A-Za-z0-9]){re.escape(spelling)}(?![A-Za-z0-9])"
-            text = re.sub(word, MASK, text) if as_word else text.replace(spelling, MASK)
-    return text
+    """Return another program's output or message with every secret masked."""
+    return _replaced(text, [*_registered_in(text, _spellings), *secret_spans.find(text)])
+
+
+def mask(text: str, *, runnable: bool = False) -> str:
+    """Return a text that is about to be stored or printed, with its secrets masked. Its syntax stays valid.
+
+    A text that is `runnable`, such as a scenario, keeps a default password such as that of postgres:postgres@db.
+    """
+    registered = _registered_in(text, (spelling for spelling in _spellings if spelling.distinctive))
+    return _replaced(text, [*registered, *(_in_runnable(text) if runnable else secret_spans.find(text))])
+
+
+def mask_document(value: Any, *, runnable: bool = False, identifying: bool = False) -> Any:
+    """Return a JSON value with the secrets in its strings masked.
+
+    Keys, values and other `identifying` strings that differ only in a secret stay different: each gets a number. The
+    number is the same in all that this process writes.
+    """
+    if isinstance(value, str):
+        masked = mask(value, runnable=runnable)
+        return _alias(value, masked) if identifying else masked
+    if isinstance(value, list | tuple):
+        return [mask_document(part, runnable=runnable, identifying=identifying) for part in value]
+    if isinstance(value, dict):
+        return dict(_masked_field(name, part, runnable, identifying) for name, part in value.items())
+    return value
+
+
+def _masked_field(name: Any, value: Any, runnable: bool, identifying: bool) -> tuple[Any, Any]:
+    identifying = identifying or name in _IDENTIFYING_FIELDS
+    if isinstance(name, str) and isinstance(value, str) and _is_secret_field(name, value, runnable):
+        return name, _alias(value, MASK) if identifying else MASK
+    masked_name = mask_document(name, runnable=runnable, identifying=True)
+    return masked_name, mask_document(value, runnable=runnable, identifying=identifying)
+
+
+def _is_secret_field(name: str, value: str, runnable: bool) -> bool:
+    is_certain = not runnable or (secret_forms.names_credential(name) and secret_forms.is_distinctive(value))
+    return is_certain and secret_spans.is_secret_field(name, value)
+
+
+def _alias(original: str, masked: str) -> str:
+    if masked == original:
+        return original
+    numbers = _aliases.setdefault(masked, {})
+    return f"{masked}#{numbers.setdefault(original, len(numbers) + 1)}"
+
+
+def _in_runnable(text: str) -> list[Span]:
+    certain = (span for span in secret_spans.find(text) if span.certain)
+    return [span for span in certain if secret_forms.is_distinctive(text[span.start : span.end])]
+
+
+def _registered_in(text: str, spellings: Iterable[_Spelling]) -> Iterator[Span]:
+    for spelling in spellings:
+        if spelling.text in text:
+            form = re.escape(spelling.text)
+            if spelling.as_word:
+                form = rf"(?<![A-Za-z0-9]){form}(?![A-Za-z0-9])"
+            yield from (Span(*match.span()) for match in re.finditer(form, text))
+
+
+def _replaced(text: str, spans: list[Span]) -> str:
+    """Mask all spans at once. Masking one secret first could hide the form that marks another."""
+    kept, position = [], 0
+    for span in sorted(spans):
+        if span.start >= position:
+            kept.append(text[position : span.start])
+        position = max(position, span.end)
+    return MASK.join([*kept, text[position:]])
+
+
+def may_have_secret(line: bytes) -> bool:
+    """Return False if `mask` would leave a short text unchanged. This is several times faster."""
+    if secret_spans.ANY_MARKER.search(line.lower()):
+        return True
+    return any(spelling.encoded in line for spelling in _spellings) if _spellings else False
+
+
+def has_password(source: bytes) -> bool:
+    """Return whether source code or a configuration has a literal password that is neither a default nor an example."""
+    return bool(_in_runnable(source.decode(errors="replace")))
 
 
 def redact_bytes(data: bytes) -> bytes:
@@ -92,7 +183,7 @@ def discloses(data: bytes) -> bool:
     A password such as "redis" is also an ordinary word. It counts only on a line of its own, in a URL, or after a name
     like `password`.
     """
-    for spelling, encoded, _ in _spellings:
+    for spelling, encoded, *_ in _spellings:
         if encoded not in data:
             continue
         secret = re.escape(encoded)
@@ -103,9 +194,9 @@ def discloses(data: bytes) -> bool:
     return False
 
 
-def active() -> bool:
-    """Return whether any secret is registered."""
-    return bool(_spellings)
+def registered() -> int:
+    """Return a number that changes whenever a secret is registered."""
+    return hash(_spellings)
 
 
 class MaskingFormatter(logging.Formatter):
@@ -122,26 +213,41 @@ class StreamRedactor:
         self._pending = b""
 
     def feed(self, chunk: bytes) -> bytes:
-        """Return the masked data that is safe to store. A possible start of a secret waits for the next chunk."""
+        """Return the masked data that is safe to store. An unfinished line or secret waits for the next chunk."""
         data = self._pending + chunk
+        end = _end_of_lines(data)
+        # A registered secret may have several lines. No cut goes through one, or through its possible start.
         secrets = [spelling.encoded for spelling in _spellings]
-        starts = {start for one in secrets for start in _unfinished(one, data)}
-        # Never cut through a complete secret whose end resembles the start of one.
-        for match in re.finditer(b"|".join(map(re.escape, secrets)), data) if starts else ():
-            starts.difference_update(range(match.start() + 1, match.end()))
-        end = min(starts, default=len(data))
+        while (start := min((at for one in secrets for at in _across(one, data, end)), default=end)) < end:
+            end = _end_of_lines(data[:start])
         self._pending = data[end:]
         return redact_bytes(data[:end])
 
+    def unfinished(self) -> bytes:
+        """Return the bytes that are still buffered, with secrets masked."""
+        return redact_bytes(self._pending)
+
     def finish(self) -> bytes:
         """End the stream, and return the bytes that were still buffered, with secrets masked."""
-        rest, self._pending = self._pending, b""
-        return redact_bytes(rest)
+        rest, self._pending = self.unfinished(), b""
+        return rest
 
 
-def _unfinished(secret: bytes, data: bytes) -> Iterator[int]:
-    """Yield each offset from which the rest of `data` is the start of `secret`, but not all of it."""
-    start = max(len(data) - len(secret), -1)
-    while (start := data.find(secret[:1], start + 1)) >= 0:
-        if secret.startswith(data[start:]):
+def _end_of_lines(data: bytes) -> int:
+    """Return the last offset at which `data` can be cut without parting a secret from the form that marks it."""
+    end = data.rfind(b"\n") + 1
+    if len(data) - end <= LINE_BYTES_MAX:
+        return end
+    end = len(data) - CONTEXT_BYTES
+    for span in sorted(secret_spans.find(data.decode("latin-1")), reverse=True):
+        if span.start - CONTEXT_BYTES < end <= span.end + CONTEXT_BYTES:
+            end = span.start - CONTEXT_BYTES
+    return end if end > 0 else len(data)  # the buffer must not grow, even if the line is full of secrets
+
+
+def _across(secret: bytes, data: bytes, cut: int) -> Iterator[int]:
+    """Yield each offset before `cut` at which `secret` starts and reaches past `cut`, as far as `data` shows."""
+    start = max(cut - len(secret), -1)
+    while (start := data.find(secret[:1], start + 1, cut)) >= 0:
+        if secret.startswith(data[start : start + len(secret)]):
             yield start

@@ -14,6 +14,8 @@ from urllib.parse import unquote
 
 #: A shorter value in the environment or a log is more likely a word than a credential.
 CLEAR_LENGTH_MIN = 6
+#: A secret may occur in a file by chance if it is very short, or if it is a plain word.
+UNIQUE_LENGTH_MIN, WORD_LENGTH_MAX = 7, 12
 
 _SUSPECT_NAME = re.compile(
     "pass|pwd|pw(?![a-z])|secret|token|key|auth|cred|salt|private|cookie|licen[cs]e|signature|encrypt|dsn"
@@ -37,6 +39,7 @@ _QUANTITY = re.compile(r"\d{1,5}|[\d.]{1,8}(?:ms|[smhd]|[kmg]i?b)", re.IGNORECAS
 _PATH = re.compile(r"\.{0,2}/(?:[a-z0-9_/-]*|[\w/-]*\.[\w./-]*)")
 #: A variable that a shell or a template has yet to expand, or a value that is masked already.
 _PLACEHOLDER = re.compile(r"\$+[{(].*|\$+[A-Z_][A-Z0-9_]*|\{.*\}|<.*>|%\(?\w*\)?s|.*\*\*\*.*")
+_EXAMPLE = re.compile(r"(?i)\W*(?:(?:my|your|some|test|db)[_-]?)*(?:secret|pass|password)[_-]?(?:1|123\d*|here)?\W*")
 
 _VALUE = r"""(?:\\?"([^"\n]+?)\\?"|'([^'\n]+)'|([^\s"'\\=-][^\s"']*))"""
 #: Each is a lookahead, because one pair may hide another: `--opt=password=x`, `?user=a&password=b`.
@@ -68,13 +71,26 @@ def is_suspect(name: str, value: str) -> bool:
         return True
     words = _HARMLESS_WORDS.sub("", name.lower())
     named = _SUSPECT_NAME.search(words) and not _SETTING_NAME.search(words)
-    return bool(named and _is_value(value) and not _QUANTITY.fullmatch(value))
+    return bool(named and is_value(value) and not _QUANTITY.fullmatch(value))
 
 
 def is_clear(name: str, value: str) -> bool:
     """Return whether the name leaves no doubt that the value is a secret."""
     variable = _CLEAR_VARIABLE.fullmatch(name) and not (name.endswith("CLUSTER_TOKEN") or _QUANTITY.fullmatch(value))
-    return bool((variable or _CLEAR_NAME.search(name.lower().partition(" ")[0])) and _is_value(value))
+    return bool((variable or names_credential(name)) and is_value(value))
+
+
+def names_credential(name: str) -> bool:
+    """Return whether a name is that of a credential in any spelling, unlike REDIS_KEY."""
+    return _CLEAR_NAME.search(name.lower().partition(" ")[0]) is not None
+
+
+def is_distinctive(secret: str) -> bool:
+    """Return whether a secret is unlike a word, a name, a number and an example such as `password123`."""
+    if _EXAMPLE.fullmatch(secret):
+        return False
+    mixed = re.search("[A-Za-z]", secret) and re.search(r"[\d!#%&*+=?@^~]", secret)
+    return len(secret) >= (UNIQUE_LENGTH_MIN if mixed else WORD_LENGTH_MAX) and not secret.isdigit()
 
 
 def in_variable(name: str, value: str) -> Iterator[str]:
@@ -89,7 +105,7 @@ def in_command(text: str) -> Iterator[str]:
     yield from _in_logins(text)
     yield from (value for name, value, _ in _pairs(text) if is_suspect(name, value))
     found = (group for form in _SUSPECT_FORMS for match in form.finditer(text) for group in match.groups() if group)
-    yield from (one for one in found if _is_value(one) and not _QUANTITY.fullmatch(one))
+    yield from (one for one in found if is_value(one) and not _QUANTITY.fullmatch(one))
 
 
 def in_environment(variables: Mapping[str, str]) -> Iterator[str]:
@@ -119,13 +135,14 @@ def in_output(text: str) -> Iterator[str]:
             yield value
 
 
-def _is_value(text: str) -> bool:
+def is_value(text: str) -> bool:
+    """Return whether a text can be a secret, unlike a switch, a path or a placeholder."""
     return not (_SWITCH.fullmatch(text) or _PATH.fullmatch(text) or _PLACEHOLDER.fullmatch(text))
 
 
 def _in_logins(text: str) -> Iterator[str]:
     for form in _LOGINS if "@" in text else ():
-        for password in filter(_is_value, form.findall(text)):
+        for password in filter(is_value, form.findall(text)):
             yield from {password, unquote(password)}
 
 

@@ -1,9 +1,10 @@
-"""Atomic file writes and tolerant JSON reads."""
+"""Atomic file writes, which mask secrets, and tolerant JSON reads."""
 
 from __future__ import annotations
 
 import contextlib
 import errno
+import itertools
 import json
 import os
 from pathlib import Path
@@ -11,8 +12,11 @@ from typing import Any
 
 import msgspec
 
+from cluster import redaction
+
 #: The errors for a full disk or an exceeded quota.
 DISK_FULL_ERRORS = (errno.ENOSPC, errno.EDQUOT)
+MASKED_NOTE = "# Secrets were replaced with ***. Put back any that a replay needs.\n"
 
 
 def document(path: Path) -> dict[str, Any]:
@@ -24,15 +28,40 @@ def document(path: Path) -> dict[str, Any]:
     return found if isinstance(found, dict) else {}
 
 
+def masked_json(document: Any, *, ensure_ascii: bool = False) -> str:
+    """Return a document as one line of JSON, with its secrets masked."""
+    text = json.dumps(document, ensure_ascii=ensure_ascii)
+    if redaction.mask(text) == text:
+        return text
+    return json.dumps(redaction.mask_document(document), ensure_ascii=ensure_ascii)
+
+
 def write_json(path: Path, document: Any) -> None:
+    text = masked_json(document)
     try:  # `json` is several times slower when it indents
-        text = msgspec.json.format(json.dumps(document, ensure_ascii=False), indent=2)
+        text = msgspec.json.format(text, indent=2)
     except (msgspec.DecodeError, UnicodeEncodeError):  # infinity, or a lone surrogate
-        text = json.dumps(document, indent=2, ensure_ascii=False)
-    write_text(path, text + "\n")
+        text = json.dumps(json.loads(text), indent=2, ensure_ascii=False)
+    _write(path, text + "\n")
 
 
 def write_text(path: Path, text: str) -> None:
+    """Write a file atomically, with its secrets masked."""
+    _write(path, _masked_yaml(text) if path.suffix in (".yaml", ".yml") else redaction.mask(text))
+
+
+def _masked_yaml(text: str) -> str:
+    """Mask the strings of a scenario or a Compose file. A mask without quotes would be an alias in YAML."""
+    if redaction.mask(text, runnable=True) == text:
+        return text
+    import yaml
+
+    heading = "".join(itertools.takewhile(lambda line: line.startswith("#"), text.splitlines(keepends=True)))
+    content = redaction.mask_document(yaml.safe_load(text), runnable=True)
+    return redaction.mask(heading) + MASKED_NOTE + yaml.safe_dump(content, sort_keys=False, allow_unicode=True)
+
+
+def _write(path: Path, text: str) -> None:
     """Write a file atomically. Links and special files, such as /dev/stdout or a pipe, are written directly."""
     if path.is_symlink() or (path.exists() and not path.is_file()):
         with path.open("w", encoding="utf-8", errors="backslashreplace") as file:

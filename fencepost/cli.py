@@ -93,6 +93,13 @@ def _end_in_time(code: int) -> None:
 
 
 def _exit_code(app: Callable[[], object]) -> int:
+    from fencepost import masked_output
+
+    with masked_output.standard_streams():
+        return _run(app)
+
+
+def _run(app: Callable[[], object]) -> int:
     try:
         app()
     except Finished as finished:
@@ -155,7 +162,9 @@ def _as_json(message: str, code: int) -> int:
 
 def _unexpected(problem: Exception) -> str:
     """Write the traceback to a temporary file and return a one-line message that names it."""
-    text = "".join(traceback.format_exception(problem))
+    from cluster.redaction import redact
+
+    text = redact("".join(traceback.format_exception(problem)))
     message = startup.package_conflict() or f"Fencepost failed: {type(problem).__name__}: {problem}"
     try:
         with tempfile.NamedTemporaryFile(

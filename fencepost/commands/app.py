@@ -73,7 +73,9 @@ def make_console(as_json: bool, *, quiet: bool = False, verbose: bool = False) -
 
 
 def print_json(document: dict[str, Any]) -> None:
-    print(json.dumps(document, indent=2))
+    from fencepost.atomic_files import masked_json
+
+    print(json.dumps(json.loads(masked_json(document)), indent=2))
 
 
 def expect_writable(path: Path) -> None:

@@ -14,6 +14,7 @@ import typer
 from msgspec import structs
 
 from checker import Results
+from fencepost import masked_output
 from fencepost.commands.app import EPILOG, JsonOption, QuietOption, expect_writable, print_json, write_file
 from fencepost.console import verdicts
 from fencepost.exits import Exit, Finished, UserError, worst
@@ -354,7 +355,7 @@ def export(
     else:
         shown = escape_controls if sys.stdout.isatty() else str
         for part in parts:
-            print(shown(part), end="")
+            print(shown(part), end="", file=masked_output.unmasked(sys.stdout))
     raise Finished(Exit.VALID)
 
 

@@ -26,6 +26,7 @@ from fencepost.diagnosis.client_traces import Entry, Traces
 from fencepost.diagnosis.frames import Frame, Source
 from fencepost.diagnosis.observations.observation import Observation
 from fencepost.diagnosis.observations.overlaps import OWN_LOCKS_ONLY
+from fencepost.runs.provenance import secret_files
 from nemesis.faults.clients import client_name
 
 CODE_CHARACTERS_MAX = 160
@@ -199,4 +200,5 @@ def _of_client(entry: Entry) -> int:
 
 def _frame(file: str, line: int, function: str, root: Path) -> Frame:
     name = line_trace.INSTALLED.sub("", file).removeprefix(f"{root.absolute()}/")
-    return Frame(name, line, function, redact(linecache.getline(file, line).strip())[:CODE_CHARACTERS_MAX])
+    code = linecache.getline(file, line).strip() if secret_files.is_quotable(Path(file)) else ""
+    return Frame(name, line, function, redact(code)[:CODE_CHARACTERS_MAX])

@@ -13,6 +13,7 @@ import checker
 from checker import minimal_counterexample
 from checker.check import COLUMN_CLAIMS, COLUMNS_BYTES_MIN
 from checker.history import Event
+from fencepost.atomic_files import write_text
 from fencepost.exits import UserError
 from fencepost.histories import check_recordings, external_formats
 from fencepost.histories.check_options import Reading, Request
@@ -212,7 +213,7 @@ def draw(results: checker.Results, folder: Path) -> list[Path]:
         for claim, result in results.claims.items():
             for number, finding in enumerate((found for found in result.findings if found.operations), 1):
                 path = folder / f"{claim}-{number}.svg"
-                path.write_text(svg_drawing.draw(finding), encoding="utf-8")
+                write_text(path, svg_drawing.draw(finding))
                 written.append(path)
     except OSError as problem:
         raise UserError(f"{folder}: cannot be written: {problem.strerror or problem}") from None

@@ -23,11 +23,12 @@ from collections.abc import Callable, Coroutine, Sequence
 from contextlib import closing, nullcontext
 from typing import Any
 
-from checker.history import Event, EventType, HistoryWriter, Recorder
+from checker.history import Event, EventType, Recorder
 from cluster.errors import PlaceError
 from fencepost.run_folder import RunFolder
 from fencepost.runs import log_stamps
 from fencepost.runs.interrupts import Interrupts
+from fencepost.runs.masked_history import MaskingWriter
 from fencepost.runs.results import node_evidence
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError, stop_budget_s
@@ -69,6 +70,8 @@ class Run:
         self.origin_ns = 0
         #: Completed calls of an earlier run on the same nodes. The history starts with them, so they bind this run.
         self.earlier: Sequence[Event] = ()
+        #: Whether a key had a secret, which the nodes' own files then have too.
+        self.masked_a_key = False
 
     async def run(self) -> None:
         """Run all phases. Raises PhaseError.
@@ -102,7 +105,7 @@ class Run:
         if self.service.wiretap.proxies:
             self.service.wiretap.log.open(self._folder.wire, clock)
         with (
-            closing(HistoryWriter(self._folder.history, clock) if self._keeps else Recorder(clock)) as writer,
+            closing(MaskingWriter(self._folder.history, clock) if self._keeps else Recorder(clock)) as writer,
             closing(Ledger(self._folder.ledger)) as ledger,
         ):
             record = self._recorder(writer)
@@ -119,6 +122,7 @@ class Run:
                     await recording.run()
             finally:
                 self.resolved = recording.faults()
+                self.masked_a_key = isinstance(writer, MaskingWriter) and writer.masked_a_key
 
     def _recorder(self, writer: Recorder) -> Record:
         def record(process: int | str, type: EventType, f: str, **fields: Any) -> Event:

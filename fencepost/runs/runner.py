@@ -22,14 +22,22 @@ from checker.live.safety_monitor import Alarm, Monitor
 from cluster import places, registry, systems, venvs
 from cluster.errors import DeploymentError, PlaceError
 from cluster.quantities import parse_duration_ns
-from cluster.redaction import redact
+from cluster.redaction import mask, redact
 from cluster.registry import UnknownNameError
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import DISK_FULL_ERRORS, unwritable, write_json, write_text
 from fencepost.console.progress import Progress, shown
 from fencepost.exits import UserError
 from fencepost.run_folder import RunFolder
-from fencepost.runs import event_loop, loopback_fallback, phases, plan_display, time_budgets, userns_fork
+from fencepost.runs import (
+    event_loop,
+    loopback_fallback,
+    masked_history,
+    phases,
+    plan_display,
+    time_budgets,
+    userns_fork,
+)
 from fencepost.runs.event_loop_stalls import StallDetector
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable, watchdog
 from fencepost.runs.live_check import InProcessMonitor, SubprocessMonitor
@@ -213,7 +221,8 @@ def _log(folder: RunFolder) -> Iterator[None]:
 def _store_scenario(scenario: Scenario, folder: RunFolder) -> None:
     """Store the scenario in the run directory. Raises UserError.
 
-    The user's file is copied byte for byte if it describes exactly what runs; otherwise the scenario is serialized.
+    The user's file is copied byte for byte if it describes exactly what runs and has no secret; otherwise the scenario
+    is serialized.
     """
     theirs = None
     if scenario.path is not None:
@@ -221,15 +230,21 @@ def _store_scenario(scenario: Scenario, folder: RunFolder) -> None:
             theirs = scenario.path.read_bytes()
     try:
         record.write(folder, scenario)
-        if theirs is not None:
+        is_copied = theirs is not None and not _has_secret(theirs)
+        if theirs is not None and is_copied:
             folder.scenario.write_bytes(theirs)
-        if theirs is None or not _matches(folder.scenario, scenario):
+        if not is_copied or not _matches(folder.scenario, scenario):
             source = f"# {str(scenario.path)!r} as it was run\n" if scenario.path is not None else ""
             write_text(folder.scenario, source + scenarios.dump(scenario))
     except OSError as problem:
         raise UserError(unwritable(folder.path, problem)) from problem
     logger.info("scenario %s, seed %d", scenario.name, scenario.seed)
     logger.info("resolved:\n%s", scenarios.dump(scenario))
+
+
+def _has_secret(content: bytes) -> bool:
+    text = content.replace(b"\0", b"").decode(errors="replace")  # Windows tools write UTF-16
+    return mask(text, runnable=True) != text
 
 
 def _matches(file: Path, scenario: Scenario) -> bool:
@@ -356,6 +371,8 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
                 )
             resolved = run.resolved
             node_evidence.collect(folder.path, run.service.place, run.origin_ns)
+            if run.masked_a_key:
+                masked_history.mask_nodes(folder.path)
     except asyncio.CancelledError:
         failure = NOT_ANALYSED
     except (time_budgets.PhaseError, PlaceError, UnknownNameError) as problem:

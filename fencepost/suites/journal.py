@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from fencepost.atomic_files import document
+from fencepost.atomic_files import document, masked_json
 from fencepost.exits import UserError
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
@@ -107,7 +107,7 @@ class Journal:
             return
         try:
             with self.path.open("a", encoding="utf-8", errors="backslashreplace") as file:
-                file.write(json.dumps(line, ensure_ascii=False) + "\n")
+                file.write(masked_json(line) + "\n")
         except OSError as problem:  # the results so far still count
             logger.warning("the suite's journal cannot be written: %s: %s", self.path, problem)
             self.path = None

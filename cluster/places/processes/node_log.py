@@ -18,8 +18,11 @@ PIPE_BYTES_MAX = 1024 * 1024
 
 
 class NodeLog:
-    def __init__(self, path: Path) -> None:
+    """A log is `masked` unless it stays on a remote host, from which the harness masks its copy."""
+
+    def __init__(self, path: Path, *, masked: bool = True) -> None:
         self.path = path
+        self._masked = masked
         self._start = 0
         self._pipes: dict[int, redaction.StreamRedactor] = {}
 
@@ -30,10 +33,10 @@ class NodeLog:
     def open(self) -> BinaryIO:
         """Return the output file for a new process. The caller closes it once the process has started.
 
-        If there are secrets, this is a pipe that the event loop masks and copies, so that the log never holds one.
+        For a masked log this is a pipe that the event loop masks and copies, so that the file never holds a secret.
         """
         log = self.path.open("ab")
-        if not redaction.active():
+        if not self._masked:
             return log
         log.close()
         ours, theirs = os.pipe()
@@ -72,7 +75,8 @@ class NodeLog:
             with self.path.open("rb") as log:
                 size = log.seek(0, os.SEEK_END)
                 log.seek(max(self._start, size - TAIL_BYTES))
-                lines = redaction.redact(log.read().decode(errors="replace")).splitlines()
+                output = log.read() + b"".join(redactor.unfinished() for redactor in self._pipes.values())
+                lines = redaction.redact(output.decode(errors="replace")).splitlines()
         except OSError:
             lines = []
         if not lines:

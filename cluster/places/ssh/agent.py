@@ -75,7 +75,7 @@ class HostAgent(Agent):
         if os.geteuid() == 0:
             groups = os.getgrouplist(user.pw_name, user.pw_gid)
             options |= {"user": config.user, "group": user.pw_gid, "extra_groups": groups}
-        self._process = NodeProcess(config.node, NodeLog(self._home / LOG_NAME), **options)
+        self._process = NodeProcess(config.node, NodeLog(self._home / LOG_NAME, masked=False), **options)
         self._mount = Mount(self._home / "data", self._home / DISK_NAME, **options) if config.mounts else None
         self._data = self._home / (fuse_mount.BACKING_DIRECTORY if config.mounts else "data")
         self._environment = {

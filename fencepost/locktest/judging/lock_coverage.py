@@ -76,7 +76,7 @@ def measure(lines: Collection[Line], python: str | Path, library: str, root: Pat
 
 def _file(path: str, functions: Sequence[Function], lines: Collection[Line], root: Path) -> FileCoverage:
     ran = {number for file, number in lines if file == path}
-    quotable = secret_files.suspicious_content(Path(path)) != secret_files.PRIVATE_KEY  # `redact` masks other secrets
+    quotable = secret_files.is_quotable(Path(path))
     gaps = []
     for name, first, body in functions:
         if missed := tuple(number for number in body if number not in ran):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import base64
 import contextlib
+import functools
 import os
 import re
 import tarfile
@@ -22,7 +23,7 @@ from cluster import redaction
 SEARCHED_BYTES_MAX = 50_000_000
 
 PRIVATE_KEY, PASSWORD_FILE = "looks like a private key", "looks like a file of passwords"
-HAS_PASSWORD = "contains one of the run's secrets"
+HAS_PASSWORD, HAS_LITERAL = "contains one of the run's secrets", "contains a password"
 
 _KEY_NAME = re.compile(r"id_(rsa|dsa|ecdsa|ed25519)(_sk)?|.*\.(key|p8|p12|pfx|ppk|jks|jceks|keystore|keytab)")
 _PASSWORD_NAME = re.compile(
@@ -71,7 +72,24 @@ def suspicious_content(file: Path) -> str | None:
             return PRIVATE_KEY
         if redaction.discloses(text):
             return HAS_PASSWORD
+        is_text = b"\0\0\0\0" not in content
+        if is_text and redaction.has_password(text):
+            return HAS_LITERAL
     return None
+
+
+def is_quotable(file: Path) -> bool:
+    """Return whether reports may show a source file's lines. They may not if a run would withhold the file."""
+    try:
+        status = file.stat()
+        return _is_quotable(file, status.st_mtime_ns, redaction.registered())
+    except OSError:
+        return False
+
+
+@functools.lru_cache(maxsize=256)
+def _is_quotable(file: Path, *_state: object) -> bool:
+    return suspicion(file) is None
 
 
 def _contents(file: Path) -> Iterator[bytes]:

@@ -100,24 +100,24 @@ def test_threads_forks_and_killed_clients_count(tmp_path, traced):
     assert (file.file, file.lines - file.ran) == ("my_lock.py", len(never))
 
 
-def test_the_reports_show_missed_lines_as_text_without_secrets(tmp_path, monkeypatch):
+def test_the_reports_show_missed_lines_as_text(tmp_path, monkeypatch):
     monkeypatch.setattr(redaction, "_spellings", ())
-    redaction.register("hunter2-secret")
     (file,) = covered(tmp_path)
     result = result_with([file])
     page = html_report.render(result, tmp_path)
     assert page.count("<mark>") == LOCK.count("# never")
-    assert "&lt;b&gt;***" in page
+    assert "&lt;b&gt;hunter2-secret" in page
     for text in (page, markdown.page(result), "\n".join(terminal.details(result))):
         assert f"{file.ran} of {file.lines} lines" in text
 
 
-def test_a_file_with_a_private_key_is_not_quoted(tmp_path):
-    key = "A" * 64
-    source = LOCK.replace("hunter2-secret", f"-----BEGIN PRIVATE KEY-----{key}")
-    page = html_report.render(result_with(covered(tmp_path, source)), tmp_path)
-    assert page.count("<mark>") == LOCK.count("# never")
-    assert key not in page
+@pytest.mark.parametrize("secret", [f"-----BEGIN PRIVATE KEY-----{'A' * 64}", "Registered7x", "redis://a:Literal9x@b"])
+def test_no_line_of_a_withheld_file_is_quoted(tmp_path, monkeypatch, secret):
+    monkeypatch.setattr(redaction, "_spellings", ())
+    redaction.register("Registered7x")
+    (file,) = covered(tmp_path, LOCK.replace("hunter2-secret", secret))
+    assert not any(gap.code for gap in file.gaps)
+    assert html_report.render(result_with([file]), tmp_path).count("<mark>") == LOCK.count("# never")
 
 
 def test_without_sources_there_is_no_figure(tmp_path):
