@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cluster import venvs
-from cluster.errors import DeploymentError, PlaceError
+from cluster.errors import PlaceError
 from cluster.systems import conda
 from cluster.systems.server import Server, program_here
 
@@ -87,9 +87,7 @@ def take(system: object, say: Callable[[str], object]) -> None:
                 _from_conda(system, wanted, say, container=False)
         except (venvs.InstallError, PlaceError) as problem:
             if system.wanted is None:
-                raise DeploymentError(
-                    f"{system.installation_advice()}\nIt could not be downloaded: {problem}"
-                ) from problem
+                raise PlaceError(f"{system.installation_advice()}\nIt could not be downloaded: {problem}") from problem
             raise PlaceError(
                 f"{system.name} {wanted} cannot be installed: {problem}\nThis machine has {system.version()}."
                 " `version.server` also takes the path of a program."

@@ -1,11 +1,19 @@
 """Servers from conda-forge and from PATH. The quick tests use a channel in a directory."""
 
+import base64
+import http.server
 import io
+import itertools
 import json
 import os
+import subprocess
+import sys
 import tarfile
+import threading
+import time
 from pathlib import Path
 
+import psutil
 import pytest
 
 from cluster import places, systems
@@ -19,7 +27,7 @@ from cluster.systems.zookeeper import DEBIAN_JAR
 from fencepost.scenario import suite_file
 from tests.docker_engine import engine
 from tests.needed import needs
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, until
 
 
 @pytest.fixture
@@ -70,6 +78,104 @@ def test_an_unknown_version_lists_the_known_ones():
         take("97")
 
 
+class Mirror(http.server.BaseHTTPRequestHandler):
+    """Serves the channel. `server.faults` has, for a file suffix, how each of its next requests goes wrong."""
+
+    def do_HEAD(self):
+        self.send_error(404)  # rattler asks for compressed indexes
+
+    def do_GET(self):
+        file = self.server.root / self.path.lstrip("/")
+        if self.headers["Authorization"] != self.server.login:
+            return self.send_error(401)
+        if not file.is_file():
+            return self.send_error(404)
+        fault = next(self.server.faults.get(file.suffix, iter(())), None)
+        if fault == "busy":
+            return self.send_error(503)
+        body = file.read_bytes()
+        self.send_response(200)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        for start in range(0, len(body) // 2 if fault in ("cut", "stall") else len(body), 8):
+            self.wfile.write(body[start : start + 8])
+            time.sleep(2 * conda.STALL_S * 8 / len(body) if fault == "slow" else 0)
+        if fault == "stall":
+            self.server.stalled.set()
+            self.rfile.read(1)  # until the client has gone
+        return None
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture
+def mirror(channel, monkeypatch):
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Mirror) as server:
+        server.root, server.faults, server.login, server.stalled = channel.parents[1], {}, None, threading.Event()
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        monkeypatch.setenv(conda.CHANNEL_VARIABLE, f"http://127.0.0.1:{server.server_port}/channel")
+        monkeypatch.setenv("NO_PROXY", "127.0.0.1")
+        yield server
+        server.shutdown()
+
+
+@pytest.mark.parametrize("file", [".json", ".bz2"])
+@pytest.mark.parametrize("fault", ["busy", "cut", "stall"])
+def test_a_failed_download_is_retried(mirror, monkeypatch, file, fault):
+    monkeypatch.setattr(conda, "STALL_S", 2 if fault == "stall" else conda.STALL_S)
+    mirror.faults[file] = iter([fault])
+    system, said = take("98.1")
+    assert system.version() == "Redis server v=98.1.0"
+    assert any("stalled" in line for line in said) == (fault == "stall")
+
+
+def test_a_slow_download_is_not_given_up(mirror, monkeypatch):
+    monkeypatch.setattr(conda, "STALL_S", 2)
+    monkeypatch.setattr(conda, "ATTEMPTS_MAX", 1)
+    mirror.faults[".bz2"] = iter(["slow"])
+    assert take("98.1")[0].version() == "Redis server v=98.1.0"
+
+
+@pytest.mark.usefixtures("without_redis")
+def test_a_mirror_that_always_stalls_is_given_up_and_is_not_the_users_mistake(mirror, monkeypatch):
+    monkeypatch.setattr(conda, "STALL_S", 0.5)
+    mirror.faults[".bz2"] = itertools.repeat("stall")
+    with pytest.raises(PlaceError, match="stalled") as raised:
+        take(None)
+    assert not isinstance(raised.value, DeploymentError)
+
+
+def test_a_mirrors_login_comes_from_netrc_and_a_refusal_is_final(mirror, monkeypatch, tmp_path):
+    mirror.login, said = "Basic " + base64.b64encode(b"me:word").decode(), []
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.delenv("NETRC", raising=False)
+    with pytest.raises(PlaceError, match="401"):
+        conda.install(["redis-server=98.1"], said.append)
+    assert len(said) == 1
+    (tmp_path / ".netrc").write_text("machine 127.0.0.1 login me password word\n")
+    assert take("98.1")[0].version() == "Redis server v=98.1.0"
+
+
+def test_the_installer_ends_with_its_parent(mirror):
+    mirror.faults[".bz2"] = itertools.repeat("stall")
+    code = "from cluster.systems import conda; conda.STALL_S = 1e6; conda.install(['redis-server'], len)"
+    with subprocess.Popen([sys.executable, "-c", code]) as parent:
+        try:
+            assert mirror.stalled.wait(PATIENCE_S)
+            (installer,) = psutil.Process(parent.pid).children()
+        finally:
+            parent.kill()
+    until(lambda: has_ended(installer), "the installer has ended")
+
+
+def has_ended(process):
+    try:
+        return process.status() == psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return True
+
+
 def test_a_matrix_varies_the_server_version(tmp_path):
     suite = tmp_path / "suite.yaml"
     suite.write_text("scenarios: [{scenario: redis-lost-reply, matrix: {server_version: [7.2, 8.10]}}]")
@@ -93,7 +199,7 @@ def test_a_missing_server_is_downloaded():
 @pytest.mark.usefixtures("without_redis")
 def test_offline_the_advice_comes_first_and_names_apt_only_where_it_exists(channel):
     (channel / "repodata.json").unlink()
-    with pytest.raises(DeploymentError, match=r"^redis needs redis-server: put it on PATH\n"):
+    with pytest.raises(PlaceError, match=r"^redis needs redis-server: put it on PATH\n"):
         take(None)
 
 
