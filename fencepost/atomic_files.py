@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 
 from cluster import redaction
+from fencepost import audit_folder
 
 #: The errors for a full disk or an exceeded quota.
 DISK_FULL_ERRORS = (errno.ENOSPC, errno.EDQUOT)
@@ -63,6 +64,7 @@ def _masked_yaml(text: str) -> str:
 
 def _write(path: Path, text: str) -> None:
     """Write a file atomically. Links and special files, such as /dev/stdout or a pipe, are written directly."""
+    audit_folder.expect_outside(path)
     if path.is_symlink() or (path.exists() and not path.is_file()):
         with path.open("w", encoding="utf-8", errors="backslashreplace") as file:
             file.write(text)

@@ -138,7 +138,7 @@ def shipped(folder: Path) -> list[str]:
 def _read(name: str, file: Path, root: Path, module: str, class_name: str) -> Adapter:
     source = class_lineage.read(file)
     is_function = any(node.name == class_name for node in _functions(source.tree.body))
-    lineage = None if is_function else _class(class_name, source, root)
+    lineage = None if is_function else _class(class_name, source, root, name)
     return _described(source, lineage, name, root.resolve(), module, class_name)
 
 
@@ -193,25 +193,27 @@ def _described(source: Module, lineage: Lineage | None, name: str, root: Path, m
     )
 
 
-def _class(name: str, source: Module, root: Path) -> Lineage:
+def _class(name: str, source: Module, root: Path, adapter: str) -> Lineage:
     """Return the lineage of the named class, or of the first adapter class. Raises UnknownNameError."""
     classes = source.classes
     if name and name not in classes:
         raise UnknownNameError(f"{source.file} has no class {name}; its classes are {', '.join(classes) or 'none'}")
-    lineage = class_lineage.of(classes[name] if name else _first_adapter(source, root), root)
+    lineage = class_lineage.of(classes[name] if name else _first_adapter(source, root, adapter), root)
     if _whole(lineage) and _form(lineage) is None:  # otherwise the driver checks the inherited methods
         missing = [call for call in NEEDED_CALLS if call not in _calls(lineage)]
         raise UnknownNameError(f"{name} in {source.file} has no {' and no '.join(missing)}")
     return lineage
 
 
-def _first_adapter(source: Module, root: Path) -> Class:
+def _first_adapter(source: Module, root: Path, adapter: str) -> Class:
     """Return the class that is most clearly an adapter. Raises UnknownNameError."""
     # Methods in the file itself come first: another class may extend the lock under test, which has `acquire` too.
     for imports_from in (None, root):
         lineages = [class_lineage.of(candidate, imports_from) for candidate in source.classes.values()]
         if fitting := [lineage for lineage in lineages if _form(lineage)]:
             return min(fitting, key=lambda lineage: _form(lineage) != "calls").classes[0]
+    if any(node.name == "lock" for node in _functions(source.tree.body)):
+        raise UnknownNameError(f"{source.file} has a function `lock` and no adapter class: write {adapter}:lock")
     problem = f"{source.file} has no adapter class: one needs `acquire` and `release`, `lock`, or `campaign`"
     for lineage in (lineage for lineage in lineages if lineage.unread):
         name = lineage.classes[0].node.name

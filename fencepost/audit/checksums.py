@@ -14,9 +14,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from cluster.code_identity import digest
-from fencepost.atomic_files import write_text
+from fencepost.audit_folder import STATEMENT, SUMS
 
-PAGE, STATEMENT, SUMS, RUNS = "audit.html", "statement.json", "SHA256SUMS", "runs"
 SIGNATURE = f"{STATEMENT}.sig"
 ENVELOPE = "statement.dsse.json"
 PROOF = "proof.json"
@@ -26,7 +25,8 @@ _BY_PRODUCTS = frozenset({"__pycache__", "index.sqlite", ".DS_Store"})
 
 def write_sums(folder: Path) -> str:
     """Write SHA256SUMS for the files in `folder`, and return the digest of SHA256SUMS itself."""
-    write_text(folder / SUMS, "".join(f"{digest(path)}  {name}\n" for name, path in _files(folder).items()))
+    lines = (f"{digest(path)}  {name}\n" for name, path in _files(folder).items())
+    (folder / SUMS).write_text("".join(lines), "utf-8", "backslashreplace")  # not masked: the names must be exact
     return digest(folder / SUMS)
 
 

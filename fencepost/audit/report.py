@@ -13,14 +13,13 @@ from checker.severity import harm_of
 from cluster.code_identity import Subject
 from fencepost import version, vocabulary
 from fencepost.audit import gaps
-from fencepost.audit.checksums import SUMS
 from fencepost.audit.result import AuditedRun, Result
+from fencepost.audit_folder import SUMS
 from fencepost.command_hints import NAME
 from fencepost.report import bug_entry, templates
 from fencepost.report.bug_entry import BugEntry
 from fencepost.stored_results import results_of
 from fencepost.suites.comparison import Change, Row
-from fencepost.suites.lock_test_failures import test_of
 from fencepost.suites.summary import Summary
 
 #: https://github.com/in-toto/attestation/blob/main/spec/predicates/test-result.md
@@ -137,11 +136,9 @@ def _bugs(run: AuditedRun) -> Iterator[BugEntry]:
     """Yield a run's stored entries, each with the command that replays it from the audit's parent directory."""
     if (folder := run.entry.folder) is None:
         return
-    test = test_of(run.entry)
-    cases = {failure.id: failure.folder for failure in (test.parts if test else ())}
     published = Path(*folder.resolve().parts[-4:])
     for entry in bug_entry.read(folder):
-        file = published / (cases.get(entry.id) or "") / "repro.yaml"
+        file = published / run.repro_of(entry.id).relative_to(folder)
         yield entry.shown_with(replay=shlex.join([NAME, "repro", str(file)]))
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 from cluster.plurals import counted
@@ -46,6 +47,13 @@ class AuditedRun:
     def folder(self) -> str | None:
         """The run's directory, relative to the audit's store."""
         return None if self.entry.folder is None else "/".join(self.entry.folder.parts[-2:])
+
+    def repro_of(self, bug_id: str | None) -> Path:
+        """Return the file that replays one of the run's bugs."""
+        assert self.entry.folder is not None
+        test = lock_test_failures.test_of(self.entry)
+        cases = {failure.id: failure.folder for failure in (test.parts if test else ())}
+        return RunFolder(self.entry.folder / (cases.get(bug_id) or "")).repro
 
     @property
     def open_bug(self) -> bool:
@@ -114,18 +122,8 @@ class Result:
         return list(dict.fromkeys(line for scope in self.scopes for line in scope.gaps))
 
     def headline(self, subject: str, regression: str | None = None, *, brief: bool = False) -> str:
-        """Return the result in one line. A `brief` one is for a page that states the tests' caveats beside it."""
-        violating = [run.entry for run in self.runs if run.entry.status is Status.VIOLATION]
-        if any(entry.known is None for entry in violating):
-            outcome = regression or "failed"
-        elif self.value == FAILED:
-            outcome = "did not pass: the evidence is incomplete"
-        elif violating:
-            outcome = f"passed on safety, with availability problems in {counted(len(violating), 'run')}"
-        elif self.open_bugs:
-            outcome = f"showed {counted(len(self.open_bugs), 'known open bug')}"
-        else:
-            outcome = "passed"
+        """Return the reason for the result in one line. A `brief` one leaves out the tests' caveats."""
+        outcome = self._outcome(regression)
         filtered = sum(bool(scope.only) for scope in self.scopes)
         if brief and filtered:
             outcome += f" ({counted(filtered, 'test')} filtered)"
@@ -138,6 +136,24 @@ class Result:
         if not tied:
             return f"{subject} is not tied to the runs; the code that ran {outcome}"
         return f"{subject} {outcome}" + ("" if self.tied else f"; it is tied to only {tied} of {len(self._real)} runs")
+
+    def _outcome(self, regression: str | None) -> str:
+        """Return the reason for `value`, apart from runs that are not tied. It has no verdict word of its own."""
+        violating = [run.entry for run in self.runs if run.entry.status is Status.VIOLATION]
+        if any(entry.known is None for entry in violating):
+            return regression or "showed a violation"
+        if self.value == FAILED:
+            failed = (f"{run.entry.name}: {run.entry.status}" for run in self.runs if run.result == FAILED)
+            return f"has incomplete evidence ({next(failed, None) or self.distrust[0]})"
+        if violating:
+            return f"showed no safety violation, but availability problems in {counted(len(violating), 'run')}"
+        if self.open_bugs:
+            return f"showed {counted(len(self.open_bugs), 'known open bug')}"
+        unsupported = dict.fromkeys(kind for scope in self.scopes for kind in scope.unsupported)
+        weaknesses = [f"this machine could not inject {', '.join(unsupported)}"] if unsupported else []
+        if any(scope.starved for scope in self.scopes):
+            weaknesses.append("cases lacked CPU")
+        return "showed no violation" + (f", but {' and '.join(weaknesses)}" if weaknesses else "")
 
     def predicate(self) -> dict[str, Any]:
         """Return the fields of the in-toto statement that are derived from the runs.

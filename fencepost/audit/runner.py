@@ -12,6 +12,7 @@ from rich.console import Console
 
 from checker.history import HistoryError
 from cluster.code_identity import Subject
+from fencepost import audit_folder
 from fencepost.atomic_files import write_json, write_text
 from fencepost.audit import checksums, gaps, home_paths, signing
 from fencepost.audit.report import Audit
@@ -24,7 +25,7 @@ from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, ScenarioError, release_artefacts
 from fencepost.scenario.suite_file import SuiteEntry
-from fencepost.store import index
+from fencepost.store import index, server_data
 from fencepost.suites import comparison, runner, tolerance
 from fencepost.suites import entry_runner as suite
 from fencepost.suites.journal import Journal
@@ -44,6 +45,7 @@ def run(
     key: Path | None,
     only_safety: bool = False,
     previous: str | None = None,
+    keep_data: bool = False,
 ) -> Audit:
     """Run the suite and write the audit. Raises UserError, ScenarioError.
 
@@ -62,14 +64,17 @@ def run(
     if previous is not None and not any(not one.fuzz and upgrades.is_tested(scenario) for one, scenario in scenarios):
         raise UserError(f"--from: no entry would upgrade from {previous}; add a `test` of {upgrades.NEEDS}")
     planted = {one.file for one, scenario in scenarios if one.planted or scenario.mutant}
-    store = out / checksums.RUNS
+    store = out / audit_folder.RUNS
     try:
+        audit_folder.expect_outside(out)
         store.mkdir(parents=True)
     except OSError as problem:
         raise UserError(f"{out}: cannot be created: {problem.strerror or problem}") from None
     entries = runner.run(Plan(planned, seed=seed), Journal(None, seed), store, console, jobs, split_tests=False)
     entries = [tolerance.safety_only(entry) if only_safety else entry for entry in entries]
     (store / "latest").unlink(missing_ok=True)
+    if not keep_data:
+        server_data.discard_in_store(store)
     subject = _as_built(subject, entries)
     result = Result([AuditedRun.of(entry, str(subject.sha256), planted=entry.file in planted) for entry in entries])
     real = [one.entry for one in result.runs if not one.planted]
@@ -85,19 +90,19 @@ def run(
         gaps.untested([scenario for one, scenario in scenarios if not one.planted], real),
         only_safety,
     )
-    write_text(out / checksums.PAGE, audit.page())
+    write_text(out / audit_folder.PAGE, audit.page())
     audit = replace(audit, private=home_paths.remove(out))
     for one in after:
         _certify(RunFolder(store / one.folder))
-    write_json(out / checksums.STATEMENT, audit.statement(checksums.write_sums(out)))
-    home_paths.remove(out, checksums.STATEMENT)
+    write_json(out / audit_folder.STATEMENT, audit.statement(checksums.write_sums(out)))
+    home_paths.remove(out, audit_folder.STATEMENT)
     if key is not None:
         signing.sign(out, key)
     return audit
 
 
 def _baseline(path: Path) -> list[index.Run]:
-    runs = index.runs(path / checksums.RUNS if (path / checksums.RUNS).is_dir() else path, keep=False)
+    runs = index.runs(audit_folder.runs_of(path), keep=False)
     if not runs:
         found = "has no runs" if path.exists() else "does not exist"
         raise UserError(f"--baseline: {path} {found}; expected an earlier audit or a store")

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import msgspec
 
-from fencepost.audit.checksums import ENVELOPE, SIGNATURE, STATEMENT
+from fencepost.audit.checksums import ENVELOPE, SIGNATURE
+from fencepost.audit_folder import STATEMENT
 from fencepost.exits import UserError
 
 #: Keeps a signature that was made for another purpose from being accepted.

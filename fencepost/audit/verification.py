@@ -17,6 +17,7 @@ from checker import verifier
 from checker.certificates.write import seal
 from checker.history import HistoryError
 from cluster.code_identity import Subject
+from fencepost import audit_folder
 from fencepost.atomic_files import document
 from fencepost.audit import checksums, signing
 from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result
@@ -86,9 +87,9 @@ class Verification:
 def verify(folder: Path, signers: Path | None = None, identity: str | None = None) -> Verification:
     found = Verification()
     try:
-        statement = msgspec.json.decode((folder / checksums.STATEMENT).read_bytes(), type=_Statement)
+        statement = msgspec.json.decode((folder / audit_folder.STATEMENT).read_bytes(), type=_Statement)
         digests = {one.name: one.digest.get("sha256") for one in statement.predicate.configuration}
-        found.problems += checksums.changes(folder, digests.get(checksums.SUMS))
+        found.problems += checksums.changes(folder, digests.get(audit_folder.SUMS))
     except (OSError, ValueError, msgspec.DecodeError) as problem:
         return Verification([f"{folder}: is not a complete audit ({problem})"])
     subject = statement.subject[0]
@@ -117,11 +118,11 @@ def unsupported_subjects(digests: Sequence[str | None], ran: Iterable[Subject]) 
     """Return a problem for each further subject that no run recorded as a registry digest of the first."""
     first, *others = digests
     known = {name.rpartition(":")[2] for one in ran if one.sha256 == first for name in one.repo_digests}
-    return [f"{checksums.STATEMENT}: no run tested the release sha256:{one}" for one in others if one not in known]
+    return [f"{audit_folder.STATEMENT}: no run tested the release sha256:{one}" for one in others if one not in known]
 
 
 def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
-    store, stated, subject = folder / checksums.RUNS, statement.predicate, statement.subject[0]
+    store, stated, subject = folder / audit_folder.RUNS, statement.predicate, statement.subject[0]
     runs = index.runs(store, keep=False)
     entries = {run.folder: _recheck(RunFolder(store / run.folder), run.scenario, found) for run in runs}
     tied = (one for run in runs for one in RunFolder(store / run.folder).components())
@@ -132,7 +133,7 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
     )
     if stated.runs is None:
         if any(RunFolder(store / run.folder).subject() for run in runs):
-            found.problems.append(f"{checksums.STATEMENT}: its list of runs is missing")
+            found.problems.append(f"{audit_folder.STATEMENT}: its list of runs is missing")
         found.facts += [("not tested", ", ".join(stated.untested))] if stated.untested else []
         derived = {"result": _legacy_result(stated, runs, entries, found)}
         found.facts.append(
@@ -163,7 +164,7 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
         found.facts += [("open bug", name) for name in result.open_bugs]
         _add_scope(result, stated, found)
         found.facts.append(("result", f"{result.value}: {result.headline(subject.name)}"))
-    predicate = document(folder / checksums.STATEMENT)["predicate"]
+    predicate = document(folder / audit_folder.STATEMENT)["predicate"]
     found.problems += [
         f"the runs contradict the statement: its {name} is {predicate.get(name)}, but the runs give {value}"
         for name, value in derived.items()

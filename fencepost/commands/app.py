@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from cluster.cli_common import program
+from fencepost import audit_folder
 from fencepost.commands.command_groups import LazyGroup
 from fencepost.exits import UserError
 
@@ -82,14 +83,23 @@ def expect_writable(path: Path) -> None:
     """Raise UserError if `path` cannot be written. Call this before starting long work."""
     if not path.absolute().parent.is_dir():
         raise UserError(f"{path}: the directory {path.parent} does not exist")
+    expect_outside_audits(path)
     if path.is_dir():
         raise UserError(f"{path}: found a directory; expected the path of a file")
     if not os.access(path if path.exists() else path.absolute().parent, os.W_OK):
         raise UserError(f"{path}: cannot be written: permission denied")
 
 
+def expect_outside_audits(*paths: Path) -> None:
+    """Raise UserError if one of the paths that a command will write to is part of an audit."""
+    for path in paths:
+        if (audit := audit_folder.containing(path)) is not None:
+            raise UserError(f"{path}: the audit {audit} must not change; choose a place outside it")
+
+
 def write_file(path: Path, write: Callable[[Path], None]) -> None:
     """Call `write(path)`, turning an OSError into a UserError."""
+    expect_outside_audits(path)
     try:
         write(path)
     except OSError as problem:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
 
@@ -10,7 +9,10 @@ import typer
 from rich.text import Text
 from typer.core import TyperGroup
 
-from fencepost.audit import checksums, runner, verification
+from fencepost import audit_folder
+from fencepost.audit import runner, verification
+from fencepost.audit.result import FAILED, PASSED, WARNED
+from fencepost.command_hints import command
 from fencepost.commands.app import EPILOG, FromOption, make_console
 from fencepost.commands.fail_on import ANY, SAFETY
 from fencepost.commands.fail_on import parse as parse_fail_on
@@ -19,6 +21,8 @@ from fencepost.report import bug_entry
 from fencepost.scenario import release_artefacts
 from fencepost.suites import tables
 from fencepost.terminal_escaping import indented
+
+_STYLES = {PASSED: "bold green", WARNED: "bold yellow", FAILED: "bold red"}
 
 
 class _DefaultToRun(TyperGroup):
@@ -53,6 +57,9 @@ def audit_run(
         list[str] | None,
         typer.Option("--fail-on", metavar="any|safety", help="Fail on any violation (the default), or only on safety."),
     ] = None,
+    keep_data: Annotated[
+        bool, typer.Option("--keep-data", help="Include the servers' data of failures that may be a server's.")
+    ] = False,
 ) -> None:
     """Run a suite against a release artefact and record the result.
 
@@ -72,11 +79,13 @@ def audit_run(
         key=key,
         only_safety=only_safety,
         previous=previous,
+        keep_data=keep_data,
     )
-    console.print(tables.summary_table(audit.summary), soft_wrap=True)
+    console.print(tables.runs_table(audit.summary, audit.summary.entries), soft_wrap=True)
     for number, (entry, run) in enumerate(audit.bugs(), 1):
-        report = ("Report", str(out / checksums.RUNS / str(run.folder) / "report.html"))
-        bug_entry.show(replace(entry, replay="").shown_with(report).lines(f"{number}. "), console)
+        report = ("Report", str(out / audit_folder.RUNS / str(run.folder) / "report.html"))
+        replay = command(["repro", str(run.repro_of(entry.id))])
+        bug_entry.show(entry.shown_with(report, replay=replay).lines(f"{number}. "), console)
     private = {file.name: file for file in audit.private}  # each case of a test has the same files
     lines = [
         *(("open bug", name) for name in audit.result.open_bugs),
@@ -84,12 +93,14 @@ def audit_run(
         *(("known limit", line) for line in audit.limits()),
         *(("not tested", line) for line in audit.not_tested()),
         *(("warning", f"{file} names your home directory") for file in private.values()),
-        ("result", audit.result.value),
         ("what ran", "; ".join(audit.ran) or "nothing"),
-        ("audit", f"{audit.headline}: {out / checksums.PAGE}"),
+        ("found", audit.summary.headline),
+        ("audit", str(out / audit_folder.PAGE)),
     ]
     for label, text in lines:
         console.print(Text(indented(f"{label:<12}{text}")), soft_wrap=True)
+    verdict = Text(indented(f"{audit.result.value}: {audit.title}"), _STYLES[audit.result.value])
+    console.print(verdict, soft_wrap=True)
     raise Finished(audit.summary.exit)
 
 

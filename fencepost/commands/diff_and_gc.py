@@ -13,7 +13,9 @@ from rich.text import Text
 
 from cluster.plurals import counted
 from cluster.quantities import parse_duration_ns
-from fencepost.commands.app import EPILOG, JsonOption, StoreOption, make_console, print_json
+from fencepost import audit_folder
+from fencepost.command_hints import command
+from fencepost.commands.app import EPILOG, JsonOption, StoreOption, expect_outside_audits, make_console, print_json
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.maintenance import retention
 from fencepost.report import bug_entry
@@ -29,8 +31,8 @@ app = typer.Typer()
 
 @app.command(epilog=EPILOG)
 def diff(
-    before: Annotated[str, typer.Argument(metavar="A", help="A version or commit of the tested code, or a store.")],
-    after: Annotated[str, typer.Argument(metavar="B", help="The version, commit or store to compare with A.")],
+    before: Annotated[str, typer.Argument(metavar="A", help="A version or commit, a store or an audit.")],
+    after: Annotated[str, typer.Argument(metavar="B", help="The same for the release to compare with A.")],
     folder: StoreOption = Path("store"),
     as_json: JsonOption = False,
 ) -> None:
@@ -76,8 +78,7 @@ def _bug_lines(row: comparison.Row, all_new: list[Bug]) -> Iterator[str]:
             continue
         stored = (entry for entry in bug_entry.read(bug.run.path) if bug.name in (entry.id, entry.claim))
         entry = next(stored, bug_entry.BugEntry(bug.claim, bug.sentence))
-        replay = bug_entry.replay_command(bug.name if bug.cases else str(bug.run.repro), bug.run.path.parents[1])
-        yield from entry.shown_with(("In", row.scenario), replay=replay).lines("NEW  ")
+        yield from entry.shown_with(("In", row.scenario), replay=_replay(bug)).lines("NEW  ")
     for label, bugs in (("Known: ", row.known), ("Fixed: ", row.fixed), ("Not seen again: ", row.unseen)):
         for bug in bugs:
             yield from bug_entry.wrapped(label, f"{bug.sentence} ({bug.name}, in {row.scenario})")
@@ -85,15 +86,22 @@ def _bug_lines(row: comparison.Row, all_new: list[Bug]) -> Iterator[str]:
         yield ""
 
 
+def _replay(bug: Bug) -> str:
+    if audit_folder.containing(bug.run.path) is not None:
+        return command(["repro", str(bug.repro)])
+    return bug_entry.replay_command(bug.name if bug.cases else str(bug.repro), bug.run.path.parents[1])
+
+
 def _runs(of: str, store: Path) -> list[Run]:
-    """Return the runs in the directory `of`, or else those in `store` with that version or commit.
+    """Return the runs in the store or audit `of`, or else those in `store` with that version or commit.
 
     Raises UserError if there are none.
     """
     if Path(of).is_dir():
-        found = index.runs(Path(of))
-    else:
-        found = comparison.runs_of_version(index.runs(store), of) if store.is_dir() else []
+        if found := index.runs(audit_folder.runs_of(Path(of)), keep=False):
+            return found
+        raise UserError(f"{of}: this directory has no runs; expected a store or an audit")
+    found = comparison.runs_of_version(index.runs(store), of) if store.is_dir() else []
     if not found:
         known = dict.fromkeys(run.version for run in index.runs(store, keep=False) if run.version)
         choice = f"; the store has runs of {', '.join([*known][:10])}" if known else ""
@@ -119,6 +127,7 @@ def gc(
         young = timedelta(microseconds=parse_duration_ns(age) / 1000)
     except ValueError as problem:
         raise UserError(f"--age: found {age!r}; expected {problem}") from None
+    expect_outside_audits(folder)
     runs = index.runs(folder) if folder.is_dir() else []
     found = retention.select(folder, runs, findings or folder / "findings", keep, young, datetime.now(UTC))
     amount = f"{len(found.runs)} of {len(runs)} runs"

@@ -9,7 +9,7 @@ from typing import Annotated
 
 import typer
 
-from fencepost import run_or_test
+from fencepost import audit_folder, run_or_test
 from fencepost.commands import bug_ids
 from fencepost.commands.app import (
     EPILOG,
@@ -156,10 +156,11 @@ def repro(
     console = make_console(as_json, quiet=quiet, verbose=verbose)
     entry = None
     if bug_ids.is_id(scenario):
-        entry, example = bug_ids.find(str(scenario), folder)
+        entry, example = bug_ids.find(str(scenario), audit_folder.runs_of(folder))
         if example is None:
             raise UserError(f"{scenario} was found without faults: `fencepost try` on its adapter replays it")
         scenario = example
+    folder = audit_folder.store_for_replay(folder)
     file = RunFolder(scenario).repro if RunFolder(scenario).repro.is_file() else scenario
     if build and not bisecting.build(build):
         if not bisect:

@@ -17,6 +17,7 @@ from fencepost.commands.app import (
     QuietOption,
     StoreOption,
     VerboseOption,
+    expect_outside_audits,
     expect_writable,
     make_console,
     print_json,
@@ -125,6 +126,7 @@ def suite(
         planned = latest_releases.with_newest(
             planned, lambda line: console.print(line, markup=False, highlight=False, soft_wrap=True)
         )
+    expect_outside_audits(folder, where)
     journal = interrupted or Journal.begin(folder, name, drawn, _seconds(budget))
     budget_s = journal.budget_s if budget is None else _seconds(budget)
     width = jobs or local_workers.default_width(planned)

@@ -142,7 +142,7 @@ def _run_here(
                 outcome = _run(scenario, folder, console, stop_at_first)
         except KeyboardInterrupt as signal:
             outcome = Outcome(scenario, folder, None, interrupted=str(signal) or "SIGINT")
-        if outcome.failure is None and (outcome.expected or outcome.verdict is not checker.Verdict.INVALID):
+        if not _needs_server_data(outcome):
             server_data.discard(folder.path)
         try:
             write_json(folder.results, outcome.to_dict())
@@ -152,6 +152,14 @@ def _run_here(
             others = [] if outcome.failure in (None, message) else [str(outcome.failure)]
             outcome = replace(outcome, failure="; ".join([*others, message]))
     return outcome
+
+
+def _needs_server_data(outcome: Outcome) -> bool:
+    if outcome.failure is not None:
+        return True
+    if outcome.results is None or outcome.expected or outcome.verdict is not checker.Verdict.INVALID:
+        return False
+    return server_data.may_explain(outcome.scenario, outcome.results.violated)
 
 
 def _is_simulated(scenario: Scenario) -> bool:

@@ -45,7 +45,9 @@ def find(name: str, folders: Sequence[Path]) -> Adapter:
         for folder in folders:
             if (file := folder / Path(stem).expanduser()).is_file():
                 return read(name, file, variant)
-        raise UnknownNameError(f"there is no {stem} in {', '.join(dict.fromkeys(map(str, folders)))}")
+        raise adapter_metadata.NoSuchAdapterError(
+            f"there is no {stem} in {', '.join(dict.fromkeys(map(str, folders)))}"
+        )
     try:
         return adapter_metadata.find(name, folders)
     except adapter_metadata.NoSuchAdapterError:

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster.code_identity import Subject, combined
+from fencepost import audit_folder
 from fencepost.atomic_files import document
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import ScenarioError, read
@@ -83,7 +84,8 @@ _EXPECTED = _NAMES.index("expected")
 
 
 def runs(store: Path, *, keep: bool = True) -> list[Run]:
-    """Return a store's runs, newest first. With `keep` False, the index file is not updated."""
+    """Return a store's runs, newest first. With `keep` False, or in an audit, the index file is not updated."""
+    keep = keep and audit_folder.containing(store) is None
     try:
         found = _listed(store, store / NAME if keep else None)
     except sqlite3.OperationalError:  # the store is read-only, or another process is writing

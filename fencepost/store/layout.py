@@ -13,6 +13,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from cluster.redaction import MaskingFormatter
+from fencepost import audit_folder
 from fencepost.atomic_files import unwritable
 from fencepost.run_folder import RunFolder
 
@@ -54,6 +55,7 @@ def ensure(store: Path) -> None:
 
     An existing directory may hold the user's own files, so it is left as it is.
     """
+    audit_folder.expect_outside(store)
     with contextlib.suppress(FileExistsError):
         store.mkdir(parents=True)
         (store / ".gitignore").write_text("# Created by Fencepost.\n*\n", "utf-8")

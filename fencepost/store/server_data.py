@@ -1,13 +1,42 @@
 """Deletes the data directories of a run that has just ended. An empty PostgreSQL database alone takes 39 MB.
 
-No verdict, report or replay reads them, so they are worth keeping only for someone who investigates a failure.
+No verdict, report or replay reads them, so they are worth keeping only for someone who investigates a failure of
+the server.
 """
 
 from __future__ import annotations
 
 import os
 import shutil
+from collections.abc import Collection
 from pathlib import Path
+
+from checker.claims import acquire_timeouts, lost_lock, node_exits, release_answers, unexpected_exceptions
+from checker.faults.traits import traits
+from cluster.registry import is_own
+from fencepost.scenario import Scenario
+
+#: These claims judge only how a library reports to its caller.
+_OF_CLIENTS = frozenset([acquire_timeouts.CLAIM, lost_lock.CLAIM, release_answers.CLAIM, unexpected_exceptions.CLAIM])
+
+
+def may_explain(scenario: Scenario, violated: Collection[str]) -> bool:
+    """Return whether the servers may be at fault for these violations.
+
+    A stock server under a library is not, unless it crashed or a fault hit it.
+    """
+    if scenario.library is None or node_exits.CLAIM in violated:
+        return True
+    is_under_test = scenario.deployment is not None or is_own(scenario.system) or "/" in (scenario.server_version or "")
+    was_hit = any(traits(fault.fault).group != "clients" for fault in scenario.nemesis)
+    return (is_under_test or was_hit) and not _OF_CLIENTS.issuperset(violated)
+
+
+def discard_in_store(store: Path) -> None:
+    """Delete the data of all runs of a store, and of their cases and clusters."""
+    for runs in ("*/*", "*/*/in-namespaces", "*/*/cases/*", "*/*/clusters/*"):
+        for run in store.glob(runs):
+            discard(run)
 
 
 def discard(run: Path) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from pathlib import Path
 
 from fencepost import vocabulary
 from fencepost.atomic_files import document
@@ -39,6 +40,12 @@ class Bug:
     marks: tuple[Mark, ...] = ()
     #: Whether a search found it. Its `cases` are then periods, whose names say nothing about their faults.
     searched: bool = False
+    #: The directory of the test's case that shows it, relative to `run`.
+    example: str = ""
+
+    @property
+    def repro(self) -> Path:
+        return RunFolder(self.run.path / self.example).repro
 
     def matches(self, other: Bug) -> bool:
         """Return whether both are the same mistake at the same place, or else share an ID and no evidence differs."""
@@ -113,5 +120,14 @@ def _of_run(run: Run) -> Iterator[Bug]:
         former = frozenset(name for found in violations for name in found.former_ids)
         marks = tuple(mark for part in failure.parts for mark in part.marks)
         yield Bug(
-            ids[0], failure.violated, failure.sentence, folder, frozenset(ids), former, failure.cases, marks, searched
+            ids[0],
+            failure.violated,
+            failure.sentence,
+            folder,
+            frozenset(ids),
+            former,
+            failure.cases,
+            marks,
+            searched,
+            failure.folder or "",
         )

@@ -34,11 +34,6 @@ LINES_MAX = 4
 CAVEATS_MAX = 6
 
 
-def summary_table(summary: Summary, news: str | None = None) -> RenderableType:
-    """Render the headline, followed by `news` about findings, and then each run."""
-    return Group(Text(), headline(summary, news), runs_table(summary, summary.entries))
-
-
 def show(summary: Summary, found: SuiteFindings, console: Console) -> None:
     """Print the runs, and then the findings, which the end of a CI log must show."""
     console.print(runs_table(summary, [leads.abridged(*run) for run in found.runs(summary)]), soft_wrap=True)

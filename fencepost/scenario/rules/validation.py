@@ -22,6 +22,7 @@ from cluster.registry import UnknownNameError
 from cluster.systems import version_selection
 from cluster.systems.base import System, TakesSnapshots, client_nodes, node_counts, promises_of
 from cluster.systems.server import Server, has_client
+from fencepost.run_folder import RunFolder
 from fencepost.scenario import adapters, container_fields, credentials, fault_plan
 from fencepost.scenario.model import RECOVER_QUORUM, Scenario
 from fencepost.scenario.rules import step_capability_checks, trigger_validation, walks
@@ -176,11 +177,24 @@ def _library(scenario: Scenario) -> Iterator[RuleViolation]:
         yield RuleViolation(
             "library", f"{scenario.library}: {problem}", "promises as described in `fencepost docs libraries`"
         )
+    except adapter_metadata.NoSuchAdapterError as problem:
+        yield _missing_adapter(scenario, str(problem))
     except UnknownNameError as problem:
+        yield RuleViolation("library", str(problem), "an adapter as described in `fencepost docs libraries`")
+
+
+def _missing_adapter(scenario: Scenario, problem: str) -> RuleViolation:
+    run = None if scenario.path is None else RunFolder(scenario.path.parent)
+    if run is None or scenario.path != run.repro:
         shipped = ", ".join(adapter_metadata.shipped(adapters.SHIPPED))
-        yield RuleViolation(
-            "library", str(problem), f"module:Class of your own (`fencepost docs libraries`), or one of {shipped}"
-        )
+        remedy = f"module:Class of your own (`fencepost docs libraries`), or one of {shipped}"
+        return RuleViolation("library", problem, remedy)
+    if run.code.is_dir() and run.section("left_out").get("secrets"):
+        why = f"the report leaves out files with secrets, which {run.versions.name} lists"
+    else:
+        why = "this report needs the code/ directory that was beside it"
+    remedy = "the report's whole directory with the adapter, or the adapter in the current directory"
+    return RuleViolation("library", f"{scenario.library}, whose adapter is missing: {why}", remedy)
 
 
 def _credentials(scenario: Scenario) -> Iterator[RuleViolation]:

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import base64
 import json
+import re
+import shlex
 import shutil
 import subprocess
 
 import pytest
 
 from fencepost.audit import checksums, home_paths
+from fencepost.runs.results import node_evidence
 from tests.fencepost.typed import fencepost
 
 CALM = """
@@ -33,7 +36,62 @@ def audits(tmp_path_factory):
     (folder / "load.yaml").write_text(f"name: load\nmutant: every-node-grants\n{CALM}")
     result = fencepost("audit", folder / "load.yaml", *common, "--out", folder / "bad", "--baseline", folder / "good")
     assert result.returncode == 1
+    (folder / "printed").write_text(result.stdout)
     return folder
+
+
+def contents(folder):
+    return {path: path.is_file() and path.read_bytes() for path in folder.rglob("*")}
+
+
+def test_an_audit_has_one_verdict_word_in_its_last_line(audits):
+    printed = (audits / "printed").read_text().partition("\nscenario  status")[2]  # after the runs' own output
+    assert re.findall(r"\b(?:(?:IN)?VALID|PASSED|WARNED|FAILED)\b", printed) == ["FAILED"]
+    assert printed.splitlines()[-1].startswith("FAILED: release.whl ")
+    untied = json.loads((audits / "good/statement.json").read_text())["predicate"]
+    assert (untied["result"], "not tied" in untied["headline"], "passed" in untied["headline"]) == (
+        "WARNED",
+        True,
+        False,
+    )
+
+
+def test_diff_compares_audits_and_its_replay_writes_into_neither(audits, tmp_path):
+    for name in ("good", "bad"):
+        shutil.copytree(audits / name, tmp_path / "audits" / name)
+    before = contents(tmp_path / "audits")
+    done = fencepost("diff", "audits/good", "audits/bad", cwd=tmp_path)
+    assert done.returncode == 1
+    replay = shlex.split(re.search(r"Replay: +\S*fencepost (.*)", done.stdout)[1])
+    assert "--store" not in replay
+    assert fencepost(*replay, "--store", "audits/bad/runs", cwd=tmp_path).returncode == 1
+    assert len([*tmp_path.glob("store/load/*")]) == 1
+    assert contents(tmp_path / "audits") == before
+    assert "has no runs" in fencepost("diff", "audits", "audits/bad", cwd=tmp_path).stderr
+
+
+@pytest.mark.parametrize(
+    ("command", "code"),
+    [
+        ("runs --store good/runs", 0),
+        ("run load.yaml --store good/runs", 254),
+        ("suite load.yaml --store good/runs", 254),
+        ("suite load.yaml --junit good/junit.xml", 254),
+        ("gc --store good/runs --age 1ms --delete", 254),
+        ("audit load.yaml --subject release.whl --out good/next", 254),
+    ],
+)
+def test_no_command_changes_an_audit(audits, command, code):
+    before = contents(audits / "good")
+    assert fencepost(*command.split(), cwd=audits).returncode == code
+    assert contents(audits / "good") == before
+
+
+@pytest.mark.parametrize("options", [[], ["--keep-data"]])
+def test_an_audit_has_server_data_only_on_request(audits, tmp_path, monkeypatch, options):
+    monkeypatch.setattr(node_evidence, "collect", lambda run, *_: (run / "nodes/n1/data").mkdir(parents=True))
+    fencepost("audit", "load.yaml", "--subject", "release.whl", "--out", tmp_path, *options, cwd=audits)
+    assert bool([*tmp_path.glob("runs/*/*/nodes/n1/data")]) == bool(options)
 
 
 def test_a_planted_bug_got_worse_and_is_named(audits):

@@ -107,6 +107,7 @@ def make(server, key, lease_s):
     ("library", "adapter", "told"),
     [
         ("yours:Lock", ADAPTER, "there is no yours.py"),
+        ("mine", "def lock(server, key, lease_s): ...", "write mine:lock; expected an adapter"),
         ("mine:Yours", ADAPTER, "has no class Yours; its classes are Base, Mine"),
         ("mine:Base", ADAPTER, "Base in .* has no release"),
         ("mine:Mine", ADAPTER.replace('"renewed"', '"forever"'), "lease is 'forever'; expected one of ends"),
@@ -120,6 +121,13 @@ def make(server, key, lease_s):
 def test_a_mistake_in_an_adapter_is_named(tmp_path: Path, library: str, adapter: str, told: str) -> None:
     with pytest.raises(ScenarioError, match=told):
         load(written(tmp_path, library, adapter))
+
+
+@pytest.mark.parametrize("library", ["yours", "yours.yaml"])
+def test_a_report_without_its_code_asks_for_that_and_lists_no_adapters(tmp_path: Path, library: str) -> None:
+    with pytest.raises(ScenarioError, match="needs the code/ directory") as raised:
+        load(written(tmp_path, library).rename(tmp_path / "repro.yaml"))
+    assert "redis-py" not in str(raised.value)
 
 
 @pytest.mark.slow

@@ -10,6 +10,7 @@ from fencepost.locktest.results.result import Failure, LockTestResult
 from fencepost.locktest.running.kept_data import discard_server_data
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import node_evidence
+from fencepost.scenario import read
 from tests.fencepost.typed import fencepost
 
 LOAD = """
@@ -63,3 +64,24 @@ def test_a_test_keeps_the_data_of_one_example_of_each_bug(example, tolerated, ke
     result = LockTestResult("lock", "", "", len(kept), 1.0, str(tmp_path), {}, failures, [], [], {}, [])
     discard_server_data(RunFolder(tmp_path), result)
     assert [run for run in runs if (tmp_path / run / "nodes/n1/data").exists()] == kept
+
+
+@pytest.mark.parametrize(
+    ("fields", "claim", "kept"),
+    [
+        ("", "mutual-exclusion", False),
+        ("nemesis: [{fault: client-pause, target: client-0, at: 1s, for: 1s}]", "mutual-exclusion", False),
+        ("nemesis: [{fault: kill, target: n1, at: 1s, for: 1s}]", "mutual-exclusion", True),
+        ("nemesis: [{fault: kill, target: n1, at: 1s, for: 1s}]", "errors", False),
+        ("", "crashes", True),
+        ("version: {server: /opt/my-build/redis-server}", "mutual-exclusion", True),
+    ],
+)
+def test_a_librarys_bug_keeps_data_only_if_the_server_may_be_at_fault(fields, claim, kept, tmp_path):
+    add_data(case := tmp_path / "cases/release.2")
+    workload = "workload: {kind: worker, clients: 2, keys: 1, rate: 10/s, lease: 1s, hold: 10ms}"
+    (case / "repro.yaml").write_text(f"library: redis-py\nsystem: redis\ntime_limit: 5s\n{workload}\n{fields}")
+    assert read(case / "repro.yaml").library == "redis-py"
+    failures = [Failure(claim, None, "", "", (), "cases/release.2")]
+    discard_server_data(RunFolder(tmp_path), LockTestResult("", "", "", 1, 1.0, "", {}, failures, [], [], {}, []))
+    assert (case / "nodes/n1/data").exists() is kept

@@ -9,6 +9,7 @@ import threading
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
+from unittest import mock
 
 import pytest
 from rich.console import Console
@@ -98,8 +99,8 @@ def test_a_store_that_cannot_be_written_is_a_clear_error(tmp_path: Path) -> None
 
 def test_a_file_is_written_whole_or_not_at_all(tmp_path: Path) -> None:
     write_text(tmp_path / "f", "old")
-    with pytest.raises(TypeError):
-        write_text(tmp_path / "f", 7)  # type: ignore[arg-type]
+    with mock.patch("os.replace", side_effect=KeyboardInterrupt), pytest.raises(KeyboardInterrupt):
+        write_text(tmp_path / "f", "second")
     assert (tmp_path / "f").read_text() == "old"
     assert list(tmp_path.iterdir()) == [tmp_path / "f"]
     write_text(tmp_path / "f", "half a pair: \ud800")

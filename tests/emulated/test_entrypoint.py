@@ -1,11 +1,11 @@
-"""The dev container's entrypoint, on a directory that stands in for cgroup v2. `tests/emulated` uses a real one."""
+"""The dev container's entrypoint, on a directory that stands in for cgroup v2. The emulated machine has a real one."""
 
 import subprocess
 from pathlib import Path
 
 import pytest
 
-ENTRYPOINT = Path(__file__).parents[1] / ".devcontainer/entrypoint.sh"
+ENTRYPOINT = Path(__file__).parents[2] / ".devcontainer/entrypoint.sh"
 #: The write fails while `cgroup.subtree_control` is a directory. That is removed after `$1` moves of the processes.
 STAND_INS = """
 busy=$1
