@@ -20,13 +20,13 @@ from checker.history import Operation
 from checker.operations import LOST
 from cluster.libraries.runtime import line_trace
 from cluster.redaction import redact
+from fencepost import secret_files
 from fencepost.diagnosis import culprit
 from fencepost.diagnosis.blame import EXIT, Blame, end_of, start_of
 from fencepost.diagnosis.client_traces import Entry, Traces
 from fencepost.diagnosis.frames import Frame, Source
 from fencepost.diagnosis.observations.observation import Observation
 from fencepost.diagnosis.observations.overlaps import OWN_LOCKS_ONLY
-from fencepost.runs.provenance import secret_files
 from nemesis.faults.clients import client_name
 
 CODE_CHARACTERS_MAX = 160

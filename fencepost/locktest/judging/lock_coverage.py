@@ -16,9 +16,9 @@ import msgspec
 
 from cluster.libraries.runtime import line_coverage, line_trace
 from cluster.redaction import redact
+from fencepost import secret_files
 from fencepost.locktest.results.coverage import FileCoverage, Gap
 from fencepost.run_folder import RunFolder
-from fencepost.runs.provenance import secret_files
 
 #: A file's path and a line's number.
 Line = tuple[str, int]

@@ -20,8 +20,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from cluster import code_identity
+from fencepost import secret_files
 from fencepost.run_folder import RunFolder
-from fencepost.runs.provenance import secret_files, source_files
+from fencepost.runs.provenance import source_files
 from fencepost.scenario import replay_code_lookup
 
 #: A program's sources are copied into each run directory only up to this size.

@@ -16,9 +16,9 @@ from typing import Any, Protocol, runtime_checkable
 import yaml
 
 from cluster import code_identity
+from fencepost import secret_files
 from fencepost.atomic_files import write_text
 from fencepost.run_folder import RunFolder
-from fencepost.runs.provenance import secret_files
 from fencepost.scenario import Scenario, replay_code_lookup
 from fencepost.scenario.replay_code_lookup import stored_compose_file
 from fencepost.scenario.syntax import yaml_parsing

@@ -15,8 +15,8 @@ from pathlib import Path
 
 from cluster import redaction, secret_forms
 from cluster.plurals import counted
+from fencepost import secret_files
 from fencepost.run_folder import RunFolder
-from fencepost.runs.provenance import secret_files
 from fencepost.scenario import ScenarioError, read
 from fencepost.scenario.replay_code_lookup import stored_compose_file
 

@@ -12,10 +12,11 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
 from cluster import redaction
+from fencepost import secret_files
 from fencepost.libraries import starter_files
 from fencepost.maintenance import doctor
 from fencepost.run_folder import RunFolder
-from fencepost.runs.provenance import secret_files, stored_secrets
+from fencepost.runs.provenance import stored_secrets
 from fencepost.runs.provenance.code_copy import CodeCopy
 from fencepost.scenario import program_adapter_file
 from tests.fencepost import everyones_lock
