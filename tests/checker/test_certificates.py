@@ -19,6 +19,7 @@ from checker.history import Event, History
 from checker.verifier import Certificate, Promises, Proof, Rejected, Witness
 from tests.checker import exhaustive, generate, script
 from tests.checker.proofs import CLAIMS, Prover, certified, cited, proves, write
+from tests.checker.samples import sizes
 from tests.checker.scripts import EITHER_WAY, LOST_EITHER_WAY, SCRIPTS
 
 SAMPLE = 400
@@ -30,10 +31,11 @@ DENSE = Options(tokens_dense=True)
 DENSE_SPANNING = Options(tokens_dense=True, tokens_span_keys=True)
 
 
-def test_every_verdict_can_be_proved(tmp_path: Path) -> None:
+@sizes(150, SAMPLE)
+def test_every_verdict_can_be_proved(histories: int, tmp_path: Path) -> None:
     """And a proof of one history is none of another."""
     prover = Prover(21, tmp_path / "history.jsonl")
-    assert [complaint for number in range(SAMPLE) for complaint in prover.complaints(number)] == []
+    assert [complaint for number in range(histories) for complaint in prover.complaints(number)] == []
     assert min(prover.proved[claim, verdict] for claim in CLAIMS for verdict in ("valid", "invalid")) > 5
 
 
@@ -171,8 +173,9 @@ KINDS: dict[str, Kind] = {
 
 
 @pytest.mark.parametrize("name", KINDS)
-def test_whatever_is_changed_is_noticed(name: str, tmp_path: Path) -> None:
-    """1,000 random changes: none is accepted, and with a new seal none proves the opposite."""
+@sizes(150, TAMPERINGS)
+def test_whatever_is_changed_is_noticed(histories: int, name: str, tmp_path: Path) -> None:
+    """Random changes: none is accepted, and with a new seal none proves the opposite."""
     rng = random.Random(5)
     kind = KINDS[name]
     path = write(tmp_path / "history.jsonl", kind.make(rng))
@@ -182,7 +185,7 @@ def test_whatever_is_changed_is_noticed(name: str, tmp_path: Path) -> None:
     assert len(cited(certificate.proofs[kind.claim])) <= 8
     assert ("case by case" in name) is (certificate.proofs[kind.claim].split is not None)
     document = json.loads(msgspec.json.encode(certificate))
-    for _ in range(TAMPERINGS):
+    for _ in range(histories):
         changed = _changed(rng, document)
         try:
             tampered = msgspec.json.decode(json.dumps(changed).encode(), type=Certificate)

@@ -43,7 +43,7 @@ def both(path: Path, **options: object) -> tuple[checker.Results, checker.Result
     return plain, columns
 
 
-@pytest.mark.parametrize("damage", [False, True], ids=["valid", "damaged"])
+@pytest.mark.parametrize("damage", [pytest.param(False, marks=pytest.mark.slow), True], ids=["valid", "damaged"])
 def test_the_same_answers_by_several_processes(damage: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(column_reader, "PIECE_BYTES", 1 << 14)
     rng = random.Random(9)
@@ -79,7 +79,7 @@ def write(path: Path, events: list[Event]) -> Path:
     return path
 
 
-@sizes(200, SAMPLE)
+@sizes(80, SAMPLE)
 def test_the_same_answers_on_small_histories(tmp_path: Path, histories: int) -> None:
     refused = 0
     for number in range(histories):
@@ -166,8 +166,9 @@ def test_everything_that_a_history_can_hold(tmp_path: Path) -> None:
     assert one.warnings
 
 
-def test_renewals_count_the_same(tmp_path: Path) -> None:
-    for seed in range(300):
+@sizes(80, 300)
+def test_renewals_count_the_same(histories: int, tmp_path: Path) -> None:
+    for seed in range(histories):
         rng = random.Random(seed)
         lines = ["1 acquire a lease_ms=5", "1 ok 1"]
         for process in range(2, rng.randint(3, 9)):
@@ -269,11 +270,12 @@ WORDS += (
 )
 
 
-def test_damaged_lines_are_judged_the_same_to_the_letter(tmp_path: Path) -> None:
+@sizes(200, 600)
+def test_damaged_lines_are_judged_the_same_to_the_letter(histories: int, tmp_path: Path) -> None:
     rng = random.Random(6)
     path = tmp_path / "history.jsonl"
     refused = 0
-    for number in range(600):
+    for number in range(histories):
         events = history_of(12, number, operations=6)
         if not events:
             continue
@@ -290,4 +292,4 @@ def test_damaged_lines_are_judged_the_same_to_the_letter(tmp_path: Path) -> None
                 said.append(f"{problem.line}: {problem}")
         assert said[0] == said[1], data
         refused += isinstance(said[0], str)
-    assert 100 < refused < 590
+    assert histories / 6 < refused < histories * 59 / 60

@@ -11,6 +11,7 @@ from checker.error_reasons import PREFIXES, SPELLINGS, Reason, reason_of
 from cluster.libraries.runtime import call_dispatch
 from cluster.systems import base
 from tests.checker import script
+from tests.checker.samples import sizes
 from tests.checker.simulated_locks import Simulation
 
 OBSERVATIONS = (Reason.HELD, Reason.NOT_HELD, Reason.STALE_TOKEN)
@@ -31,14 +32,15 @@ def test_a_reserved_error_and_its_reason_give_the_same_verdict(ending):
     assert checker.check(map(reworded, events), ["available"]).violated
 
 
-def test_rewording_every_error_of_a_simulated_run_changes_no_result():
+@sizes(30, 100)
+def test_rewording_every_error_of_a_simulated_run_changes_no_result(histories: int):
     def decided(events, options):
         claims = checker.check(
             events, ["mutual-exclusion", "available", "told", "answers", "timely", "errors"], options
         )
         return [(one.verdict, one.numbers, one.judged, one.exempted) for one in claims.claims.values()]
 
-    for run in map(Simulation, range(100)):
+    for run in map(Simulation, range(histories)):
         assert decided([*map(reworded, run.events)], run.options) == decided(run.events, run.options)
 
 

@@ -247,7 +247,10 @@ json_values = st.recursive(
 def test_an_event_with_any_one_field_replaced_is_read_or_refused(
     tmp_path_factory: pytest.TempPathFactory, data: st.DataObject
 ) -> None:
-    events = [json.loads(msgspec.json.encode(event)) for event in generate.valid(data.draw(st.randoms()), 6)]
+    events = [
+        json.loads(msgspec.json.encode(event))
+        for event in generate.valid(data.draw(st.randoms(use_true_random=True)), 6)
+    ]
     event = data.draw(st.sampled_from(events))
     event[data.draw(st.sampled_from([*event, "key", "value", "error", "node"]))] = data.draw(json_values)
     path = tmp_path_factory.mktemp("fields") / "history.jsonl"
@@ -259,7 +262,7 @@ def test_an_event_with_any_one_field_replaced_is_read_or_refused(
     assert told == len(events)
 
 
-@given(st.randoms(), st.data())
+@given(st.randoms(use_true_random=True), st.data())
 def test_a_history_cut_anywhere_is_read_up_to_its_last_whole_line(
     tmp_path_factory: pytest.TempPathFactory, rng: Any, data: st.DataObject
 ) -> None:

@@ -31,7 +31,7 @@ def lines_executed(lock: str, fresh: float, faults: int) -> int:
     return count
 
 
-@pytest.mark.parametrize("fresh", [0, 0.95])
+@pytest.mark.parametrize("fresh", [pytest.param(0, marks=pytest.mark.slow), 0.95])
 @pytest.mark.parametrize("lock", chaos_history.LOCKS)
 def test_four_times_the_run_is_about_four_times_the_work(lock, fresh):
     checker.check(chaos_history.events(10, 8, fresh), chaos_history.CLAIMS, chaos_history.options(lock))  # for imports

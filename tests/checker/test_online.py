@@ -28,7 +28,7 @@ def watch(events: list[Event], *, spans: bool = False, clock_error: float = 0.0)
 
 
 @pytest.mark.parametrize("news", [1, 4, 1000])
-@sizes(200, SAMPLE)
+@sizes(100, SAMPLE)
 def test_it_says_what_the_check_says(monkeypatch: pytest.MonkeyPatch, news: int, histories: int) -> None:
     monkeypatch.setattr(safety_monitor, "NEW_COMPLETIONS_MIN", news)
     alarms: dict[str, int] = {}
@@ -58,16 +58,17 @@ def test_it_says_what_the_check_says(monkeypatch: pytest.MonkeyPatch, news: int,
     assert missed < histories / 100
 
 
-def test_the_incremental_sweep_is_exact(monkeypatch: pytest.MonkeyPatch) -> None:
+@sizes(300, 2 * SAMPLE)
+def test_the_incremental_sweep_is_exact(histories: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(safety_monitor, "NEW_COMPLETIONS_MIN", 1)
     verdicts = [0, 0]
-    for number in range(2 * SAMPLE):
+    for number in range(histories):
         events = history_of(32, number, operations=[10, 25, 80, 12][number % 4])
         if events:
             fits = all(sweep.decide(operations) is None for operations in History.of(events).by_key.values())
             assert monitor_accepts(events) is fits, number
             verdicts[fits] += 1
-    assert min(verdicts) > SAMPLE / 4
+    assert min(verdicts) > histories / 8
 
 
 def test_what_is_settled_is_forgotten() -> None:

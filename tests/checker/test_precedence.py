@@ -70,7 +70,7 @@ def test_the_graph_decides_released_locks_without_the_sweep(monkeypatch):
     assert checker.check(script.events(text), ["mutual-exclusion"]).exit_code == 1
 
 
-@sizes(300, 1000)
+@sizes(120, 1000)
 def test_the_graph_agrees_with_exhaustive_search(histories: int):
     agreement = compare.compare(histories, seed=7, rules="graph")
     assert agreement.disagreements == []

@@ -17,6 +17,7 @@ from checker.unknown_outcomes import settle
 from checker.verifier import Settled
 from tests.checker.logged import Logged, logged
 from tests.checker.proofs import certified, write
+from tests.checker.samples import sizes
 
 SEEDS = 150
 CLAIMS = ("linearizable", "mutual-exclusion", "fencing", "leases", "agreement")
@@ -64,9 +65,10 @@ def assert_true(found: Logged, history: History, settled: settling.Settled) -> N
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_what_is_settled_is_true_and_no_true_history_is_refused(kind: str) -> None:
+@sizes(50, SEEDS)
+def test_what_is_settled_is_true_and_no_true_history_is_refused(histories: int, kind: str) -> None:
     counted = [0, 0, 0]
-    for seed in range(SEEDS):
+    for seed in range(histories):
         found = logged(seed)
         evidence = KINDS[kind](found.evidence)
         history = History.of(found.events)
@@ -78,11 +80,11 @@ def test_what_is_settled_is_true_and_no_true_history_is_refused(kind: str) -> No
             counted[place] += int(count)
         assert sum(settled.numbers().values()) == len(unknown(history))
     took_effect, no_effect, still_open = counted
-    assert took_effect > SEEDS / 2
+    assert took_effect > histories / 2
     if kind == "in part":
         assert no_effect == 0
     else:
-        assert (no_effect > SEEDS / 2, still_open) == (True, 0)
+        assert (no_effect > histories / 2, still_open) == (True, 0)
 
 
 def test_times_bound_an_effect_more_closely_than_order_alone() -> None:

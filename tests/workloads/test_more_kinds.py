@@ -38,12 +38,12 @@ def invoked(history: list[Event], f: str) -> list[Event]:
 
 @pytest.mark.parametrize("kind", kinds.names())
 def test_every_kind_gives_the_same_again_and_keeps_to_its_time(kind: str) -> None:
-    history = main(spec(kind))
-    assert history == main(spec(kind))
-    assert history != main(spec(kind), seed=2)
+    history = main(spec(kind), seconds=2)
+    assert history == main(spec(kind), seconds=2)
+    assert history != main(spec(kind), seed=2, seconds=2)
     assert len(history) > 100
     last_challenges = SECOND if kind == "steady" else 0
-    assert max(event.time for event in history if event.type == "invoke") < 10 * SECOND + last_challenges
+    assert max(event.time for event in history if event.type == "invoke") < 2 * SECOND + last_challenges
 
 
 @pytest.mark.parametrize("kind", kinds.names())

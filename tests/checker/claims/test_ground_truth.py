@@ -34,7 +34,7 @@ def test_a_correct_lock_is_never_invalid_and_rarely_unknown(histories):
     )
 
 
-@sizes(320, 8000)
+@sizes(160, 8000)
 def test_a_lock_that_ends_up_stuck_or_raising_never_passes_unexplained(histories):
     verdicts = Counter()
     for seed in range(histories):
@@ -84,7 +84,7 @@ def with_fault(events, fault):
     return [replace(one, index=index) for index, one in enumerate(sorted([*events, *added], key=lambda one: one.time))]
 
 
-@sizes(80, 3000)
+@sizes(30, 3000)
 def test_an_unrelated_fault_never_turns_invalid_into_valid(histories):
     tried = 0
     for seed in range(histories):

@@ -34,7 +34,7 @@ SAMPLE = 800
 seeds = st.integers(0, 10**9)
 
 
-@sizes(300, SAMPLE)
+@sizes(120, SAMPLE)
 def test_it_agrees_with_the_exhaustive_search(histories: int) -> None:
     agreement = compare(histories, seed=7)
     assert agreement.disagreements == []

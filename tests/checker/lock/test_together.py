@@ -27,6 +27,7 @@ from tests.checker import exhaustive, generate, script
 from tests.checker.compare import compare, history_of, leases_accept, timed_history_of, together_accepts
 from tests.checker.filed import columns_of
 from tests.checker.proofs import certified, write
+from tests.checker.samples import sizes
 from tests.checker.scripts import EITHER_WAY
 from tests.checker.together import TOGETHER
 
@@ -58,9 +59,10 @@ def test_two_grants_in_the_wrong_order_are_a_cycle() -> None:
     assert [edge["after"] for edge in cycle] == ["enter 2", "end of [0]", "invoke of [2]", "enter 1"]
 
 
-def test_many_keys_agree_with_the_exhaustive_search() -> None:
+@sizes(50, SAMPLE)
+def test_many_keys_agree_with_the_exhaustive_search(histories: int) -> None:
     verdicts = [0, 0]
-    for number in range(SAMPLE):
+    for number in range(histories):
         rng = random.Random(number)
         events = generate.crowded(rng, rng.choice(["ab", "abc", "abcd"]))
         verdict = together.decide(History.of(events).by_key)
@@ -68,7 +70,7 @@ def test_many_keys_agree_with_the_exhaustive_search() -> None:
         fits = isinstance(verdict, together.Linearization)
         assert exhaustive.linearizable(events, joint=True) is fits, number
         verdicts[fits] += 1
-    assert min(verdicts) > SAMPLE / 15
+    assert min(verdicts) > histories / 15
 
 
 def test_ways_to_use_unknown_acquires_are_told_apart() -> None:

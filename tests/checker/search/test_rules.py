@@ -15,6 +15,7 @@ from checker.search.calls import OPEN, Call
 from checker.search.models import create
 from checker.search.rules import Contradiction
 from tests.checker.all_orders import try_everything
+from tests.checker.samples import sizes
 
 PER_MODEL = 800
 
@@ -109,11 +110,12 @@ def _other(rng: random.Random, result: Any, used: list[Any]) -> Any:
 
 
 @pytest.mark.parametrize(("name", "again"), [*((name, 0.0) for name in FUNCTIONS), ("key-value", 0.35)])
-def test_rules_agree_with_trying_everything(name: str, again: float) -> None:
+@sizes(250, PER_MODEL)
+def test_rules_agree_with_trying_everything(histories: int, name: str, again: float) -> None:
     rng = random.Random(f"{name} {again}")
     model = create(name)
     decided: Counter[bool | None] = Counter()
-    for _ in range(PER_MODEL):
+    for _ in range(histories):
         calls = history(rng, name, again=again)
         fits = rules.decide(calls, model)
         told = [call.describe() for call in calls]
@@ -124,8 +126,8 @@ def test_rules_agree_with_trying_everything(name: str, again: float) -> None:
             enough = [call for call in calls if call.start in cited or call.f not in LOOKS]
             assert not try_everything(enough, model), ("the reads that are cited don't show it", fits, told)
         decided[None if fits is None else fits is True] += 1
-    assert min(decided[True], decided[False]) > PER_MODEL / 20, decided
-    assert decided[None] < PER_MODEL / 5, decided
+    assert min(decided[True], decided[False]) > histories / 20, decided
+    assert decided[None] < histories / 5, decided
 
 
 def one_after_another(*calls: tuple[str, Any, Any]) -> list[Call]:

@@ -16,6 +16,7 @@ from checker.search.calls import OPEN, Call
 from checker.search.models import Model, ModelError, create
 from checker.search.window_refutation import refutes
 from tests.checker.all_orders import try_everything
+from tests.checker.samples import sizes
 from tests.patience import PATIENCE_S
 
 #: For each model, what a random history of it is made of: (function, values to choose from, results to choose from).
@@ -81,11 +82,12 @@ def _plausible(rng: random.Random, name: str) -> list[tuple[str, list[Any], list
 
 
 @pytest.mark.parametrize("name", search.MODELS)
-def test_the_search_agrees_with_trying_everything(name: str) -> None:
+@sizes(150, PER_MODEL)
+def test_the_search_agrees_with_trying_everything(histories: int, name: str) -> None:
     rng = random.Random(name)
     model = create(name)
     verdicts = [0, 0]
-    for number in range(PER_MODEL):
+    for number in range(histories):
         calls = random_calls(rng, name, rng.randint(2, 8))
         expected = try_everything(calls, model)
         found = wgl.search(calls, model)
@@ -94,7 +96,7 @@ def test_the_search_agrees_with_trying_everything(name: str) -> None:
         assert not (expected and any(refutes(calls, model, last) for last in range(len(calls))))
         if found.fits:
             _replay(calls, found.order, model)
-    assert min(verdicts) > PER_MODEL / 20, verdicts
+    assert min(verdicts) > histories / 20, verdicts
 
 
 def _replay(calls: Sequence[Call], order: Sequence[int], model: Model) -> None:
