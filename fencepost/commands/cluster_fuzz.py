@@ -4,61 +4,55 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from pathlib import Path
 
 import msgspec
 from rich.console import Console
 
-from fencepost.commands.app import print_json
 from fencepost.commands.test import connected
-from fencepost.exits import Exit, worst
-from fencepost.fuzzing.simulated.fuzz import Tally
-from fencepost.locktest import runner
+from fencepost.fuzzing.dispatch import Options, Searched, combined
+from fencepost.fuzzing.simulated.fuzz import COUNTED, Tally
+from fencepost.locktest import runner, seeded_runs
 from fencepost.locktest.results.result import LockTestResult
+from fencepost.locktest.running import activity
+from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario
+from fencepost.scenario.lock_test import BUDGET_NS_MIN, SearchSpec
 
 
-def run(
-    searches: Sequence[Scenario], store: Path, console: Console, jobs: int | None, engine: str | None, *, as_json: bool
-) -> Exit:
-    """Run the searches in turn, and return the worst exit code. Raises UserError."""
-    results = {}
-    interrupted = False
-    with connected(engine) as dask:
+def run(scenarios: Sequence[Scenario], options: Options, console: Console) -> Searched:
+    """Search the scenarios in turn, each for an equal share of the time. Raises UserError."""
+    spec = SearchSpec(periods=None if options.seeds is None else len(options.seeds), keep_going=options.keep_going)
+    each_ns = None if options.for_s is None else max(BUDGET_NS_MIN, round(options.for_s / len(scenarios)) * 10**9)
+    searches = [seeded_runs.search(one, options.seed, each_ns, spec, sequences=options.sequences) for one in scenarios]
+    done = []
+    with connected(options.dask) as dask:
         for search in searches:
-            result, outcome = runner.run(search, store, console, jobs, dask=dask)
-            results[result.folder] = search, result
-            if console.quiet and not as_json:
+            result, outcome = runner.run(search, options.store, console, options.jobs, dask=dask)
+            done.append(Searched(_totals(result, outcome), msgspec.to_builtins(result)))
+            if console.quiet and not options.as_json:
                 print(f"{result.verdict.upper():<12}{result.folder}")
-            if interrupted := outcome.signal is not None:
+            if outcome.signal is not None:
                 break
-    code = worst(Exit(result.exit_code) for _, result in results.values())
-    if as_json:
-        decisive = next(result for _, result in results.values() if result.exit_code == code)
-        print_json(msgspec.to_builtins(decisive) | _as_tally(list(results.values()), code, interrupted=interrupted))
-    return code
+    return combined(done)
 
 
-def _as_tally(
-    results: Sequence[tuple[Scenario, LockTestResult]], code: Exit, *, interrupted: bool
-) -> dict[str, object]:
+def _totals(result: LockTestResult, outcome: Outcome) -> dict[str, object]:
     """Return the fields that every `fuzz --json` has. A period counts as a run, and so does a library's search."""
-    verdicts: Counter[str] = Counter()
-    found = []
-    failed = []
-    for search, result in results:
-        source = {"scenario": search.name, "seed": search.seed}
-        verdicts.update(result.search.verdicts if result.search else [result.verdict])
-        found += [{**source, "claims": [part.violated for part in one.parts]} for one in result.failures]
-        failed += [{**source, "failure": case.error} for case in result.runs if case.error]
+    source = {"scenario": outcome.scenario.name, "seed": outcome.scenario.seed}
+    verdicts = Counter(result.search.verdicts if result.search else [result.verdict])
+    claims = [list(dict.fromkeys(part.violated for part in bug.parts)) for bug in result.failures]
+    done = activity.read(outcome.folder.path)
     return Tally().to_dict() | {
         "runs": verdicts.total(),
-        "interrupted": interrupted,
-        "seconds": sum(result.seconds for _, result in results),
+        "interrupted": outcome.signal is not None,
+        "seconds": result.seconds,
+        "coverage": {name: done.coverage.get(name, 0) for name in COUNTED},
         "verdicts": dict(verdicts),
-        "claims": dict(Counter(part.violated for _, result in results for part in result.parts)),
-        "found": found,
-        "failed": failed,
-        "exit_code": int(code),
-        "folders": [result.folder for _, result in results],
+        "claims": dict(Counter(claim for of_bug in claims for claim in of_bug)),
+        "found": [{**source, "claims": of_bug} for of_bug in claims],
+        "failed": [{**source, "failure": case.error} for case in result.runs if case.error],
+        "below_floor": list(outcome.results.below_floor if outcome.results else ()),
+        "caveats": done.caveats,
+        "exit_code": result.exit_code,
+        "folders": [result.folder],
     }

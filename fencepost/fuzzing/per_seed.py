@@ -46,6 +46,8 @@ class Search:
         self._plans = ((scenario, seed) for seed in seeds for scenario in scenarios)
         #: The runs whose violation a slow machine may explain.
         self._repeats: list[Job] = []
+        #: The scenarios and claims of those violations.
+        self._seen_once: set[tuple[str, str]] = set()
         self._keep_going = keep_going
         self._for_s = for_s
         #: How long the latest runs took.
@@ -73,17 +75,28 @@ class Search:
         began = time.monotonic()
 
         def ended(job: Job, entry: Entry) -> None:
-            self._durations_s.append(entry.seconds)
-            ran = _ran(job, entry)
-            undecided = self.tally.undecided
-            self.tally.add(ran, twice=False)
-            if ran.needs_repeat and self.tally.undecided > undecided:
-                self._repeats.append(job)
-            on_result(ran, entry.folder)
+            on_result(self.add(job, entry), entry.folder)
 
         self.tally.interrupted = local_workers.run(self, jobs, store, lambda: time.monotonic() - began, ended)
         self.tally.seconds = time.monotonic() - began
         return self.tally
+
+    def add(self, job: Job, entry: Entry) -> JobResult:
+        """Count a finished run. A violation that a slow machine may explain counts once another run repeats it."""
+        self._durations_s.append(entry.seconds)
+        ran = _ran(job, entry)
+        violations = {(ran.scenario, claim) for claim in ran.violated}
+        if any(map(proves_itself, ran.violated)):
+            confirmed = True
+        elif ran.failure is not None:  # a fault that was not healed explains the violation as well
+            confirmed = False
+        else:
+            confirmed = not self._seen_once.isdisjoint(violations)
+            if violations and not confirmed:
+                self._seen_once |= violations
+                self._repeats.append(job)
+        self.tally.add(ran, twice=False, confirmed=confirmed)
+        return ran
 
     def describe(self) -> str:
         """Summarize the search in one line."""
@@ -97,7 +110,7 @@ def _ran(job: Job, entry: Entry) -> JobResult:
     claims = (entry.results or {}).get("claims", {})
     violated = tuple(name for name, claim in claims.items() if claim["verdict"] == Verdict.INVALID)
     verdict = str(Verdict.worst(Verdict(claim["verdict"]) for name, claim in claims.items() if name != COVERAGE))
+    coverage = (entry.results or {}).get("coverage", {})
     gaps = RunGaps.of(entry.name, entry.results) if claims else None
     failure = entry.message if entry.status in (Status.HARNESS, Status.BAD_FILE, Status.NOT_RUN) else None
-    ran = JobResult(entry.name, job.place, violated, verdict, 0.0, {}, entry.message, failure, gaps=gaps)
-    return replace(ran, needs_repeat=bool(violated) and not any(map(proves_itself, violated)))
+    return JobResult(entry.name, job.place, violated, verdict, 0.0, coverage, entry.message, failure, gaps=gaps)

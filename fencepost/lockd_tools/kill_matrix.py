@@ -317,6 +317,22 @@ def weights(found: Iterable[Row]) -> dict[str, int]:
     return dict(sorted(needed.items()))
 
 
+def _table_row(row: Row) -> str:
+    claims = ", ".join(f"`{claim}`" for claim in row.claims) or "none"
+    cells = [
+        f"`{row.mutant}`",
+        MUTANTS[row.mutant].description,
+        row.scenarios,
+        f"{row.found} of {len(row.hunts)}",
+        f"{row.seeds:g}",
+        f"{row.seconds:.1f}",
+        "" if row.sure is None else str(row.sure),
+        claims,
+        "" if row.trace is None else f"{row.trace.events} events, {row.trace.states:,} states: {row.trace.claim}",
+    ]
+    return f"| {' | '.join(cells)} |"
+
+
 def table(found: Sequence[Row], seeds: int) -> str:
     """Render the matrix as a Markdown page."""
     counts = sorted({len(row.hunts) for row in found})
@@ -340,20 +356,7 @@ def table(found: Sequence[Row], seeds: int) -> str:
         "| mutant | what is wrong | scenarios | found | seeds | seconds | runs for 95% | claims | shortest trace |",
         "|---|---|---|---|---|---|---|---|---|",
     ]
-    for row in found:
-        claims = ", ".join(f"`{claim}`" for claim in row.claims) or "none"
-        cells = [
-            f"`{row.mutant}`",
-            MUTANTS[row.mutant].description,
-            row.scenarios,
-            f"{row.found} of {len(row.hunts)}",
-            f"{row.seeds:g}",
-            f"{row.seconds:.1f}",
-            "" if row.sure is None else str(row.sure),
-            claims,
-            "" if row.trace is None else f"{row.trace.events} events, {row.trace.states:,} states: {row.trace.claim}",
-        ]
-        lines.append(f"| {' | '.join(cells)} |")
+    lines += map(_table_row, found)
     if missing := sorted(set(MUTANTS) - {row.mutant for row in found}):
         names = ", ".join(f"`{name}`" for name in missing)
         lines += ["", *textwrap.wrap(f"Not searched for this page: {names}.", 120, break_on_hyphens=False)]

@@ -30,12 +30,18 @@ def is_searched_whole(scenario: Scenario) -> bool:
     return scenario.library is not None and _can_be_tested(scenario)
 
 
+def searches_cluster(scenario: Scenario, *, sequences: bool = False) -> bool:
+    """Return whether a continuous search injects node faults, instead of drawing sequences of actions."""
+    asks_for_sequences = sequences or (scenario.test is not None and scenario.test.explore is not None)
+    return not asks_for_sequences and has_cluster(scenario)
+
+
 def search(
     scenario: Scenario, seed: int, budget_ns: int | None, spec: SearchSpec, *, sequences: bool = False
 ) -> Scenario:
     """Return the continuous search of the scenario's cluster. Without one, or with `sequences`, that of its library."""
     test = replace(scenario.test or LockTestSpec(), only=(), budget_ns=budget_ns)
-    if sequences or test.explore is not None or not has_cluster(scenario):
+    if not searches_cluster(scenario, sequences=sequences):
         explore = ExploreSpec(spec.periods and spec.periods * CASES_PER_SEED, spec.keep_going)
         return _as_test(without_expectations(scenario, seed), replace(test, search=None, explore=explore))
     nodes = None if scenario.deployment else scenario.nodes

@@ -23,7 +23,8 @@ from fencepost.locktest.planning.scheduler import Scheduler
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.results.result import LockTestResult
 from fencepost.locktest.running import case_directories
-from fencepost.locktest.running.case_executor import Executor, started
+from fencepost.locktest.running.activity import CountingExecutor
+from fencepost.locktest.running.case_executor import started
 from fencepost.locktest.sequences import shrinking
 from fencepost.run_folder import RunFolder
 from fencepost.runs.service_under_test import Service
@@ -47,9 +48,9 @@ class Setting:
     def agenda(self, subject: LockUnderTest) -> Agenda:
         return Agenda(deadline_s=self.began_s + subject.spec.limit_s - ENDING_S)
 
-    def executor(self, subject: LockUnderTest, server: Service) -> Executor:
+    def executor(self, subject: LockUnderTest, server: Service) -> CountingExecutor:
         case_directories.record_subject(subject.base, self.folder, server)
-        executor = Executor(subject, self.folder, server, self.jobs)
+        executor = CountingExecutor(subject, self.folder, server, self.jobs)
         executor.load.dask = self.dask
         return executor
 
@@ -100,7 +101,7 @@ class ScriptedCases:
         self.stop_reason = "-x ended the test early"
         self._setting = setting
         self._server: Service | None = None
-        self._executor: Executor | None = None
+        self._executor: CountingExecutor | None = None
 
     @staticmethod
     def heading(subject: LockUnderTest) -> str | None:
@@ -153,6 +154,11 @@ class LibrarySearch(ScriptedCases):
     def heading(subject: LockUnderTest) -> str | None:
         return f"{subject.adapter.name}; seed {subject.base.seed}"
 
+    def completed(self, result: LockTestResult, scenario: Scenario) -> LockTestResult:
+        if self._executor is not None:
+            self._executor.store_activity()
+        return super().completed(result, scenario)
+
 
 class ClusterSearch:
     def __init__(self, subject: LockUnderTest, setting: Setting) -> None:
@@ -163,7 +169,7 @@ class ClusterSearch:
         self.stops_at_first_bug = False
         self.stop_reason = "-x ended the test early"
         self._setting = setting
-        self._executor: Executor | None = None
+        self._executor: CountingExecutor | None = None
         self._searcher: Searcher | None = None
 
     @staticmethod
@@ -188,4 +194,5 @@ class ClusterSearch:
     def completed(self, result: LockTestResult, scenario: Scenario) -> LockTestResult:
         if self._executor is not None:
             result.coverage.extend(self._executor.coverage())
+            self._executor.store_activity()
         return bug_details.detailed(result, self._searcher, scenario) if self._searcher else result

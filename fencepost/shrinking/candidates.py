@@ -220,27 +220,32 @@ def fewer_nodes(run: SimulatedRun) -> Iterator[Scenario]:
 
 def _renamed(scenario: Scenario, nodes: int) -> Scenario:
     names = scenario.node_names()
-    mentioned: dict[str, None] = {}
-    for fault in scenario.nemesis:
-        if not isinstance(fault.target, str | None):
-            mentioned |= dict.fromkeys(fault.target)
-        for link in fault.cuts or ():
-            mentioned |= dict.fromkeys(link)
-    kept = [*(name for name in mentioned if name in names), *(name for name in names if name not in mentioned)]
+    mentioned = dict.fromkeys(name for fault in scenario.nemesis for name in _named_nodes(fault) if name in names)
+    kept = dict.fromkeys([*mentioned, *names])
     new = {name: names[number % nodes] for number, name in enumerate(kept)}
-    faults = []
-    for fault in scenario.nemesis:
-        if not isinstance(fault.target, str | None):
-            fault = replace(fault, target=tuple(dict.fromkeys(new.get(name, name) for name in fault.target)))
-        if fault.cuts is not None:
-            cuts = dict.fromkeys((new.get(source, source), new.get(sink, sink)) for source, sink in fault.cuts)
-            fault = replace(fault, cuts=tuple(link for link in cuts if link[0] != link[1]))
-        faults.append(fault)
+    faults = [_with_nodes(fault, new) for fault in scenario.nemesis]
     steps = scenario.workload.steps
     if steps is None:
         return replace(scenario, nodes=nodes, nemesis=tuple(faults))
     where = {client: names.index(new[names[client % len(names)]]) for client in {step.client for step in steps}}
     return _with_clients(replace(scenario, nodes=nodes, nemesis=tuple(faults)), where)
+
+
+def _named_nodes(fault: FaultSpec) -> Iterator[str]:
+    if not isinstance(fault.target, str | None):
+        yield from fault.target
+    for link in fault.cuts or ():
+        yield from link
+
+
+def _with_nodes(fault: FaultSpec, new: Mapping[str, str]) -> FaultSpec:
+    """Return the fault with its nodes renamed. Several may get one name, and a node has no link to itself."""
+    if not isinstance(fault.target, str | None):
+        fault = replace(fault, target=tuple(dict.fromkeys(new.get(name, name) for name in fault.target)))
+    if fault.cuts is not None:
+        cuts = dict.fromkeys((new.get(source, source), new.get(sink, sink)) for source, sink in fault.cuts)
+        fault = replace(fault, cuts=tuple(link for link in cuts if link[0] != link[1]))
+    return fault
 
 
 # ---- snapshots
@@ -290,25 +295,12 @@ def steps_as_taken(run: SimulatedRun) -> Iterator[Scenario]:
 
 def steps_of(events: Sequence[Event], clients: int, grain_ns: int) -> tuple[Step, ...]:
     """Convert the clients' calls before the final phase to steps, with times rounded down to `grain_ns`."""
-    grants: dict[int, str] = {}
-    acquires: dict[int, Event] = {}
-    names: dict[int, str] = {}
-    main: list[Event] = []
-    for event in events:
-        if event.f == "phase" and (event.value or {}).get("name") == "final":
-            break
-        if not isinstance(event.process, int) or event.f not in ACTIONS:
-            continue
-        if event.type == "invoke":
-            main.append(event)
-            if event.f == "acquire":
-                acquires[event.process] = event
-        elif event.f == "acquire":
-            token = (event.value or {}).get("token")
-            if event.type == "ok" and token is not None and token not in grants:
-                names[acquires[event.process].index] = grants[token] = f"g{len(grants) + 1}"
+    calls = list(_calls_before_final_phase(events))
+    grants, names = _grant_names(calls)
     steps: list[Step] = []
-    for event in main:
+    for event in calls:
+        if event.type != "invoke":
+            continue
         assert isinstance(event.process, int)
         value = dict(event.value or {})
         name = names.get(event.index)
@@ -322,6 +314,30 @@ def steps_of(events: Sequence[Event], clients: int, grain_ns: int) -> tuple[Step
     return tuple(steps)
 
 
+def _calls_before_final_phase(events: Sequence[Event]) -> Iterator[Event]:
+    for event in events:
+        if event.f == "phase" and (event.value or {}).get("name") == "final":
+            return
+        if isinstance(event.process, int) and event.f in ACTIONS:
+            yield event
+
+
+def _grant_names(calls: Sequence[Event]) -> tuple[dict[int, str], dict[int, str]]:
+    """Name each grant. Return the names by token, and by the index of the invocation that got the grant."""
+    by_token: dict[int, str] = {}
+    by_index: dict[int, str] = {}
+    latest: dict[object, Event] = {}
+    for event in calls:
+        if event.f != "acquire":
+            continue
+        token = (event.value or {}).get("token")
+        if event.type == "invoke":
+            latest[event.process] = event
+        elif event.type == "ok" and token is not None and token not in by_token:
+            by_index[latest[event.process].index] = by_token[token] = f"g{len(by_token) + 1}"
+    return by_token, by_index
+
+
 def far_fewer_steps(run: SimulatedRun) -> Iterator[Scenario]:
     """Yield much shorter scripts: only the steps that the violation cites, only those on its key, or a sample."""
     steps = run.scenario.workload.steps
@@ -331,18 +347,21 @@ def far_fewer_steps(run: SimulatedRun) -> Iterator[Scenario]:
     operations = () if first is None else first.operations
     keys = {operation.key for operation in operations} if first is None or first.key is None else {first.key}
     about = {(one.process % run.scenario.workload.clients, one.f) for one in operations}
-    moments = [one.invoked_s * SECOND for one in operations]
-    near = [step for step in steps if any(abs(step.at_ns - moment) < 2 * MS for moment in moments)]
-    grants = {step.grant for step in near if step.grant is not None}
-    bold = [
-        [step for step in steps if step in near or (step.grant in grants and step.do == "acquire")],
-        [step for step in steps if step in near or step.grant in grants],
-        [step for step in steps if step.key in keys and (step.client, step.do) in about],
-        [step for step in steps if step.key in keys],
-    ]
+    on_key = [step for step in steps if step.key in keys]
+    bold = [*_cited_steps(steps, operations), [step for step in on_key if (step.client, step.do) in about], on_key]
     for some in (*bold, *_thinned(steps)):
         if len(some) < len(steps):
             yield _with_steps(run.scenario, some)
+
+
+def _cited_steps(steps: Sequence[Step], operations: Sequence[CitedOperation]) -> Iterator[list[Step]]:
+    """Yield the steps of these operations, first with the acquires of their grants, and then with all uses of those."""
+    moments = [one.invoked_s * SECOND for one in operations]
+    near = [step for step in steps if any(abs(step.at_ns - moment) < 2 * MS for moment in moments)]
+    grants = {step.grant for step in near if step.grant is not None}
+    related = [step for step in steps if step in near or step.grant in grants]
+    yield [step for step in related if step in near or step.do == "acquire"]
+    yield related
 
 
 def fewer_steps(run: SimulatedRun) -> Iterator[Scenario]:

@@ -80,11 +80,7 @@ class Trials:
         runs = self._baseline(replace(scenario, coverage=scenario.waived_coverage()), shrinker.claim)
         violated = [claim for run in runs for claim in run.violated if shrinker.claim in (None, claim)]
         if not violated:
-            failures = [run.failure for run in runs if run.failure is not None]
-            why = f"; Fencepost failed: {failures[0]}" if failures else ""
-            over = "; then the time limit was reached" if len(runs) < SAMPLE else ""
-            tried = f"{counted(len(runs), 'run')} of {scenario.name}"
-            raise NothingToShrinkError(f"{no_violation_message(shrinker.claim)} in {tried}{over}{why}")
+            raise NothingToShrinkError(_why_nothing(scenario, runs, shrinker.claim))
         # The most frequent one where several have the same rank.
         shrinker.claim = claim = min((claim for claim, _ in Counter(violated).most_common()), key=shrinker.rank)
         failing = [run for run in runs if claim in run.violated]
@@ -162,6 +158,13 @@ class Trials:
             return SimulatedRun(scenario, (), None, (), outcome.failure or "nothing was checked")
         faults = scenarios.load(outcome.folder.repro).nemesis
         return SimulatedRun(scenario, checker.read(outcome.folder.history).events, outcome.results, faults)
+
+
+def _why_nothing(scenario: Scenario, runs: Sequence[SimulatedRun], claim: str | None) -> str:
+    failures = [run.failure for run in runs if run.failure is not None]
+    why = f"; Fencepost failed: {failures[0]}" if failures else ""
+    over = "; then the time limit was reached" if len(runs) < SAMPLE else ""
+    return f"{no_violation_message(claim)} in {counted(len(runs), 'run')} of {scenario.name}{over}{why}"
 
 
 def _describe_rate(runs: Sequence[SimulatedRun], claim: str) -> str:

@@ -6,15 +6,13 @@ the same minimum, or if a kind of fault failed in every run that planned it.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from checker.run_warnings import message_kind
 from checker.verdict import COVERAGE
 from cluster.plurals import counted
-from fencepost.runs.results.caveats import below_floor, caveats
+from fencepost.runs.results.caveats import CaveatCounts, below_floor, caveats
 from fencepost.stored_results import results_of
 from fencepost.terminal_escaping import indented
 
@@ -55,8 +53,7 @@ class RunGaps:
 @dataclass(slots=True)
 class Gaps:
     _always_missed: dict[str, Mapping[str, str]] = field(default_factory=dict)
-    _examples: dict[str, str] = field(default_factory=dict)
-    _runs: Counter[str] = field(default_factory=Counter)
+    _caveats: CaveatCounts = field(default_factory=CaveatCounts)
     #: By lock and kind of fault.
     _failed_faults: dict[tuple[str, str], str] = field(default_factory=dict)
     _injected: set[tuple[str, str]] = field(default_factory=set)
@@ -69,9 +66,7 @@ class Gaps:
             self._always_missed[run.subject] = run.below_floor
         elif not run.idle:
             self._always_missed[run.subject] = {key: missed[key] for key in missed if key in run.below_floor}
-        for kind, line in {message_kind(line): line for line in (*run.below_floor.values(), *run.caveats)}.items():
-            self._examples.setdefault(kind, line)
-            self._runs[kind] += 1
+        self._caveats.add([*run.below_floor.values(), *run.caveats])
 
     def below_floor(self) -> list[str]:
         """Return one line for each coverage minimum that no run of a lock reached, naming the lock and the cause."""
@@ -83,7 +78,7 @@ class Gaps:
 
     def caveats(self) -> dict[str, int]:
         """Return an example of each kind of caveat with the number of runs that had it, the most frequent first."""
-        return {self._examples[kind]: runs for kind, runs in self._runs.most_common()}
+        return self._caveats.to_dict()
 
     def lines(self) -> Iterator[str]:
         """Yield the summary for a terminal."""

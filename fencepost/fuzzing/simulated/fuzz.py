@@ -81,13 +81,17 @@ class JobResult:
     #: The run's cost, in steps of a node's core.
     effort: int = 1
     gaps: RunGaps | None = None
-    #: Whether a slow machine may explain its violations, which then count only if another run repeats one.
-    needs_repeat: bool = False
 
     @property
     def finding(self) -> bool:
         """Whether the run needs attention: an unexpected violation or a harness failure."""
         return self.failure is not None or (bool(self.violated) and not self.expected)
+
+    @property
+    def lacks_verdict(self) -> bool:
+        """Whether its verdict is unknown, although it granted a lock and its scenario does not expect that."""
+        idle = self.gaps is not None and self.gaps.idle
+        return self.verdict == Verdict.UNKNOWN and not self.expected and not idle
 
 
 class CoverageGuide:
@@ -156,10 +160,9 @@ class Tally:
     found: list[JobResult] = field(default_factory=list)
     failed: list[JobResult] = field(default_factory=list)
     gaps: Gaps = field(default_factory=Gaps)
-    #: The scenarios and claims of the violations that needed a repeat.
-    _seen: set[tuple[str, str]] = field(default_factory=set)
 
-    def add(self, ran: JobResult, *, twice: bool) -> None:
+    def add(self, ran: JobResult, *, twice: bool, confirmed: bool = True) -> None:
+        """Count a run. A violation that is not `confirmed` only leaves the search without a verdict."""
         self.runs += 1
         self.twice += twice
         self.simulated_s += ran.simulated_s
@@ -170,27 +173,15 @@ class Tally:
             self.gaps.add(ran.gaps)
         if ran.failure is not None:
             self.failed.append(ran)
-        if ran.violated:
-            self._add_violation(ran)
-        elif ran.failure is None and ran.verdict == Verdict.UNKNOWN and not ran.expected:
-            self.undecided += not (ran.gaps and ran.gaps.idle)
+        if ran.violated and ran.expected:
+            self.as_expected += 1
+        elif ran.violated and confirmed:
+            self.found.append(ran)
+        elif ran.failure is None and (ran.violated or ran.lacks_verdict):
+            self.undecided += 1
         self.edges |= ran.edges
         if not self.grown or len(self.edges) > 1.1 * self.grown[-1][1]:
             self.grown.append((self.runs, len(self.edges)))
-
-    def _add_violation(self, ran: JobResult) -> None:
-        violations = {(ran.scenario, claim) for claim in ran.violated}
-        if ran.expected:
-            self.as_expected += 1
-        elif not ran.needs_repeat:
-            self.found.append(ran)
-        elif ran.failure is not None:
-            return  # a fault that was not healed explains it as well
-        elif self._seen.isdisjoint(violations):
-            self._seen |= violations
-            self.undecided += 1
-        else:
-            self.found.append(ran)
 
     @property
     def exit(self) -> Exit:

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Iterable
+
+from checker.run_warnings import message_kind
 from checker.verdict import BELOW_FLOOR, COVERAGE, Verdict
 from cluster.plurals import counted
 from fencepost.stored_results import AnyResults, results_of
@@ -26,6 +30,24 @@ def caveats(results: AnyResults) -> tuple[str, ...]:
     if idle := [name for name, claim in claims.items() if claim.verdict is Verdict.NOT_JUDGED]:
         lines.append(f"checks skipped: {', '.join(idle)}")
     return tuple(lines)
+
+
+class CaveatCounts:
+    """Counts the runs that had each kind of caveat. Lines of one kind differ only in their figures and names."""
+
+    def __init__(self) -> None:
+        self._examples: dict[str, str] = {}
+        self._runs: Counter[str] = Counter()
+
+    def add(self, lines: Iterable[str]) -> None:
+        """Add the caveats of one run."""
+        for kind, line in {message_kind(line): line for line in lines}.items():
+            self._examples.setdefault(kind, line)
+            self._runs[kind] += 1
+
+    def to_dict(self) -> dict[str, int]:
+        """Return an example of each kind with its number of runs, the most frequent first."""
+        return {self._examples[kind]: runs for kind, runs in self._runs.most_common()}
 
 
 def below_floor(results: AnyResults) -> dict[str, str]:

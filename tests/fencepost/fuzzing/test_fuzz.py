@@ -20,8 +20,8 @@ from checker.history import Event
 from checker.verdict import CitedOperation, Finding, Verdict
 from fencepost import scenario as scenarios
 from fencepost import worker_pools
-from fencepost.commands import fuzz as fuzz_command
 from fencepost.commands import shrink as shrink_command
+from fencepost.commands import simulated_fuzz
 from fencepost.exits import Exit, Finished
 from fencepost.fuzzing.simulated import fuzz
 from fencepost.fuzzing.simulated.fuzz import Job, JobResult, Tally
@@ -234,8 +234,8 @@ def test_a_majority_by_itself_has_to_serve_when_that_is_demanded(seed: int) -> N
 def test_of_too_many_findings_the_scenarios_are_left(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(fuzz_command, "KEPT_MAX", 1)
-    watch = fuzz_command._Reporter(Console(width=200), tmp_path)
+    monkeypatch.setattr(simulated_fuzz, "KEPT_MAX", 1)
+    watch = simulated_fuzz._Reporter(Console(width=200), tmp_path)
     plan = shipped("every-node-grants", expect=Expectation(), place="sim", time_limit_ns=4 * 10**9, coverage={})
     for seed in (3, 4):
         watch.observe(Tally(), fuzz.run_job(Job(replace(plan, seed=seed), seed, exact=True)))

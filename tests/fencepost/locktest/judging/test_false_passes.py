@@ -23,7 +23,6 @@ from checker.history import History
 from checker.live.safety_monitor import Monitor
 from cluster.wire.log import WireLog
 from fencepost.fuzzing import per_seed
-from fencepost.fuzzing.simulated.fuzz import Tally
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest import seeded_runs
 from fencepost.locktest.cases import requirements
@@ -49,6 +48,7 @@ from fencepost.scenario import adapters
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.checker import script
+from tests.fencepost.fuzzing import constructed_search
 from tests.fencepost.locktest.scripted_lock import schedule
 from tests.fencepost.locktest.stories import (
     ADAPTER,
@@ -386,24 +386,39 @@ def disk_calls(monkeypatch):
     monkeypatch.setitem(globals(), "text_of", lambda *run: plain(*run).replace('{"n1": {}}', calls))
 
 
-@pytest.fixture
-def fuzz(monkeypatch):
-    """Return a function that gives the exit code of `fuzz` on a cluster, if each seed's run follows the story."""
+def fuzz_per_seed(story, seeds, promises):
+    base = for_test(adapter(CLUSTER, promises), LockTestSpec())
+    search = per_seed.Search([base], seeds, keep_going=True, for_s=None)
+    for seed in seeds:
+        drawn = seeded_runs.draw(base, seed)
+        events = script.events(text_of(SimpleNamespace(name="cluster.drawn", scenario=drawn), story))
+        results = judging.judge(events, judging.rules_of(drawn, False, adapters.promises(drawn)))
+        outcome = Outcome(drawn, RunFolder(Path("run")), results, story.failure)
+        entry = Entry(Path("lock.py"), "lock", outcome.status, story.failure or "", outcome.to_dict())
+        search.add(SimpleNamespace(place=seed), entry)
+    return search.tally.exit
+
+
+def fuzz_cluster(story, seeds, promises):
+    """A search repeats a period by itself, so only as many periods with faults follow the story as there are seeds."""
+    stories = iter([story] * len(seeds))
+    lasting = Story(skipped=story.skipped)
+
+    def story_of(kinds):
+        return next(stories, lasting) if kinds else Story()
+
+    options = "--seeds", f"1..{len(seeds)}"
+    return constructed_search.fuzz(adapter(CLUSTER, promises), story_of, *options, text_of=text_of)["exit_code"]
+
+
+@pytest.fixture(params=[fuzz_cluster, fuzz_per_seed])
+def fuzz(request, monkeypatch):
+    """Return a function that gives the exit code of `fuzz` on a cluster, if each seed's run follows the story.
+
+    A Compose project gets the cluster search, and a cluster at `docker` or `ssh` one run per seed.
+    """
     monkeypatch.setattr(Plan, "no_disks", None)
-
-    def exit_code(story, seeds=(0,), **promises):
-        base = for_test(adapter(CLUSTER, promises), LockTestSpec())
-        tally = Tally()
-        for seed in seeds:
-            drawn = seeded_runs.draw(base, seed)
-            events = script.events(text_of(SimpleNamespace(name="cluster.drawn", scenario=drawn), story))
-            results = judging.judge(events, judging.rules_of(drawn, False, adapters.promises(drawn)))
-            outcome = Outcome(drawn, RunFolder(Path("run")), results, story.failure)
-            entry = Entry(Path("lock.py"), "lock", outcome.status, story.failure or "", outcome.to_dict())
-            tally.add(per_seed._ran(SimpleNamespace(place=seed), entry), twice=False)
-        return tally.exit
-
-    return exit_code
+    return lambda story, seeds=(0,), **promises: request.param(story, seeds, promises)
 
 
 # What `test` must not pass.
