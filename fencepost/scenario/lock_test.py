@@ -80,6 +80,10 @@ class LockTestSpec:
     first: tuple[str, ...] = ()
     search: SearchSpec | None = None
     explore: ExploreSpec | None = None
+    #: In a suite whose time is too short for the test: the cases of each earlier suite run, the oldest first.
+    earlier: tuple[frozenset[str], ...] = ()
+    #: The cases that a search skips, because its suite has just run them.
+    done: frozenset[str] = frozenset()
 
     @property
     def usual_ns(self) -> int:
@@ -98,6 +102,10 @@ class LockTestSpec:
 
     def selects(self, case: str) -> bool:
         return not self.only or any(fnmatchcase(case.lower(), f"*{pattern.lower()}*") for pattern in self.only)
+
+    def recency(self, case: str) -> int:
+        """Return 0 for a case that no earlier suite run has reached, and a higher number the later it last ran."""
+        return max((number for number, cases in enumerate(self.earlier, 1) if case in cases), default=0)
 
     def to_dict(self) -> dict[str, Any]:
         lease = format_duration(self.lease_ms * NS_PER_MS)

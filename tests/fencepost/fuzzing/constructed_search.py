@@ -41,11 +41,12 @@ def fuzz(adapter, story, *options, kinds=("kill", "power-cut"), text_of=stories.
     with (
         mock.patch.object(runner, "_prepare", return_value=None),
         mock.patch.object(strategies, "Service", return_value=mock.Mock(system=mock.Mock(tokens_span_keys=False))),
-        mock.patch.object(case_directories, "record_subject"),
+        mock.patch.object(case_directories, "record_subject", lambda _, folder, __: folder.code.mkdir()),
         mock.patch.object(worker, "forks", contextlib.nullcontext),
         mock.patch.object(worker, "started", started),
         mock.patch.object(Plan, "no_disks", None),
         mock.patch.object(periods, "usable_kinds", return_value=list(kinds)),
+        mock.patch.object(periods, "is_costly", return_value=False),  # the first cluster gets every kind
         mock.patch.object(Load, "has_room_for_search", lambda _, running, *__: not running),
         mock.patch.object(Executor, "coverage", return_value=[]),
         mock.patch.object(case_directories, "write_reports"),

@@ -569,6 +569,9 @@ def test_fuzz_doubts_a_single_late_answer(fuzz):
     assert on_cluster({"cluster.kill.leader": Story(after=LATE)}, KILLS).exit_code == 2
     assert fuzz(Story(after=LATE)) == 2
     assert fuzz(Story(after=LATE), seeds=(0, 0)) == 1
+
+
+def test_fuzz_does_not_blame_the_lock_for_a_late_answer_after_an_unhealed_fault(fuzz):
     assert fuzz(Story(after=LATE, failure="the kill of n1 could not be healed"), seeds=(0, 0)) == 255
 
 
@@ -578,10 +581,9 @@ def test_fuzz_keeps_two_holders_after_a_harness_failure(fuzz):
     assert fuzz(story) == 1
 
 
-def test_fuzz_is_incomplete_if_every_power_cut_failed(fuzz):
-    story = Story(skipped=("power-cut",))
-    assert fuzz(story, [3]) == 3
-    assert fuzz(story, range(5)) == 3
+@pytest.mark.parametrize("seeds", [[3], range(5)])
+def test_fuzz_is_incomplete_if_every_power_cut_failed(fuzz, seeds):
+    assert fuzz(Story(skipped=("power-cut",)), seeds) == 3
 
 
 def test_stop_at_first_sees_two_holders_without_tokens():
