@@ -571,6 +571,7 @@ def test_fuzz_doubts_a_single_late_answer(fuzz):
     assert fuzz(Story(after=LATE), seeds=(0, 0)) == 1
 
 
+@pytest.mark.parametrize("fuzz", [fuzz_per_seed], indirect=True)
 def test_fuzz_does_not_blame_the_lock_for_a_late_answer_after_an_unhealed_fault(fuzz):
     assert fuzz(Story(after=LATE, failure="the kill of n1 could not be healed"), seeds=(0, 0)) == 255
 
@@ -581,7 +582,9 @@ def test_fuzz_keeps_two_holders_after_a_harness_failure(fuzz):
     assert fuzz(story) == 1
 
 
-@pytest.mark.parametrize("seeds", [[3], range(5)])
+@pytest.mark.parametrize(
+    ("fuzz", "seeds"), [(fuzz_per_seed, [3]), (fuzz_per_seed, range(5)), (fuzz_cluster, range(5))], indirect=["fuzz"]
+)
 def test_fuzz_is_incomplete_if_every_power_cut_failed(fuzz, seeds):
     assert fuzz(Story(skipped=("power-cut",)), seeds) == 3
 
