@@ -1,16 +1,13 @@
-"""Decides whether two violations with different bug IDs are one bug: the same mistake at the same place.
+"""Gives a violation its marks, by which `same_bug` recognizes its bug under another ID.
 
-An ID names what exposed a violation, so one bug has several. A *mark* names what the lock did wrong, and where. It has
-no fault and no line number, so it outlasts a change of seed, of time budget and of unrelated code.
-
-1. If both violations match a well-known mistake, only those mistakes count.
-2. Otherwise a symptom counts, if it singles out a place. Two holders or a stuck lock alone do not: most bugs end so.
-3. A random run has no rerun that isolates its cause, so it also matches what a known bug was seen to entail.
+A *mark* names what the lock did wrong, and where. It has no fault and no line number, so it outlasts a change of seed,
+of time budget and of unrelated code. A symptom is a mark only if it singles out a place. Two holders or a stuck lock
+alone do not, since most bugs end so.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -18,12 +15,11 @@ from checker.claims import acquire_timeouts, lost_lock, release_answers, unexpec
 from checker.error_reasons import Reason
 from checker.faults.traits import Effect, traits
 from checker.run_warnings import message_kind
-from checker.severity import is_safety
 from fencepost.diagnosis import mistakes
 from fencepost.diagnosis.blame import Blame
 
 #: The claims that one call violates by its own answer.
-_OF_ONE_CALL = (lost_lock.CLAIM, release_answers.CLAIM, acquire_timeouts.CLAIM, unexpected_exceptions.CLAIM)
+OF_ONE_CALL = (lost_lock.CLAIM, release_answers.CLAIM, acquire_timeouts.CLAIM, unexpected_exceptions.CLAIM)
 
 
 class Basis(StrEnum):
@@ -60,7 +56,7 @@ def of_violation(blame: Blame, function: str = "") -> Iterator[Mark]:
             yield Mark(Basis.MISTAKE, mistake.name, sender, function)
     if blame.short_lease is not None:
         yield Mark(Basis.SYMPTOM, "a short lease")
-    elif claim in _OF_ONE_CALL and blame.cited:
+    elif claim in OF_ONE_CALL and blame.cited:
         last = blame.cited[-1]
         answer = blame.finding.data.get("kind") if claim == acquire_timeouts.CLAIM else last.outcome
         if last.reason is Reason.RAISED:
@@ -84,33 +80,3 @@ def weakness(blame: Blame, situation: str) -> Iterator[Mark]:
         else:
             what = "an outage"
         yield Mark(Basis.WEAKNESS, what, f"{blame.finding.claim}: {situation}")
-
-
-def same_bug(known: Collection[Mark], seen: Collection[Mark], *, random_run: bool = False) -> bool:
-    """Return whether a violation with the marks `seen` is the bug that has the `known` ones."""
-    offered = [mark for mark in known if random_run or mark.basis is not Basis.ENTAILED]
-    sought = [mark for mark in seen if mark.basis is not Basis.ENTAILED]
-    if _names(known, Basis.MISTAKE) and _names(seen, Basis.MISTAKE):
-        sought = [mark for mark in seen if mark.basis is Basis.MISTAKE]
-    return any(mark.matches(other) for mark in sought for other in offered)
-
-
-def differ(known: Collection[Mark], seen: Collection[Mark], basis: Basis) -> bool:
-    """Return whether both have marks of this basis, and those contradict each other."""
-    old = _names(known, basis)
-    new = _names(seen, basis)
-    if not old or not new or old & new:
-        return False
-    # The runs of one bug can match two mistakes, and which of them becomes its example is chance.
-    return old.isdisjoint(_names(seen, Basis.ENTAILED)) or new.isdisjoint(_names(known, Basis.ENTAILED))
-
-
-def gravity(claim: str) -> int:
-    """Return 2 if the lock itself is unsafe, 1 if only an answer to its holder is, and otherwise 0."""
-    if not is_safety(claim):
-        return 0
-    return 1 if claim in _OF_ONE_CALL else 2
-
-
-def _names(marks: Iterable[Mark], basis: Basis) -> set[str]:
-    return {mark.what for mark in marks if mark.basis is basis}

@@ -12,8 +12,8 @@ from typing import Any
 from checker.history import NEMESIS, Event
 from fencepost.atomic_files import write_text
 from fencepost.findings import history_excerpt
-from fencepost.findings.bug_marks import gravity
 from fencepost.findings.finding import Finding, Size
+from fencepost.findings.same_bug import gravity
 from fencepost.findings.violations import Violation
 from fencepost.report import bug_entry, explanation, node_logs, timeline_drawing
 from fencepost.report.bug_entry import BugEntry

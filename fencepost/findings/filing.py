@@ -3,7 +3,7 @@
 A violation belongs to the first of these that does not contradict it:
 
 1. the finding that has its bug ID;
-2. the finding with the same mistake at the same place (`fencepost.findings.bug_marks`);
+2. the finding with the same mistake at the same place (`fencepost.findings.same_bug`);
 3. the finding of another failure in its test's entry.
 
 Otherwise it starts a finding. It is *news* of a stored finding if it is more severe than all that the finding has
@@ -16,8 +16,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from fencepost.findings import bug_marks
-from fencepost.findings.bug_marks import Basis, gravity
+from fencepost.findings import same_bug
 from fencepost.findings.finding import Finding, FurtherId, Size
 from fencepost.findings.sightings import Sighting
 from fencepost.findings.violations import Violation
@@ -75,7 +74,7 @@ class Filing:
         narrow = {finding.id: finding for finding in known if not finding.signature.broad}
         for finding in narrow.values():
             same_lock = (finding.signature.system, finding.signature.library) == sighting.lock
-            if same_lock and bug_marks.same_bug(finding.marks, violation.marks, random_run=sighting.by_chance):
+            if same_lock and same_bug.share_a_mark(finding.marks, violation.marks, random_run=sighting.by_chance):
                 yield finding
         if sighting.bug is not None:
             yield from (narrow[name] for name in self._of_entry[sighting.bug] if name in narrow)
@@ -84,13 +83,13 @@ class Filing:
         """Return whether a violation shows another mistake than the finding had before this suite run."""
         if (stored := self._stored.get(finding.id)) is None or violation.repeat:
             return False
-        if bug_marks.same_bug(stored.marks, violation.marks, random_run=sighting.failure is None):
-            return False
-        other_mistake = bug_marks.differ(stored.marks, violation.marks, Basis.MISTAKE)
-        changed = sighting.build != stored.last_seen.build
-        if stored.id_of(violation.signature):  # on the same code, only the evidence can have changed
-            return other_mistake and changed
-        return other_mistake or (changed and bug_marks.differ(stored.marks, violation.marks, Basis.WEAKNESS))
+        return same_bug.rules_out(
+            stored.marks,
+            violation.marks,
+            same_id=stored.id_of(violation.signature) is not None,
+            same_code=sighting.build == stored.last_seen.build,
+            random_run=sighting.failure is None,
+        )
 
     def _add(self, finding: Finding, sighting: Sighting, violation: Violation) -> str:
         signature = violation.signature
@@ -101,7 +100,8 @@ class Filing:
             further = FurtherId(signature, tuple(dict.fromkeys([*inherited, *violation.former_ids])))
             finding = replace(finding, further=(*finding.further, further))
             if (stored := self._stored.get(finding.id)) is not None:
-                news |= all(gravity(signature.claim) > gravity(known.claim) for known in stored.signatures)
+                gravest = max(same_bug.gravity(known.claim) for known in stored.signatures)
+                news |= same_bug.gravity(signature.claim) > gravest
         if news:
             self.news[finding.id].add(finding.id_of(signature) or finding.id)
         if not violation.repeat:

@@ -7,27 +7,18 @@ that cause, and on none of the runs.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import ClassVar
 
 import msgspec
 
-from cluster.wire.fallback_decoder import UNLABELLED
 from fencepost.atomic_files import document
+from fencepost.findings import former_ids
 from fencepost.findings.bug_marks import Mark
-from fencepost.findings.signature import (
-    BROAD_TEST_FAILURE,
-    NO_FAULT,
-    TEST_FAILURE,
-    Signature,
-    broad_signatures,
-    lock_of,
-)
+from fencepost.findings.signature import BROAD_TEST_FAILURE, NO_FAULT, TEST_FAILURE, Signature, lock_of
 from fencepost.findings.violations import Violation
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.result_entry import Entry
-
-#: The labels of the file operations that earlier releases did not see start with these.
-_UNSEEN = ("fcntl ", "getlk ", "fstat ", "access ", "chmod ", "getxattr ", "setxattr ", "removexattr ")
 
 
 class Trigger(msgspec.Struct, frozen=True):
@@ -61,24 +52,14 @@ def identify(
         kind, faults = BROAD_TEST_FAILURE if one.fault is None else TEST_FAILURE, (one.fault,) if one.fault else ()
         return Signature(claim, kind, faults, system, library, one.situation, one.call, one.request)
 
-    filed = (broad_signatures(document(run.results), system, library) for run in runs)
-    former = {one for signatures in filed for one in signatures if one.claim == claim or one is signatures[0]}
-    # Accepting a bug that needs a fault must not accept one that needs none, nor the reverse.
-    faultless = {one for one in former if not one.faults}
-    former = faultless if trigger.situation.startswith(NO_FAULT) else former - faultless or faultless
-    by_run = sorted(former, key=lambda one: (one.claim != claim, one.id))
-    named = [(claim, trigger), *earlier]
-    named += [(claim, seen) for claim, now in named if (seen := _as_seen_earlier(now, system)) != now]
-    own, *others = (signature(*one) for one in named)
-    return Violation(own, (*others, *by_run))
-
-
-def _as_seen_earlier(trigger: Trigger, system: str) -> Trigger:
-    """Return the trigger as it was in the releases that read no TLS, and saw fewer file operations."""
-    if trigger.request and system == "kubernetes":
-        return msgspec.structs.replace(trigger, request=UNLABELLED)
-    seen = [label for label in trigger.request.split(" and ") if not label.startswith(_UNSEEN)]
-    return msgspec.structs.replace(trigger, request=" and ".join(seen)) if seen else trigger
+    own = signature(claim, trigger)
+    others = [signature(*named) for named in earlier]
+    for one in (own, *others):
+        if (request := former_ids.request_as_seen(one.request, system)) != one.request:
+            others.append(replace(one, request=request))
+    whole_runs = (former_ids.of_whole_run(document(run.results), system, library) for run in runs)
+    others += former_ids.of_cases(claim, whole_runs, faultless=trigger.situation.startswith(NO_FAULT))
+    return Violation(own, tuple(others))
 
 
 class FailureRecord(msgspec.Struct, frozen=True):

@@ -14,8 +14,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from checker.claims.catalog import EXCLUSION, of_family
-from checker.claims.claim import Family
 from fencepost.report import explanation
 from fencepost.run_folder import RunFolder
 from nemesis.kinds import RANDOM
@@ -101,16 +99,3 @@ def lock_of(run: RunFolder) -> tuple[str, str]:
     if subject is None or subject.kind in ("file", "server") or not (adapter or subject.kind == "image"):
         return system, adapter
     return system, f"{subject.name} via {adapter}" if adapter else subject.name
-
-
-def broad_signatures(results: Mapping[str, Any], system: str, library: str) -> list[Signature]:
-    """Return the signatures that earlier releases filed a whole run under. This rule is fixed by users' accepted files.
-
-    They are that of the main violation and, if that is one of too many holders, that of the first liveness violation.
-    """
-    main = Signature.of(results, system, library)
-    if main is None:
-        return []
-    stuck = {name: claim for name, claim in results["claims"].items() if name in of_family(Family.LIVENESS)}
-    second = Signature.of({"claims": stuck}, system, library) if main.claim in EXCLUSION else None
-    return [main] if second is None else [main, second]

@@ -14,16 +14,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import combinations
 from typing import Any
 
-from checker.claims.catalog import of_family
-from checker.claims.claim import Family
 from checker.history import Event
 from checker.severity import severity_of
 from checker.timeline import Timeline
+from fencepost.findings import former_ids
 from fencepost.findings.bug_marks import Mark
-from fencepost.findings.signature import NO_FAULT, Signature, broad_signatures
+from fencepost.findings.signature import NO_FAULT, Signature
 from fencepost.report import explanation
 
 DURING, AFTER, LEADER_CHANGE = "during a fault", "after a fault", "leader change"
@@ -51,7 +49,7 @@ class Violation:
     @property
     def former_ids(self) -> list[str]:
         """The IDs of `former`, also from before signatures included the library."""
-        return _ids(self.former)
+        return former_ids.ids(self.former)
 
     @property
     def once_part_of(self) -> list[str]:
@@ -59,31 +57,20 @@ class Violation:
 
         There, a signature included the same violation under any further faults, even if it had none itself.
         """
-        return _ids(
-            [
-                replace(one, faults=fewer)
-                for one in (*self.former, *filter(None, [self.run]))
-                for count in range(len(one.faults) + 1)
-                for fewer in combinations(one.faults, count)
-            ]
-        )
-
-
-def _ids(signatures: Sequence[Signature]) -> list[str]:
-    return [*dict.fromkeys(one.id for old in signatures for one in (old, replace(old, library="")))]
+        filed = self.former if self.run is None else (*self.former, self.run)
+        return former_ids.ids(former_ids.with_fewer_faults(filed))
 
 
 def of_run(results: Mapping[str, Any], events: Sequence[Event], system: str, library: str) -> list[Violation]:
     """Return the violations in a run's `results.json`, the most informative first. `events` is its history."""
     timeline = Timeline.of(events)
-    filed = broad_signatures(results, system, library)
+    whole_run = former_ids.of_whole_run(results, system, library)
     found: list[Violation] = []
     for claim, evidence in explanation.violations(results):
         own = Signature.of_violation(claim, evidence, system, library)
         call, request = _targeted(evidence, timeline, events)
         signature = replace(own, situation=_situation(own, evidence, timeline), call=call, request=request)
-        run = filed[-1] if claim in of_family(Family.LIVENESS) else filed[0]
-        former = (own, run) if run != own and (run.faults or not own.faults) else (own,)
+        former, run = former_ids.of_violation(own, whole_run)
         follows = next((one.signature.claim for one in found if _explains(one, claim, evidence)), None)
         found.append(Violation(signature, former, evidence, follows is not None, follows, run))
     faultless = {one.signature for one in found if one.signature.situation == NO_FAULT}

@@ -26,7 +26,7 @@ from fencepost.exits import Exit, UserError
 from fencepost.locktest import strategies
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.clusters import dask_batches, worker
-from fencepost.locktest.judging import confirmation, failure_entries
+from fencepost.locktest.judging import confirmation
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.planning.state import LockTestState
@@ -227,7 +227,7 @@ class _Test:
         examples = {one.folder for one in (*done.parts, *done.unconfirmed)} | {one.folder for one in done.overlaps}
         bug_entries.store(done, folder.path)
         for attempt in (*(run.attempt for run in log.runs), *log.repeated_checks.values()):
-            if failure_entries.relative(attempt, folder.path) in examples:
+            if attempt.relative_to(folder.path) in examples:
                 case_directories.write_reports(attempt.outcome)
         write_json(folder.path / result.FILE, msgspec.to_builtins(done))
         write_text(folder.report, html_report.render(done, folder.path))

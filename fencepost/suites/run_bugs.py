@@ -13,8 +13,8 @@ from pathlib import Path
 from fencepost import vocabulary
 from fencepost.atomic_files import document
 from fencepost.exits import UserError
-from fencepost.findings import bug_marks
-from fencepost.findings.bug_marks import Basis, Mark, gravity
+from fencepost.findings import same_bug
+from fencepost.findings.bug_marks import Mark
 from fencepost.findings.signature import lock_of
 from fencepost.locktest.results import result
 from fencepost.locktest.results.result import LockTestResult, State
@@ -48,21 +48,18 @@ class Bug:
         return RunFolder(self.run.path / self.example).repro
 
     def matches(self, other: Bug) -> bool:
-        """Return whether both are the same mistake at the same place, or else share an ID and no evidence differs."""
-        if bug_marks.same_bug(self.marks, other.marks):
-            return True
         same_id = not self.names.isdisjoint(other.names | other.former)
-        return same_id and not bug_marks.differ(self.marks, other.marks, Basis.MISTAKE)
+        return same_bug.across_runs(self.marks, other.marks, same_id=same_id)
 
     def covers(self, other: Bug) -> bool:
         """Return whether `other` is this bug again, and no more severe."""
-        return self.matches(other) and gravity(other.claim) <= gravity(self.claim)
+        return self.matches(other) and same_bug.gravity(other.claim) <= same_bug.gravity(self.claim)
 
     def entails(self, other: Bug) -> bool:
         """Return whether `other` is a search's sighting that a suite would file under this bug of a test."""
         if self.searched or not other.searched or lock_of(self.run) != lock_of(other.run):
             return False
-        return bug_marks.same_bug(self.marks, other.marks, random_run=True)
+        return same_bug.share_a_mark(self.marks, other.marks, random_run=True)
 
     def to_dict(self) -> dict[str, str]:
         return {"id": self.name, "claim": self.claim, "message": self.sentence, "run": str(self.run.path)}

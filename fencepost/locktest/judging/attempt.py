@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from functools import cached_property
+from pathlib import Path
 
 from checker import COVERAGE, Finding, History, Promises, Results, Verdict
 from checker.claims import acquire_timeouts, availability, node_exits
@@ -38,6 +39,10 @@ class Attempt:
     outcome: Outcome
     history: History | None
     seconds: float
+
+    def relative_to(self, test: Path) -> str:
+        """Return the path of its run directory within the directory of its test."""
+        return str(self.outcome.folder.path.relative_to(test))
 
     @cached_property
     def evidence(self) -> Evidence:

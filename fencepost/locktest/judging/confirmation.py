@@ -13,14 +13,14 @@
 from __future__ import annotations
 
 from checker.claims import node_exits
-from checker.severity import worst_first
+from checker.severity import is_safety, worst_first
 from fencepost.locktest.cases.baseline_cases import WAIT
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.cases.neighbour_cases import BESIDE_OTHERS
 from fencepost.locktest.cases.requirements import NEVER_WAITS
 from fencepost.locktest.judging import doubts, root_causes
-from fencepost.locktest.judging.run_log import Run, RunLog
+from fencepost.locktest.judging.run_log import BasicCheck, Run, RunLog
 from fencepost.locktest.results.result import State
 
 # Reruns
@@ -71,6 +71,16 @@ def is_confirmed(log: RunLog, cause: Cause) -> bool:
     unclear = {*log.perhaps_forked, *_failed_only_beside_others(log)}
     shown_clearly = any(cause in run.causes for run in log.runs if run not in unclear)
     return (shown_clearly and cause.proves_itself) or is_repeated(log, cause)
+
+
+def is_violation(log: RunLog, check: BasicCheck) -> bool:
+    """Return whether a basic check counts as a violation. Unlike a case, it does not allow for a busy machine."""
+    if not check.wrong:
+        return False
+    if check.confirmed or check.again is None:
+        return True
+    # A second round that passes clears a late answer, but only neighbours can explain an unsafe one.
+    return is_safety(check.answer.claim) and not cases_interfere(log)
 
 
 def confirmed_causes(log: RunLog) -> set[Cause]:

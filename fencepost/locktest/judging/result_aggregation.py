@@ -104,7 +104,7 @@ def _case(run: Run, subject: LockUnderTest, log: RunLog, folder: Path, *, distur
         reason,
         attempt.guarantees | dict.fromkeys(doubted, State.UNKNOWN),
         round(attempt.seconds, 1),
-        failure_entries.relative(attempt, folder),
+        attempt.relative_to(folder),
         caveats(attempt.outcome.to_dict()),
         overlap=not all(_limit(one, case, subject).usual for one in attempt.overlaps),
         optional=case.optional,
@@ -160,7 +160,7 @@ def _check(check: BasicCheck, log: RunLog) -> CaseResult:
     result = CaseResult(check.name, BASICS, answer.tried, State.HELD, answer.found)
     if check.confirmed:
         return replace(result, state=State.BROKEN)
-    if failure_entries.counts(check, log):
+    if confirmation.is_violation(log, check):
         reason = f"{answer.found}; {UNCONFIRMED}"
         return replace(result, state=State.UNKNOWN, reason=reason, unconfirmed=(answer.claim,))
     if check.wrong:
@@ -251,7 +251,7 @@ def _notes(subject: LockUnderTest, log: RunLog, omissions: Omissions) -> Iterato
     for check in log.basics:
         if check.answer.mark is CheckStatus.NOTE:
             yield f"{check.answer.tried}: {check.answer.found}"
-        elif check.wrong and not failure_entries.counts(check, log):
+        elif check.wrong and not confirmation.is_violation(log, check):
             yield f"{check.answer.tried}: {check.answer.found}; but not in a second round, on a server of its own"
     yield from omissions.notes
     if subject.spec.explore is not None and omissions.unfinished and not log.forgotten:

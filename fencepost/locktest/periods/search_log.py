@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Hashable, Sequence
 from pathlib import Path
 
-from checker.severity import is_safety
+from fencepost.findings.same_bug import key_in_search
 from fencepost.locktest.judging import confirmation, doubts
 from fencepost.locktest.judging.attempt import Attempt, headline
 from fencepost.locktest.judging.root_causes import causes_of
@@ -22,12 +22,6 @@ from fencepost.locktest.periods.reduction import Effort, Kinds, Reduction, liste
 
 #: Has a line for each period with a violation, as soon as it is checked.
 SIGHTINGS = "sightings.jsonl"
-UNSAFE = "unsafe"
-
-
-def bug_of(claim: str) -> str:
-    """Return what tells the bugs of a search apart. One lost write shows as any of the safety violations, by chance."""
-    return UNSAFE if is_safety(claim) else claim
 
 
 class SearchLog:
@@ -93,14 +87,16 @@ class SearchLog:
         run = Run(attempt, causes, confirms=next(iter(unconfirmed or repeated), None))
         suspects = kinds_until(attempt, earlier, first_shown_s(attempt, attempt.violations[0].claim))
         self._write_sighting(attempt, frozenset(suspects))
-        reduced = [self._reduce(bug, run, suspects) for bug in dict.fromkeys(bug_of(one.claim) for one in causes)]
+        reduced = [
+            self._reduce(bug, run, suspects) for bug in dict.fromkeys(key_in_search(one.claim) for one in causes)
+        ]
         if any(reduced):
             log.prepend(run)
         elif unconfirmed or causes.keys() - known.keys() or self._is_news(attempt):
             log.append(run)
         else:
             _delete(attempt)
-        self.confirmed |= {bug_of(cause.claim) for cause in causes if confirmation.is_confirmed(log, cause)}
+        self.confirmed |= {key_in_search(cause.claim) for cause in causes if confirmation.is_confirmed(log, cause)}
 
     def _reduce(self, bug: str, run: Run, suspects: Sequence[str]) -> bool:
         """Count a sighting of a bug. Return whether it is the best example so far."""
@@ -136,11 +132,11 @@ def kinds_until(attempt: Attempt, earlier: Sequence[str], time_s: float = float(
 
 def first_shown_s(attempt: Attempt, claim: str) -> float:
     """Return when the bug that violates this claim first showed in a period."""
-    bug = bug_of(claim)
+    bug = key_in_search(claim)
     end_s = attempt.evidence.history.events[-1].time / 1e9
     times_s = []
     for finding in attempt.violations:
-        if bug_of(finding.claim) == bug:
+        if key_in_search(finding.claim) == bug:
             acquires = [one for one in finding.operations if one.f == "acquire"] or finding.operations
             recorded_s = finding.data.get("exited_s", finding.data.get("read_s", end_s))
             times_s.append(max((one.completed_s or one.invoked_s for one in acquires), default=recorded_s))

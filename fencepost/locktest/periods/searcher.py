@@ -25,6 +25,7 @@ from checker.severity import is_safety
 from cluster.errors import PlaceError
 from cluster.plurals import counted
 from fencepost.exits import Exit, UserError
+from fencepost.findings.same_bug import key_in_search
 from fencepost.locktest.cases import requirements
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.cases.case_scenario import Case, Cause
@@ -37,7 +38,7 @@ from fencepost.locktest.periods import periods
 from fencepost.locktest.periods.bounds import Measurements
 from fencepost.locktest.periods.gaps import Gaps
 from fencepost.locktest.periods.reduction import TRIAL_PERIODS, Kinds, listed
-from fencepost.locktest.periods.search_log import SearchLog, bug_of, kinds_until
+from fencepost.locktest.periods.search_log import SearchLog, kinds_until
 from fencepost.locktest.periods.totals import Totals
 from fencepost.locktest.planning import machine_gaps
 from fencepost.locktest.planning.state import LockTestState
@@ -143,7 +144,7 @@ class Searcher:
     def _has_its_bug(self) -> bool:
         if self.spec.keep_going:
             return False
-        return bug_of(self.spec.until) in self.log.confirmed if self.spec.until else bool(self.log.confirmed)
+        return key_in_search(self.spec.until) in self.log.confirmed if self.spec.until else bool(self.log.confirmed)
 
     def _next_cluster(self) -> _Cluster | None:
         number = self.totals.clusters + 1

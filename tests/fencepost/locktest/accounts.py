@@ -4,7 +4,6 @@ import math
 
 from checker.claims.catalog import EXCLUSION
 from checker.explain.finding_messages import FINDINGS_MAX
-from fencepost.locktest.judging import failure_entries
 from fencepost.locktest.results.result import State
 from fencepost.runs.results.stored_run import StoredRun
 from tests.fencepost.locktest import second_opinion
@@ -31,7 +30,7 @@ def items_of(attempt, promises):
 def account(item, attempt, result, folder):
     """Return as what the result has an item of this run; None if it lacks the item."""
     claims = CLAIMS[item.kind]
-    (row,) = (row for row in result.runs if row.folder == failure_entries.relative(attempt, folder))
+    (row,) = (row for row in result.runs if row.folder == attempt.relative_to(folder))
 
     def among(test_state):
         return any(finding.claim in claims and finding.key in (item.key, None) for finding in test_state)

@@ -1,0 +1,322 @@
+"""Decides whether two violations are one bug. No other module does.
+
+A bug ID names what exposed a violation, so one bug can have several. Merging too little makes a user read one bug
+twice, and merging too much hides a bug behind another. How much can be compared depends on where the violations are:
+
+- Within one test, each has a rerun that isolates its cause. `WITHIN_A_TEST` compares their `Clues`.
+- Across runs, only bug IDs and marks (`bug_marks`) outlast a change of seed or code. See `across_runs` and `rules_out`.
+- A search must sort a violation at once, and has only a key for it. See `key_in_search` and `key_of_entry`.
+
+Grouping never changes an ID, and accepting one ID never accepts another. The IDs of earlier releases are not a matter
+of evidence, and have their frozen rules in `former_ids`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
+from dataclasses import dataclass
+
+from checker.claims import node_exits
+from checker.claims.catalog import EXCLUSION
+from checker.severity import is_safety
+from fencepost.diagnosis import mistakes
+from fencepost.diagnosis.observations.overlaps import OWN_LOCKS_ONLY
+from fencepost.findings.bug_marks import OF_ONE_CALL, Basis, Mark
+from fencepost.report.bug_entry import BugEntry
+
+UNSAFE = "unsafe"
+
+# Within one test
+
+
+@dataclass(frozen=True, slots=True)
+class Clues:
+    """What a test knows about one failure. A field is empty if the failure's runs do not show it."""
+
+    claim: str
+    #: Its cause, without the fault that exposed it on a cluster.
+    cause: Hashable
+    marks: tuple[Mark, ...] = ()
+    #: The runs that show it, and all claims that they violate. A basic check has no runs.
+    runs: frozenset[Hashable] = frozenset()
+    violated: frozenset[str] = frozenset()
+    #: Whether it is a basic check that contradicts a promise.
+    breaks_promise: bool = False
+
+    #: Whether it showed without a fault, on a cluster, in free contention, or in code that seldom runs.
+    faultless: bool = False
+    on_cluster: bool = False
+    in_contention: bool = False
+    in_rare_code: bool = False
+
+    #: The call and the requests at fault. `late` is True if the request was delayed, and False if it failed.
+    call: str | None = None
+    requests: frozenset[str] = frozenset()
+    late: bool | None = None
+    #: The line at fault. It is `telling` if few bugs would lead there.
+    line: Hashable = None
+    telling_line: Hashable = None
+    #: The name of the well-known mistake, or else the advice that its run gives.
+    mistake: str | None = None
+    hint: str = ""
+
+    #: The kind of the checker's finding, and `Blame.shape`.
+    kind: str | None = None
+    shape: str | None = None
+    #: The step that completed the violation, and the exception that its calls ended with.
+    step: str | None = None
+    raised: str | None = None
+    short_lease: bool = False
+    outwaited_lease: bool = False
+
+    @property
+    def is_basic_check(self) -> bool:
+        return not self.runs
+
+    @property
+    def is_exit(self) -> bool:
+        return self.claim == node_exits.CLAIM and not self.is_basic_check
+
+    @property
+    def is_race(self) -> bool:
+        return bool(self.late) and is_safety(self.claim)
+
+
+#: The failures of one bug, the most serious first.
+Bug = Sequence[Clues]
+Rule = Callable[[Bug, Clues], bool]
+
+
+def _is_another_race(bug: Bug, new: Clues) -> bool:
+    """Rarely run code is unsafe at a delayed request that has no part in the bug's own races."""
+    races = [known for known in bug if known.is_race]
+    if not (races and new.is_race and new.in_rare_code):
+        return False
+    return all(race.requests.isdisjoint(new.requests) for race in races)
+
+
+def _has_its_mark(bug: Bug, new: Clues) -> bool:
+    """The lock made the same mistake at the same place."""
+    return share_a_mark([mark for known in bug for mark in known.marks], new.marks)
+
+
+def _has_its_own_place(bug: Bug, new: Clues) -> bool:
+    """An entry shows one line or one node's log, so a failure with another needs an entry of its own."""
+    for known in bug:
+        if known.is_exit != new.is_exit:
+            return True
+        if known.is_basic_check or new.is_basic_check:
+            if _contradict(known.marks, new.marks, Basis.MISTAKE):
+                return True
+        elif known.line and new.line and known.line != new.line:
+            return True
+    return False
+
+
+def _repeats_a_symptom(bug: Bug, new: Clues) -> bool:
+    """The same exception is raised, or a fault that aims at no request brings the same kind of violation."""
+    if new.claim in EXCLUSION:  # two holders are the symptom of most bugs
+        return False
+    needs_failed_request = any(known.late is False and not known.faultless for known in bug)
+    if new.in_contention and needs_failed_request:  # contention can delay a request, but cannot make it fail
+        return False
+    return any(_same_symptom(known, new) for known in bug if known.kind is not None and known.claim == new.claim)
+
+
+def _same_symptom(known: Clues, new: Clues) -> bool:
+    if known.raised and new.raised:
+        return known.raised == new.raised
+    return new.late is None and not new.faultless and known.kind == new.kind
+
+
+def _is_check_of_a_case(bug: Bug, new: Clues) -> bool:
+    """A basic check fails as a case without faults does. The case has a history, so it shows more."""
+    first = bug[0]
+    if not new.is_basic_check or first.is_basic_check or new.breaks_promise:
+        return False
+    return first.faultless and first.claim == new.claim
+
+
+def _is_other_check(_: Bug, new: Clues) -> bool:
+    """Any other basic check has too few clues for the rules below."""
+    return new.is_basic_check
+
+
+def _has_its_cause(bug: Bug, new: Clues) -> bool:
+    """Another fault exposes the same cause, or one run of a cluster violates one claim on several locks."""
+    first = bug[0]
+    in_one_run = not first.runs.isdisjoint(new.runs)
+    return new.cause == first.cause or (new.on_cluster and new.claim == first.claim and in_one_run)
+
+
+def _is_another_mistake(bug: Bug, new: Clues) -> bool:
+    """Each matches a well-known mistake, and not the same one."""
+    return len(set(_mistakes(bug[0], new))) > 1
+
+
+def _needs_the_same_change(bug: Bug, new: Clues) -> bool:
+    """Both get the same advice for the same place, or violate one claim at a telling line."""
+    first = bug[0]
+    # An earlier rule has compared the lines. A library has one exit hook, however many sequences lead to it.
+    has_place = bool(first.line and new.line) or first.hint == OWN_LOCKS_ONLY
+    if has_place and first.hint and first.hint == new.hint:
+        return True
+    # The claims must agree, since one line of waiting can both overrun a limit and miss a wake-up.
+    return first.telling_line is not None and first.telling_line == new.telling_line and first.claim == new.claim
+
+
+def _has_its_short_lease(bug: Bug, new: Clues) -> bool:
+    """Both leases ended early. A lease that ran out during a wait counts once one failure proves that mistake."""
+    first = bug[0]
+    if first.short_lease and new.short_lease:
+        return True
+    return _mistakes(first, new) == [mistakes.SPENT_WAIT] and first.outwaited_lease and new.outwaited_lease
+
+
+def _is_a_consequence(bug: Bug, new: Clues) -> bool:
+    """The bug's own runs violate this other claim too, and no request is to blame for that."""
+    first = bug[0]
+    if new.claim == first.claim or new.late is not None or new.claim not in first.violated:
+        return False
+    return first.faultless or not first.runs.isdisjoint(new.runs)
+
+
+def _has_its_shape(bug: Bug, new: Clues) -> bool:
+    """The calls that violate one claim overlap in the same telling way."""
+    first = bug[0]
+    return new.claim == first.claim and first.shape is not None and first.shape == new.shape
+
+
+def _needs_no_fault(bug: Bug, new: Clues) -> bool:
+    """What breaks without a fault breaks with one too, in the same way."""
+    first = bug[0]
+    if not first.faultless or first.late is not None or first.claim != new.claim:
+        return False
+    if new.faultless and new.claim not in EXCLUSION:  # two fault-free cases seldom share any other bug
+        return False
+    same_step = first.step is not None and first.step == new.step
+    ends_alike = first.call == new.call if new.late is None else same_step
+    return ends_alike and (first.kind, first.shape) == (new.kind, new.shape)
+
+
+def _blames_its_request(bug: Bug, new: Clues) -> bool:
+    """One call makes the same mistake, or the same request of it is at fault."""
+    first = bug[0]
+    named = _mistakes(first, new)
+    if first.call != new.call:
+        return False
+    if len(named) == 2:
+        return True
+    differs_otherwise = bool(named) or first.late != new.late
+    if first.claim != new.claim and differs_otherwise:  # one request can have two bugs
+        return False
+    return not first.requests.isdisjoint(new.requests)
+
+
+def _mistakes(first: Clues, new: Clues) -> list[str]:
+    return [clues.mistake for clues in (first, new) if clues.mistake is not None]
+
+
+SAME, DIFFERENT = True, False
+#: The first rule that applies decides. If none does, the bugs are different.
+WITHIN_A_TEST: tuple[tuple[Rule, bool], ...] = (
+    (_is_another_race, DIFFERENT),
+    (_has_its_mark, SAME),
+    (_has_its_own_place, DIFFERENT),
+    (_repeats_a_symptom, SAME),
+    (_is_check_of_a_case, SAME),
+    (_is_other_check, DIFFERENT),
+    (_has_its_cause, SAME),
+    (_is_another_mistake, DIFFERENT),
+    (_needs_the_same_change, SAME),
+    (_has_its_short_lease, SAME),
+    (_is_a_consequence, SAME),
+    (_has_its_shape, SAME),
+    (_needs_no_fault, SAME),
+    (_blames_its_request, SAME),
+)
+
+
+def within_a_test(bugs: Sequence[Bug], new: Clues) -> int | None:
+    """Return the position of the bug that a failure belongs to; None if it is a new one.
+
+    `new` must be no more serious than the first failure of each bug. A mark outweighs the other clues.
+    """
+    matching = [place for place, bug in enumerate(bugs) if _decide(bug, new)]
+    return min(matching, key=lambda place: not _has_its_mark(bugs[place], new), default=None)
+
+
+def _decide(bug: Bug, new: Clues) -> bool:
+    return next((answer for applies, answer in WITHIN_A_TEST if applies(bug, new)), DIFFERENT)
+
+
+# Across runs
+
+
+def share_a_mark(known: Collection[Mark], seen: Collection[Mark], *, random_run: bool = False) -> bool:
+    """Return whether the marks `seen` show the mistake of the `known` ones, at the same place.
+
+    If both sides match a well-known mistake, only those mistakes count. A `random_run` has no rerun that isolates its
+    cause, so it also matches what the known bug was seen to entail.
+    """
+    offered = [mark for mark in known if random_run or mark.basis is not Basis.ENTAILED]
+    sought = [mark for mark in seen if mark.basis is not Basis.ENTAILED]
+    if _names(known, Basis.MISTAKE) and _names(seen, Basis.MISTAKE):
+        sought = [mark for mark in seen if mark.basis is Basis.MISTAKE]
+    return any(mark.matches(other) for mark in sought for other in offered)
+
+
+def across_runs(known: Collection[Mark], seen: Collection[Mark], *, same_id: bool) -> bool:
+    """Return whether two runs show one bug: they share a mark, or else a bug ID without showing different mistakes."""
+    if share_a_mark(known, seen):
+        return True
+    return same_id and not _contradict(known, seen, Basis.MISTAKE)
+
+
+def rules_out(
+    known: Collection[Mark], seen: Collection[Mark], *, same_id: bool, same_code: bool, random_run: bool
+) -> bool:
+    """Return whether a violation's marks show that it is not the bug of a stored finding, although it seems to be."""
+    if share_a_mark(known, seen, random_run=random_run):
+        return False
+    other_mistake = _contradict(known, seen, Basis.MISTAKE)
+    if same_id:  # on the same code, only the evidence can have changed
+        return other_mistake and not same_code
+    return other_mistake or (not same_code and _contradict(known, seen, Basis.WEAKNESS))
+
+
+def gravity(claim: str) -> int:
+    """Return 2 if the lock itself is unsafe, 1 if only an answer to its holder is, and otherwise 0.
+
+    A known bug never covers a graver symptom of itself.
+    """
+    if not is_safety(claim):
+        return 0
+    return 1 if claim in OF_ONE_CALL else 2
+
+
+def _contradict(known: Collection[Mark], seen: Collection[Mark], basis: Basis) -> bool:
+    """Return whether both sides have marks of this basis, and have none of them in common."""
+    old = _names(known, basis)
+    new = _names(seen, basis)
+    if not old or not new or old & new:
+        return False
+    # The runs of one bug can match two mistakes, and which of them becomes its example is chance.
+    return old.isdisjoint(_names(seen, Basis.ENTAILED)) or new.isdisjoint(_names(known, Basis.ENTAILED))
+
+
+def _names(marks: Iterable[Mark], basis: Basis) -> set[str]:
+    return {mark.what for mark in marks if mark.basis is basis}
+
+
+# In a search
+
+
+def key_in_search(claim: str) -> str:
+    """Return what tells the bugs of a search apart. One lost write shows as any of the safety violations, by chance."""
+    return UNSAFE if is_safety(claim) else claim
+
+
+def key_of_entry(entry: BugEntry) -> Hashable:
+    """Return what tells apart the entries of runs with different seeds: the place, and the fix or else the faults."""
+    return entry.fix or (entry.claim, entry.when), entry.where[:1]

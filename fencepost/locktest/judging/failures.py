@@ -1,0 +1,228 @@
+"""Describes each cause that a `fencepost test` found as a `Failure`, from the run that shows it best."""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from checker import Finding
+from checker.error_reasons import Reason
+from checker.run_warnings import message_kind
+from cluster.wire.fallback_decoder import UNLABELLED
+from fencepost.diagnosis import culprit, mistakes, observations, source_lines
+from fencepost.diagnosis.blame import Blame
+from fencepost.diagnosis.client_traces import Traces
+from fencepost.findings.lock_tests import Trigger
+from fencepost.findings.same_bug import Clues
+from fencepost.locktest.cases.baseline_cases import NO_FAULT, RARE
+from fencepost.locktest.cases.case_scenario import Cause
+from fencepost.locktest.cases.contention_cases import CONTENTION
+from fencepost.locktest.judging import confirmation, failure_marks, root_causes, triggers
+from fencepost.locktest.judging.attempt import Attempt, headline
+from fencepost.locktest.judging.run_log import BasicCheck, Run, RunLog
+from fencepost.locktest.results.result import BASICS, Failure
+from workloads.script_thread_mapping import STEP
+
+
+@dataclass(frozen=True, slots=True)
+class Found:
+    """A failure, with what is needed to group it. A basic check has no `runs`."""
+
+    failure: Failure
+    cause: Cause
+    confirmed: bool
+    #: Its trigger without `triggers.details`.
+    plain_trigger: Trigger
+    clues: Clues
+    runs: Sequence[Run] = ()
+
+    @property
+    def is_generated(self) -> bool:
+        """Whether only generated cases show it."""
+        return bool(self.runs) and all(run.attempt.case.generated for run in self.runs)
+
+
+def of_check(check: BasicCheck, log: RunLog, folder: Path, root: Path) -> Found:
+    """Return the failure of a basic check. `folder` is the test's directory, and `root` the adapter's."""
+    answer = check.answer
+    trigger = Trigger(f"{NO_FAULT}: {answer.tried}", fault="")
+    failure = Failure(
+        BASICS, None, answer.tried, answer.found, (check.name,), None, trigger, answer.claim, answer.promise
+    )
+    failure = replace(failure, calls=answer.calls, repeatable=check.confirmed)
+    attempt = log.repeated_checks.get(answer.tried)
+    if attempt is not None and (finding := _violation_of(attempt, answer.claim)) is not None:
+        blame = root_causes.blame_of(attempt, finding)
+        failure = replace(failure, folder=attempt.relative_to(folder), mistake=mistakes.recognize(blame))
+        failure, _ = _diagnosed(failure, blame, Traces(attempt.outcome.folder), root)
+        failure = replace(failure, marks=failure_marks.of_failure(failure, blame, [attempt]))
+    cause = Cause(answer.claim, check.name, faultless=True)
+    return Found(failure, cause, check.confirmed, trigger, _clues(failure, cause, faultless=True))
+
+
+def of_cause(cause: Cause, showing: Sequence[Run], log: RunLog, folder: Path, root: Path) -> Found:
+    """Return the failure of a cause that the runs `showing` have. The directories are as for `of_check`."""
+    runs = _defining_runs(cause, showing)
+    # Which runs are repeated is chance, so only a cause that no first run shows is named after a later one.
+    first_runs = [run for run in runs if run.confirms is None] or runs
+    cases = {run.name for run in showing if run.confirms is None} | {run.name for run in first_runs}
+    labels = _suspected_requests(cause, first_runs)
+    requests = "" if cause.late is None else triggers.in_order(labels, log)
+    faultless = _needs_no_fault(cause, runs)
+    trigger = triggers.plain(cause, requests, faultless=faultless)
+
+    example = _example(cause, runs, log)
+    attempt = example.attempt
+    finding = example.causes.get(cause) or _violation_of(attempt, cause.claim)
+    assert finding is not None
+    blame = root_causes.blame_of(attempt, finding)
+    traces = Traces(attempt.outcome.folder)
+    failure = Failure(
+        cause.claim,
+        f"{requests} in {cause.origin}" if requests else root_causes.dropped_request(attempt),
+        _title(cause, attempt, blame),
+        headline(finding),
+        tuple(sorted(cases)),
+        attempt.relative_to(folder),
+        triggers.with_details(trigger, *triggers.details(cause)),
+        mistake=mistakes.recognize(blame) or _mistake_elsewhere(cause, runs, blame),
+        stale_token=blame.stale_token,
+        repeatable=failure_marks.is_repeatable(cause, example, runs),
+    )
+    failure, telling_line = _diagnosed(failure, blame, traces, root)
+    marks = failure_marks.of_cause(cause, failure, blame, [example, *runs], telling=telling_line is not None)
+    failure = replace(failure, marks=marks)
+    if blame.request is not None:
+        labels.add(blame.request.label)
+        failure = _with_command(failure, blame.request.label, traces.label(blame.request))
+
+    clues = _with_run_clues(_clues(failure, cause, faultless=faultless), runs, blame)
+    clues = dataclasses.replace(clues, requests=frozenset(labels), telling_line=telling_line)
+    return Found(failure, cause, confirmation.is_confirmed(log, cause), trigger, clues, runs)
+
+
+def _violation_of(attempt: Attempt, claim: str) -> Finding | None:
+    return next((finding for finding in attempt.violations if finding.claim == claim), None)
+
+
+def _defining_runs(cause: Cause, showing: Sequence[Run]) -> Sequence[Run]:
+    """Return the runs whose faults and requests may become part of the cause's ID."""
+    own = [run for run in showing if not run.inherits(cause)] or showing  # the others only repeat a trace's failure
+    scripted = [run for run in own if not run.attempt.case.generated]  # generated cases depend on the seed
+    # Among generated cases, the shortest is the best example.
+    return scripted or sorted(own, key=lambda run: len(run.name))
+
+
+def _suspected_requests(cause: Cause, runs: Sequence[Run]) -> set[str]:
+    if cause.fault:  # a cluster's faults aim at no request
+        return set()
+    suspects = (root_causes.suspect(run.attempt, run.causes[cause]) for run in runs)
+    return {suspect.label for suspect in suspects if suspect is not None}
+
+
+def _needs_no_fault(cause: Cause, runs: Sequence[Run]) -> bool:
+    if cause.late is None:
+        return cause.faultless
+    return cause.faultless or any(root_causes.is_faultless(run.attempt) for run in runs)
+
+
+def _example(cause: Cause, runs: Sequence[Run], log: RunLog) -> Run:
+    """Return the run that explains a cause. A confirming run is best, since it has the lines of the lock's code."""
+    confirming = confirmation.confirming_run(log, cause)
+    if confirming is None:
+        return runs[0]
+    under_another_fault = cause not in confirming.causes and confirming.confirms != cause
+    return runs[0] if under_another_fault else confirming
+
+
+def _title(cause: Cause, attempt: Attempt, blame: Blame) -> str:
+    """Return the title of the example's case, with a remark if its fault is not what caused the violation."""
+    title = attempt.case.title
+    if root_causes.missed_fault(attempt):
+        title += " (this fault did not take effect)"
+    if cause.origin == NO_FAULT:
+        if attempt.case.row != NO_FAULT and root_causes.precedes_faults(attempt, blame.finding):
+            title += " (before this fault)"
+        elif not root_causes.is_faultless(attempt) and blame.short_lease:
+            title += " (the lease ended early, which no delay can cause)"
+    if cause.fault and cause.origin not in title:
+        title += f" ({cause.origin})"
+    return title
+
+
+def _mistake_elsewhere(cause: Cause, runs: Sequence[Run], blame: Blame) -> mistakes.Mistake | None:
+    """Return the mistake that another run shows more plainly, unless the example points to something else."""
+    if observations.observe(blame).hint:
+        return None
+    for run in runs:
+        if (mistake := mistakes.recognize(root_causes.blame_of(run.attempt, run.causes[cause]))) is not None:
+            return replace(mistake, seen=f"in another run, {mistake.seen}")
+    return None
+
+
+def _diagnosed(
+    failure: Failure, blame: Blame, traces: Traces, root: Path
+) -> tuple[Failure, tuple[str, int, str] | None]:
+    """Return the failure with its source and with what its run shows, and the line at fault if that is telling."""
+    line = source_lines.find(blame, traces)
+    if line is None:
+        return _observed(failure, blame, None), None
+    failure = replace(failure, source=source_lines.describe(line, blame, traces, root))
+    return _observed(failure, blame, line), line.entry.frames[0] if line.telling else None
+
+
+def _observed(failure: Failure, blame: Blame, line: source_lines.Line | None) -> Failure:
+    """Return the failure with what its run shows. A trace shows more than the requests do."""
+    if failure.mistake is not None:
+        return replace(failure, at_request=failure.mistake.name not in mistakes.OF_DESIGN)
+    observed = (line and line.observed) or observations.observe(blame)
+    blamed = culprit.find(blame)
+    at_request = blamed is not None and blamed.call is blame.call
+    return replace(failure, seen=observed.seen, hint=observed.hint, shown_as=observed.shown_as, at_request=at_request)
+
+
+def _with_command(failure: Failure, label: str, command: str) -> Failure:
+    """Return the failure with the traced `command` in place of the `label` of an encrypted request."""
+    if command == label:
+        return failure
+    rename = partial(re.sub, rf"\b{UNLABELLED}\b( #\d+)?", command)
+    return replace(failure, request=failure.request and rename(failure.request), title=rename(failure.title))
+
+
+def _clues(failure: Failure, cause: Cause, *, faultless: bool) -> Clues:
+    return Clues(
+        cause.claim,
+        cause.kin,
+        failure.marks,
+        breaks_promise=bool(failure.promise),
+        faultless=faultless,
+        on_cluster=bool(cause.fault),
+        in_contention=cause.origin == CONTENTION,
+        in_rare_code=cause.origin.startswith(RARE),
+        late=cause.late,
+        line=None if failure.source is None else failure.source.frames[0],
+        mistake=None if failure.mistake is None else failure.mistake.name,
+        hint=failure.hint,
+    )
+
+
+def _with_run_clues(clues: Clues, runs: Sequence[Run], blame: Blame) -> Clues:
+    errors = (call.error for call in reversed(blame.cited) if call.reason is Reason.RAISED)
+    return dataclasses.replace(
+        clues,
+        runs=frozenset(runs),
+        violated=frozenset(claim for run in runs for claim in run.attempt.violated),
+        call=None if blame.call is None else blame.call.f,
+        kind=blame.finding.data.get("kind", ""),
+        shape=blame.shape,
+        step=blame.cited[-1].value.get(STEP) if blame.cited else None,
+        raised=next((message_kind(error) for error in errors if error), None),
+        short_lease=blame.short_lease is not None,
+        outwaited_lease=blame.outwaited_lease,
+    )
