@@ -9,7 +9,7 @@ accepted:
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime
 from pathlib import Path
@@ -99,17 +99,25 @@ def matched(findings: Sequence[Finding], accepted: Mapping[str, Accepted]) -> di
     stored = {finding.id for finding in findings}
     entries = {}
     for finding in findings:
-        former = [*finding.former_ids, replace(finding.signature, library="").id]
-        names = [finding.id, finding.signature.id, *(name for name in former if name not in stored)]
-        if all(name in accepted for name in finding.last_seen.causes):
-            names += finding.last_seen.causes
-        if (name := next((name for name in names if name in accepted), None)) is not None:
-            entries[finding.id] = accepted[name]
-        for further in finding.further:
-            names = [further.signature.id, *(old for old in further.former_ids if old not in stored - {finding.id})]
+        for bug_id, names in _accepting_ids(finding, stored, accepted):
             if (name := next((name for name in names if name in accepted), None)) is not None:
-                entries[further.signature.id] = accepted[name]
+                entries[bug_id] = accepted[name]
     return entries
+
+
+def _accepting_ids(
+    finding: Finding, stored: set[str], accepted: Mapping[str, Accepted]
+) -> Iterator[tuple[str, list[str]]]:
+    """Yield each of a finding's bug IDs with the IDs that accept it, the most exact first."""
+    former = [*finding.former_ids, replace(finding.signature, library="").id]
+    names = [finding.id, finding.signature.id, *(name for name in former if name not in stored)]
+    if all(name in accepted for name in finding.last_seen.causes):
+        names += finding.last_seen.causes
+    yield finding.id, names
+    of_others = stored - {finding.id}
+    for further in finding.further:
+        own = further.signature.id
+        yield own, [own, *(name for name in further.former_ids if name not in of_others)]
 
 
 def of_violation(violation: Violation, run: RunFolder, accepted: Mapping[str, Accepted]) -> Accepted | None:

@@ -6,8 +6,8 @@ A violation belongs to the first of these that does not contradict it:
 2. the finding with the same mistake at the same place (`fencepost.findings.same_bug`);
 3. the finding of another failure in its test's entry.
 
-Otherwise it starts a finding. It is *news* of a stored finding if it is more severe than all that the finding has
-shown, or if it has the finding's own ID but another mistake. Stored findings are never merged: each has its history.
+Otherwise it starts a finding. It makes a stored finding new again (`news`) if it is more severe than all that finding
+has shown, or has its ID but another mistake. Stored findings are never merged: each has its history.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ Seen = tuple[Sighting, Violation]
 
 
 class Filing:
-    """`known` has the stored and the new findings, and `news` the bug IDs that are news, by finding."""
+    """`known` has the stored and the new findings, and `news` the bug IDs that make each stored one new again."""
 
     def __init__(self, stored: Mapping[str, Finding]) -> None:
         self._stored = stored

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
@@ -37,6 +37,7 @@ COMMIT_DIGITS = 12
 #: Selects only the basic checks of a test. Their own name, "try", is part of every "retry" too.
 BASIC_CHECKS = "basic-checks"
 _BASIC_CASES = "try."
+_SKIPPED = "not exercised"
 #: The name of a rerun of a cluster's fault with one state of the lock.
 _ISOLATED = re.compile(r"(cluster\..+)\.[^.]+\.alone")
 #: Runs with these statuses are evidence of whether a bug still exists.
@@ -129,21 +130,29 @@ class Sighting:
         name = str(document(example.record).get("name", _BASIC_CASES))
         if name.startswith(_BASIC_CASES):  # their numbers vary
             return not any(case["name"].startswith(_BASIC_CASES) for case in test["cases"])
+        not_run = [case for names in test.get("left_out", {}).values() for case in names]
         if isolated := _ISOLATED.fullmatch(name):
             # No test plans such a rerun, so the cases of its fault stand for it.
             of_fault = re.compile(rf"{re.escape(isolated[1])}(\..+)?").fullmatch
-            if any(of_fault(case) for names in test.get("left_out", {}).values() for case in names):
+            if any(map(of_fault, not_run)):
                 return True
-            if states := [case["state"] for case in test["cases"] if of_fault(case["name"])]:
-                return set(states) == {"not exercised"}
-        if states := [case["state"] for case in test["cases"] if case["name"] == name]:
-            return "not exercised" in states and finding.repeatable
-        if not finding.repeatable:
-            return bool(test.get("left_out"))
-        # A fix may have replaced the request that the case aimed at, and so removed the case.
-        planned = any(name in names for names in test.get("left_out", {}).values())
-        scripted = bool(test.get("protocol"))  # a search has no cases to remove
-        return planned or not scripted or not LockTestSpec(only=tuple(test.get("only", ()))).selects(name)
+            if states := self._states(of_fault):
+                return states == {_SKIPPED}
+        states = self._states(name.__eq__)
+        if not finding.repeatable:  # other cases can show it too
+            return not states and bool(test.get("left_out"))
+        if states:
+            return _SKIPPED in states
+        return not self._lacks_case(name, not_run)
+
+    def _states(self, selects: Callable[[str], object]) -> set[str]:
+        return {case["state"] for case in self._test["cases"] if selects(case["name"])}
+
+    def _lacks_case(self, name: str, not_run: Sequence[str]) -> bool:
+        """Return whether the test would have run a case, had a fix not replaced the request that it aimed at."""
+        scripted = bool(self._test.get("protocol"))  # a search has no cases to remove
+        selected = LockTestSpec(only=tuple(self._test.get("only", ()))).selects(name)
+        return scripted and selected and name not in not_run
 
     @cached_property
     def _test(self) -> dict[str, Any]:

@@ -92,36 +92,57 @@ def update(folder: Path, entries: Sequence[Entry], time: str, suite: str = "", *
     _keep_examples(result, folder, filed)
     for finding in result.known.values():
         seen = filed.get(finding.id, [])
-        showing, others = [one for one, _ in seen], [one for one in sightings if one.ran_scenario_of(finding)]
-        if not showing and not others:
+        others = [sighting for sighting in sightings if sighting.ran_scenario_of(finding)]
+        if not seen and not others:
             continue
-        trials = {one.trial for one in showing}
-        example = RunFolder(folder / finding.id)
-        runs = trials | {one.trial for one in others if one.would_show(finding) and not one.left_out(finding, example)}
-        release, revision, server = accepted.newest([one.run for one in showing or others])
         changed, causes = _with_causes(finding, [violation for _, violation in seen])
-        replaced = [night for night in finding.nights if suite and night.suite == suite]
-        earlier = (night for night in finding.nights if night not in replaced)
-        counts = SuiteRunCounts(time, len(runs), len(trials), release, revision, server, suite, causes)
-        witness = (showing or others)[0]
-        ids = tuple(dict.fromkeys(changed.id_of(violation.signature) or finding.id for _, violation in seen))
-        news = {*result.news.get(finding.id, ()), *(name for night in replaced for name in night.news)}
-        counts = replace(
-            counts, ids=ids, news=tuple(sorted(news)), build=witness.build, commit=commit_of(witness.run) or ""
-        )
-        if runs and not seen and finding.always_shows:
-            counts = replace(counts, fixed=witness.build != finding.last_seen.build)
-        scenario_names = tuple(sorted({*finding.scenarios, *(one.entry.name for one in showing)}))
-        changed = replace(changed, nights=(*earlier, counts), scenarios=scenario_names)
+        counts = replace(_counts(changed, seen, others, RunFolder(folder / finding.id)), causes=causes)
+        counts = replace(counts, time=time, suite=suite, news=tuple(result.news.get(finding.id, ())))
+        changed = _with_night(changed, counts, seen, announce=announce)
         if not any(night.seen for night in changed.nights):
             continue  # the run that showed it was deleted before the suite was resumed
-        if announce and changed.state is State.NEW and not any(night.seen for night in replaced):
-            changed = replace(changed, unannounced=True)
         result.known[finding.id] = changed
         result.counted.append(finding.id)
         with result.writing(folder):
             save(folder, changed)
     return result
+
+
+def _counts(finding: Finding, seen: Sequence[Seen], others: Sequence[Sighting], example: RunFolder) -> SuiteRunCounts:
+    """Return how often a suite run showed a finding. The `others` are all its runs of the finding's scenarios."""
+    showing = [sighting for sighting, _ in seen]
+    trials = {sighting.trial for sighting in showing}
+    able = {other.trial for other in others if other.would_show(finding) and not other.left_out(finding, example)}
+    witnesses = showing or others
+    release, revision, server = accepted.newest([witness.run for witness in witnesses])
+    build = witnesses[0].build
+    passed = bool(able) and not seen
+    return SuiteRunCounts(
+        "",
+        len(trials | able),
+        len(trials),
+        release,
+        revision,
+        server,
+        ids=tuple(dict.fromkeys(finding.id_of(violation.signature) or finding.id for _, violation in seen)),
+        build=build,
+        commit=commit_of(witnesses[0].run) or "",
+        fixed=passed and finding.always_shows and build != finding.last_seen.build,
+    )
+
+
+def _with_night(finding: Finding, counts: SuiteRunCounts, seen: Sequence[Seen], *, announce: bool) -> Finding:
+    """Return the finding with the counts of a suite run. They replace those from before that run was resumed."""
+    replaced = [night for night in finding.nights if counts.suite and night.suite == counts.suite]
+    earlier = (night for night in finding.nights if night not in replaced)
+    news = {*counts.news, *(name for night in replaced for name in night.news)}
+    names = {*finding.scenarios, *(sighting.entry.name for sighting, _ in seen)}
+    nights = (*earlier, replace(counts, news=tuple(sorted(news))))
+    finding = replace(finding, nights=nights, scenarios=tuple(sorted(names)))
+    announced_before = any(night.seen for night in replaced)
+    if announce and counts.seen and finding.state is State.NEW and not announced_before:
+        return replace(finding, unannounced=True)
+    return finding
 
 
 def has_example_of(violation: Violation, known: Iterable[Finding]) -> bool:
@@ -201,8 +222,8 @@ def _with_causes(finding: Finding, violations: Sequence[Violation]) -> tuple[Fin
     return replace(finding, narrower=tuple(narrower)), tuple(dict.fromkeys(causes))
 
 
-def _keep_examples(result: Update, folder: Path, filed: dict[str, list[Seen]]) -> None:
-    """Offer each finding its first violation in each run, as its example. Each history is read once."""
+def _offers(result: Update, filed: dict[str, list[Seen]]) -> dict[tuple[int, str], Seen]:
+    """Return the first violation in each run that could be a finding's example, by the run's place and the finding."""
     offers: dict[tuple[int, str], Seen] = {}
     for name, seen in filed.items():
         finding = result.known[name]
@@ -211,6 +232,12 @@ def _keep_examples(result: Update, folder: Path, filed: dict[str, list[Seen]]) -
             wanted = name not in result.news or finding.id_of(violation.signature) in result.news[name]
             if wanted and violation.signature.claim in claims and not violation.repeat:
                 offers.setdefault((sighting.place, name), (sighting, violation))
+    return offers
+
+
+def _keep_examples(result: Update, folder: Path, filed: dict[str, list[Seen]]) -> None:
+    """Give each finding the best of the examples that it has and is offered. Each history is read once."""
+    offers = _offers(result, filed)
     current: set[str] = set()
     for _, keys in groupby(sorted(offers), key=lambda key: key[0]):
         events = None

@@ -67,7 +67,7 @@ class Attempt:
         found = [one for name in names for one in claims[name].findings if one.verdict is not Verdict.VALID]
         if self._ended_early:
             return found
-        # A late answer explains no missing one.
+        # A finding explains the failed steps on its lock, unless it only says that an answer came late.
         explained = {finding.key for finding in found if finding.claim != acquire_timeouts.CLAIM}
         explained.update(excused.key for claim, excused in self.excused if claim == availability.CLAIM)
         return [*found, *surprises.failed_steps(self.case, self.evidence, explained)]
@@ -103,17 +103,17 @@ class Attempt:
 
     @cached_property
     def doubts(self) -> list[Finding]:
-        """The undecided findings. A run that ended early cannot show that a lock becomes free, which is no doubt."""
+        """The undecided findings, except those about availability that a violation or an early end explains."""
         found = (one for one in self._findings if one.verdict is Verdict.UNKNOWN and one not in self.waived)
         broken = {finding.key for finding in self.violations if finding.claim != acquire_timeouts.CLAIM}
-        if self._ended_early or None in broken:
+        if self._ended_early or None in broken:  # the run had no chance to show that its locks become free
             return [doubt for doubt in found if is_safety(doubt.claim)]
         cited = {call.index for finding in self.violations for call in finding.operations}
 
-        def is_news(doubt: Finding) -> bool:
+        def is_unrelated(doubt: Finding) -> bool:
             return doubt.key not in broken and cited.isdisjoint(call.index for call in doubt.operations[-1:])
 
-        return [doubt for doubt in found if is_safety(doubt.claim) or is_news(doubt)]
+        return [doubt for doubt in found if is_safety(doubt.claim) or is_unrelated(doubt)]
 
     @property
     def error(self) -> str | None:
@@ -135,7 +135,7 @@ class Attempt:
     @cached_property
     def gap(self) -> str | None:
         results = self.evidence.results
-        floor = () if self.violated else results.below_floor  # it counts on the final phase, which a violation skips
+        floor = () if self.violated else results.below_floor  # a floor needs the final phase, which a violation skips
         idle = "nothing was checked" if results.nothing_judged or not results.claims else None
         return self.error or next(iter(floor), None) or self.unmet or idle
 

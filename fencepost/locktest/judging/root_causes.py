@@ -35,7 +35,7 @@ def causes_of(attempt: Attempt) -> dict[Cause, Finding]:
     for place, finding in enumerate(findings):
         if not any(_follows(finding, one) for one in findings[:place]):
             causes.setdefault(_inherited(attempt, finding, recurring) or _cause(attempt, finding), finding)
-        # There may be more, on any key. Those of `mutual-exclusion` make room for each further key.
+        # A full list of findings may hide more, on any key. That of `mutual-exclusion` has room for each further key.
         keys = [one.key for one in findings[: place + 1] if one.claim == finding.claim]
         listed = set(keys) if finding.claim == mutual_exclusion.CLAIM else keys
         if attempt.case.cause_of is not None and len(listed) >= FINDINGS_MAX:
@@ -78,8 +78,8 @@ def _inherited(attempt: Attempt, finding: Finding, recurring: Mapping[Symptom, C
     symptom = _symptom(attempt, finding)
     if symptom in recurring or is_safety(finding.claim):
         return recurring.get(symptom)
-    # A call that is late or refused without a fault is so in other steps too. If the fault was active meanwhile, the
-    # run must also show the trace's own step failing.
+    # A call that a trace shows to be late or refused is so at other steps too. If a fault was active meanwhile, the
+    # fault may be to blame instead, so the run must also fail at the trace's own step.
     for known, cause in recurring.items() if finding.faults else attempt.case.inherited:
         if known.step and known._replace(step=symptom.step) == symptom:
             return cause
@@ -165,14 +165,18 @@ def is_faultless(attempt: Attempt) -> bool:
 
 
 def _cause(attempt: Attempt, finding: Finding) -> Cause:
+    if (cause_of := attempt.case.cause_of) is None:
+        return _library_cause(attempt, finding)
+    cause = cause_of(finding.claim, finding.key)
+    if finding.claim == node_exits.CLAIM:
+        cause = cause._replace(ending=finding.data.get("ending", CLIENT_EXIT))
+    if cause.circumstance and _precedes_node_faults(attempt, finding):
+        return cause._replace(circumstance="before the fault")
+    return cause
+
+
+def _library_cause(attempt: Attempt, finding: Finding) -> Cause:
     case = attempt.case
-    if case.cause_of is not None:
-        cause = case.cause_of(finding.claim, finding.key)
-        if finding.claim == node_exits.CLAIM:
-            cause = cause._replace(ending=finding.data.get("ending", CLIENT_EXIT))
-        if cause.circumstance and _precedes_node_faults(attempt, finding):
-            return cause._replace(circumstance="before the fault")
-        return cause
     blame = blame_of(attempt, finding)
     faultless = is_faultless(attempt)
     event = NO_FAULT if missed_fault(attempt) else case.event or _ALIKE.get(case.row, case.name)

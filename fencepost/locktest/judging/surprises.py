@@ -40,27 +40,44 @@ def failed_steps(case: Case, evidence: Evidence, explained: Collection[str | Non
         if not isinstance(reason, Unserved):
             on_script = on_script and reason is None
             continue
-        first = reason.calls[0]
-        last = reason.calls[-1]
-        if last.key in explained:
+        if reason.calls[-1].key in explained:
             continue
-        asked_ns = last.last_time - first.invoke.time
-        on_cluster = case.cause_of is not None
-        outage = on_cluster and asked_ns + SETTLE_NS >= case.scenario.recovery_ns
-        may_block = last.reason is Reason.NO_ANSWER and acquire_timeouts.CLAIM not in case.scenario.checks
-        off_script = not on_script or _overtaken(evidence, first, last)
-        expected = case.optional or may_block or (refused(last) and off_script)
-        if expected and not outage:
-            continue
-        headline = f"{reason} (it asked for {asked_ns / NANOSECONDS:.1f} s)"
-        roles = [(last, "the last attempt")]
-        if first is not last:
-            roles.insert(0, (first, "the first attempt"))
-        # CPU starvation for most of that time is a cause that a repeat can lack.
-        starved = 2 * _starved_ns(evidence, first.invoke.time, last.last_time) > asked_ns
-        data = {"kind": OUTAGE if outage and not starved else FAILED_STEP}
-        narrator = FindingBuilder(evidence.timeline)
-        yield narrator.finding(availability.CLAIM, Verdict.UNKNOWN, headline, roles, key=last.key, data=data)
+        outage = _is_outage(case, reason)
+        if outage or not _is_expected(case, evidence, reason, on_script=on_script):
+            yield _doubt(evidence, reason, outage=outage)
+
+
+def _asked_ns(step: Unserved) -> int:
+    return step.calls[-1].last_time - step.calls[0].invoke.time
+
+
+def _is_outage(case: Case, step: Unserved) -> bool:
+    on_cluster = case.cause_of is not None
+    return on_cluster and _asked_ns(step) + SETTLE_NS >= case.scenario.recovery_ns
+
+
+def _is_expected(case: Case, evidence: Evidence, step: Unserved, *, on_script: bool) -> bool:
+    """Return whether rule 3 or 4 explains a failed step."""
+    last = step.calls[-1]
+    may_block = last.reason is Reason.NO_ANSWER and acquire_timeouts.CLAIM not in case.scenario.checks
+    if case.optional or may_block:
+        return True
+    off_script = not on_script or _overtaken(evidence, step.calls[0], last)
+    return refused(last) and off_script
+
+
+def _doubt(evidence: Evidence, step: Unserved, *, outage: bool) -> Finding:
+    first = step.calls[0]
+    last = step.calls[-1]
+    headline = f"{step} (it asked for {_asked_ns(step) / NANOSECONDS:.1f} s)"
+    roles = [(last, "the last attempt")]
+    if first is not last:
+        roles.insert(0, (first, "the first attempt"))
+    # CPU starvation for most of that time is a cause that a repeat can lack.
+    starved = 2 * _starved_ns(evidence, first.invoke.time, last.last_time) > _asked_ns(step)
+    data = {"kind": OUTAGE if outage and not starved else FAILED_STEP}
+    narrator = FindingBuilder(evidence.timeline)
+    return narrator.finding(availability.CLAIM, Verdict.UNKNOWN, headline, roles, key=last.key, data=data)
 
 
 def _overtaken(evidence: Evidence, first: Operation, last: Operation) -> bool:

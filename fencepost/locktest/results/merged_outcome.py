@@ -9,7 +9,7 @@ from checker import COVERAGE, Finding, Results, Verdict
 from checker.verdict import BELOW_FLOOR, ClaimResult
 from cluster.plurals import counted
 from fencepost.exits import Exit
-from fencepost.locktest.results.result import BASICS, LockTestResult, State
+from fencepost.locktest.results.result import BASICS, CaseResult, LockTestResult, State
 from fencepost.locktest.results.verdict import Decision, decide
 
 _VERDICTS = {State.BROKEN: Verdict.INVALID, State.UNKNOWN: Verdict.UNKNOWN, State.HELD: Verdict.VALID}
@@ -42,13 +42,19 @@ def _coverage(decision: Decision) -> ClaimResult:
     return ClaimResult(Verdict.UNKNOWN if findings else Verdict.VALID, findings)
 
 
-def _claim(test: LockTestResult, claim: str) -> ClaimResult:
+def _states(test: LockTestResult, claim: str) -> list[tuple[CaseResult, State | None]]:
+    """Return the state of a claim in each case, and in the reruns that add to it."""
     states = [(case, case.state if case.fault == claim else case.guarantees.get(claim)) for case in test.cases]
-    states += [(case, State.UNKNOWN) for case in test.reruns if claim in case.doubts]
-    if all(state is not State.BROKEN for _, state in states):  # a rerun can show a second, lesser violation
-        states += [
-            (one, State.BROKEN) for one in test.reruns if claim in one.claims_in(State.BROKEN) and not one.disturbed
-        ]
+    states += [(rerun, State.UNKNOWN) for rerun in test.reruns if claim in rerun.doubts]
+    if any(state is State.BROKEN for _, state in states):
+        return states
+    # A case is listed by its worst run, so another of its runs may be the only one to violate this claim.
+    valid_reruns = (rerun for rerun in test.reruns if not rerun.disturbed)
+    return states + [(rerun, State.BROKEN) for rerun in valid_reruns if claim in rerun.claims_in(State.BROKEN)]
+
+
+def _claim(test: LockTestResult, claim: str) -> ClaimResult:
+    states = _states(test, claim)
     judged = [(case, _VERDICTS[state]) for case, state in states if state is not None and state in _VERDICTS]
     findings = [
         Finding(claim, verdict, f"{case.title}: {case.reason}")

@@ -31,6 +31,8 @@ FILE = "test.json"
 #: Stands for both the fault and the claim in the checks of `fencepost try`.
 BASICS = "basic use"
 UNCONFIRMED = "seen, but no rerun has repeated it"
+#: A brief summary counts the untested faults if there are more than these.
+_NAMED_FAULTS_MAX = 2
 
 
 class State(StrEnum):
@@ -100,6 +102,11 @@ class KnownLimit(msgspec.Struct, frozen=True):
     usual: bool
     claims: tuple[str, ...] = ()
     cases: tuple[str, ...] = ()
+
+    @property
+    def is_grave(self) -> bool:
+        """Whether it makes the lock less safe than most locks are."""
+        return not self.usual and any(map(severity.is_safety, self.claims))
 
 
 class Failure(msgspec.Struct, frozen=True):
@@ -252,35 +259,62 @@ class LockTestResult(msgspec.Struct, frozen=True):
 
     def weaknesses(self, *, brief: bool = False) -> Iterator[str]:
         """Yield a phrase for everything that weakens the result. `brief` omits what `tally` and `limits` say."""
-        grave = [one for one in self.limits if not one.usual and any(map(severity.is_safety, one.claims))]
-        for (declared, remedy), one in {(one.declared, one.remedy): one for one in grave}.items():
-            reasons = ", ".join(one.reason for one in grave if (one.declared, one.remedy) == (declared, remedy))
-            why = f", as {declared} ({remedy})" if remedy else f", as {declared}" * (not brief)
-            yield f"known limit ({reasons}): {severity.harm_of(one.claims[0])}{why}"
-        if lesser := [one.reason for one in self.limits if one not in grave and not brief]:
-            yield f"known limits: {', '.join(lesser)}"
-        if tolerated := [str(one.id) for one in (*self.parts, *self.unconfirmed) if one.tolerated]:
+        yield from self._limit_phrases(brief=brief)
+        if tolerated := [str(failure.id) for failure in (*self.parts, *self.unconfirmed) if failure.tolerated]:
             yield f"tolerated: {', '.join(tolerated)}"
-        for phrase, cases in {
-            "failed only beside other cases": [one for one in self.reruns if one.disturbed],
-            "undecided": [one for one in self.runs if one.doubts or one.unconfirmed],
-            "ended in an error": [one for one in self.runs if one.error],
-            "lacked CPU and may hide a bug": [one for one in self.cases if one.starved],
-            "skipped": [one for one in self.cases if one.state is State.NOT_EXERCISED and not one.optional],
-        }.items():
-            if cases and not (brief and phrase in self.tally):
-                yield f"{counted(len({one.name for one in cases}), 'case')} {phrase}"
-        if self.left_out and not brief:
+        for phrase, cases in self._weak_cases().items():
+            in_tally = brief and phrase in self.tally
+            if cases and not in_tally:
+                yield f"{counted(len({case.name for case in cases}), 'case')} {phrase}"
+        yield from self._brief_omissions() if brief else self._omissions()
+
+    def _limit_phrases(self, *, brief: bool) -> Iterator[str]:
+        by_declaration: dict[tuple[str, str], list[KnownLimit]] = {}
+        minor = []
+        for limit in self.limits:
+            if limit.is_grave:
+                by_declaration.setdefault((limit.declared, limit.remedy), []).append(limit)
+            else:
+                minor.append(limit.reason)
+        for (declared, remedy), limits in by_declaration.items():
+            reasons = ", ".join(limit.reason for limit in limits)
+            phrase = f"known limit ({reasons}): {severity.harm_of(limits[-1].claims[0])}"
+            if remedy:
+                yield f"{phrase}, as {declared} ({remedy})"
+            else:
+                yield phrase if brief else f"{phrase}, as {declared}"
+        if minor and not brief:
+            yield f"known limits: {', '.join(minor)}"
+
+    def _weak_cases(self) -> dict[str, list[CaseResult]]:
+        """Return the runs that show less than they should, by what to say of them."""
+        return {
+            "failed only beside other cases": [case for case in self.reruns if case.disturbed],
+            "undecided": [case for case in self.runs if case.doubts or case.unconfirmed],
+            "ended in an error": [case for case in self.runs if case.error],
+            "lacked CPU and may hide a bug": [case for case in self.cases if case.starved],
+            "skipped": [case for case in self.cases if case.state is State.NOT_EXERCISED and not case.optional],
+        }
+
+    def _omissions(self) -> Iterator[str]:
+        if self.left_out:
             yield f"{counted(sum(map(len, self.left_out.values())), 'case')} not run"
+        if self.untested:
+            yield f"not tested: {', '.join(self.untested)}"
+        if self.problems:
+            yield "incomplete"
+
+    def _brief_omissions(self) -> Iterator[str]:
         if faults := self.untested:
             others = [fault for fault in faults if fault not in self.unsupported]
-            if brief and others[2:]:
+            if len(others) > _NAMED_FAULTS_MAX:
                 faults = [*self.unsupported, f"{len(others)} kinds of fault"]
             yield f"not tested: {', '.join(faults)}"
-        if self.only and brief:
+        if self.only:
             yield f"only -k {', '.join(self.only)}"
-        if self.problems and not (brief and self.left_out and self.exit_code == Exit.VIOLATED):
-            yield f"incomplete: {self.problems[0]}" if brief else "incomplete"
+        stopped_at_a_bug = bool(self.left_out) and self.exit_code == Exit.VIOLATED
+        if self.problems and not stopped_at_a_bug:
+            yield f"incomplete: {self.problems[0]}"
 
     @property
     def runs(self) -> list[CaseResult]:

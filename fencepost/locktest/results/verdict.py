@@ -13,6 +13,8 @@ from checker.severity import is_safety
 from fencepost.exits import Exit, worst
 from fencepost.locktest.results.result import UNCONFIRMED, CaseResult, Failure, LockTestResult, State
 
+_UNDECIDED = {State.UNKNOWN: Exit.UNKNOWN, State.ERROR: Exit.HARNESS}
+
 
 class Gap(NamedTuple):
     """A reason why a test has no verdict. `case` is None if it concerns the whole test."""
@@ -43,31 +45,36 @@ def decide(
     """Return the decision on a test's runs. `incomplete` is the exit code for the result's `problems`.
 
     A `tolerant` decision leaves out the failures that are marked as tolerated. With `safety_only`, the claims about
-    availability need no verdict. Nor do they if the lock does not work at all.
+    availability need no verdict. The same holds if the lock does not work at all.
     """
-    safety_only |= result.unusable
 
     def counts(failure: Failure) -> bool:
         return not tolerant or failure.tolerated is None
 
-    def gaps_of(case: CaseResult) -> Iterator[Gap]:
-        if case.error:
-            yield Gap(Exit.HARNESS, case.error, case)
-        doubts = (reason for claim, reason in case.doubts.items() if is_safety(claim) or not safety_only)
-        yield from (Gap(Exit.UNKNOWN, reason, case) for reason in doubts)
-
     violated = [failure.violated for failure in result.parts if counts(failure)]
     gaps = [Gap(incomplete, problem) for problem in result.problems]
-    gaps += [gap for case in result.runs for gap in gaps_of(case)]
-    for one in filter(counts, result.unconfirmed):
-        gaps += [
-            Gap(Exit.UNKNOWN, f"{one.message}; {UNCONFIRMED}", case) for case in result.cases if case.name in one.cases
-        ]
-    # Basic checks, and the results of earlier releases, may have only a state.
-    listed = {name for one in (*result.parts, *result.unconfirmed) for name in one.cases}
-    for case in (one for one in result.cases if not (one.name in listed or one.doubts or one.error)):
+    for case in result.runs:
+        gaps += _open_questions(case, safety_only=safety_only or result.unusable)
+    for failure in filter(counts, result.unconfirmed):
+        cases = (case for case in result.cases if case.name in failure.cases)
+        gaps += (Gap(Exit.UNKNOWN, f"{failure.message}; {UNCONFIRMED}", case) for case in cases)
+    for case in _with_only_a_state(result):
         if case.state is State.BROKEN and not result.parts:
             violated += case.claims_in(State.BROKEN) or [case.fault]
-        elif case.state in (State.UNKNOWN, State.ERROR):
-            gaps.append(Gap(Exit.HARNESS if case.state is State.ERROR else Exit.UNKNOWN, case.reason, case))
+        elif case.state in _UNDECIDED:
+            gaps.append(Gap(_UNDECIDED[case.state], case.reason, case))
     return Decision(tuple(dict.fromkeys(violated)), tuple(gaps))
+
+
+def _open_questions(case: CaseResult, *, safety_only: bool) -> Iterator[Gap]:
+    if case.error:
+        yield Gap(Exit.HARNESS, case.error, case)
+    for claim, reason in case.doubts.items():
+        if is_safety(claim) or not safety_only:
+            yield Gap(Exit.UNKNOWN, reason, case)
+
+
+def _with_only_a_state(result: LockTestResult) -> list[CaseResult]:
+    """Return the cases without a failure, doubt or error, as basic checks and those of earlier releases can be."""
+    in_failures = {name for failure in (*result.parts, *result.unconfirmed) for name in failure.cases}
+    return [case for case in result.cases if not (case.name in in_failures or case.doubts or case.error)]
