@@ -30,6 +30,7 @@ from fencepost.exits import Finished, UserError
 from fencepost.findings import accepted as accepted_file
 from fencepost.suites import entry_runner as suites
 from fencepost.suites import findings_update, latest_releases, local_workers, runner, tables
+from fencepost.suites.case_ledger import CaseLedger
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Plan
 from fencepost.suites.reports import Reports
@@ -138,6 +139,7 @@ def suite(
         red=findings_update.recently_failing(where),
         examples=findings_update.open_examples(where, decided),
         width=width,
+        ledger=CaseLedger(where),
     )
     progress.print(f"seed        {journal.seed}", markup=False, highlight=False)
     try:

@@ -87,6 +87,9 @@ class SuiteEntry:
     #: The time that the suite has for a test, and the cases to run first in it.
     budget_ns: int | None = None
     first: tuple[str, ...] = ()
+    #: The cases that earlier suite runs have had, and those of this one, as in `LockTestSpec`.
+    earlier: tuple[frozenset[str], ...] = ()
+    done: frozenset[str] = frozenset()
 
     def load(self) -> scenarios.Scenario:
         """Load the scenario and apply the overrides. Raises ScenarioError."""
@@ -111,6 +114,8 @@ class SuiteEntry:
         if self.budget_ns is not None and (test := scenario.test) is not None:
             budget_ns = min(self.budget_ns, test.budget_ns or self.budget_ns)
             scenario = replace(scenario, test=replace(test, budget_ns=budget_ns, first=self.first))
+        if scenario.test is not None:
+            scenario = replace(scenario, test=replace(scenario.test, earlier=self.earlier, done=self.done))
         return release_artefacts.substituted(container_fields.with_previous(scenario, self.previous), self.subject)
 
     def overrides(self) -> dict[str, str]:

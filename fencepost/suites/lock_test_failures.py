@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import json
 import shutil
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import msgspec
 import yaml
@@ -19,7 +20,7 @@ from fencepost.atomic_files import document, write_json, write_text
 from fencepost.findings.lock_tests import FailureRecord
 from fencepost.findings.sightings import BASIC_CHECKS
 from fencepost.locktest.results import bug_entries, result
-from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult
+from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
 from fencepost.locktest.results.verdict import decide
 from fencepost.report import bug_entry
 from fencepost.run_folder import RunFolder
@@ -50,6 +51,11 @@ def split(entry: Entry, store: Path) -> list[Entry]:
 def test_of(entry: Entry) -> LockTestResult | None:
     """Return the result of the entry's `fencepost test`, or None if it is another kind of run."""
     return None if entry.folder is None else result.read(entry.folder)
+
+
+def whole_test(entry: Entry) -> LockTestResult | None:
+    """Return the result of the `fencepost test` that the entry is, or is a failure of."""
+    return None if (folder := _whole(entry)) is None else result.read(folder)
 
 
 def caveats_of(entry: Entry) -> tuple[str, ...]:
@@ -83,32 +89,61 @@ def _not_tested(tests: Sequence[LockTestResult]) -> dict[str, str]:
     return named
 
 
-def combined(entries: Iterable[Entry]) -> LockTestResult | None:
-    """Return the tests behind the entries as one, whose summary speaks for all; None if there is no test."""
+def tests_of(entries: Iterable[Entry]) -> list[LockTestResult]:
+    """Return the tests and searches behind the entries, each once. A deliberate bug's does not count."""
     folders = (_whole(entry) for entry in entries if not entry.planted)
-    tests = list(filter(None, map(result.read, filter(None, dict.fromkeys(folders)))))
+    return list(filter(None, map(result.read, filter(None, dict.fromkeys(folders)))))
+
+
+def combined(entries: Iterable[Entry]) -> LockTestResult | None:
+    """Return the tests behind the entries as one, whose summary speaks for all; None if there is no test.
+
+    A case counts once for a lock and its server, with its worst run. It is left out only if no test has run it.
+    """
+    tests = tests_of(entries)
     if len(tests) < 2:
         return next(iter(tests), None)
+    tests = [_with_unique_names(test) for test in tests]
 
-    def apart(cases: Iterable[list[CaseResult]]) -> list[CaseResult]:
-        return [structs.replace(one, name=f"{test}.{one.name}") for test, own in enumerate(cases) for one in own]
+    def joined(field: str) -> list[Any]:
+        return [one for test in tests for one in getattr(test, field)]
 
-    rows = dict.fromkeys(row for test in tests for row in test.left_out)
+    best_first = sorted(joined("cases"), key=lambda case: list(State).index(case.state))
+    worst = {case.name: case for case in best_first}
     return structs.replace(
         tests[0],
-        cases=apart(test.cases for test in tests),
-        reruns=apart(test.reruns for test in tests),
+        cases=list(worst.values()),
+        reruns=[*joined("reruns"), *(case for case in best_first if worst[case.name] is not case)],
         guarantees={row: test.guarantees[row] for test in tests for row in test.unexercised},
-        failures=[one for test in tests for one in test.failures],
-        unconfirmed=[one for test in tests for one in test.unconfirmed],
-        problems=[one for test in tests for one in test.problems],
-        left_out={row: [name for test in tests for name in test.left_out.get(row, ())] for row in rows},
-        limits=list({one.reason: one for test in tests for one in test.limits}.values()),
+        failures=joined("failures"),
+        unconfirmed=joined("unconfirmed"),
+        problems=joined("problems"),
+        left_out=_never_run(tests, worst),
+        limits=list({one.reason: one for one in joined("limits")}.values()),
         not_tested=_not_tested(tests),
-        unsupported=tuple(sorted({row for test in tests for row in test.unsupported})),
-        only=tuple(pattern for test in tests for pattern in test.only),
+        unsupported=tuple(sorted(set(joined("unsupported")))),
+        only=tuple(joined("only")),
         summary="",
     )
+
+
+def _with_unique_names(test: LockTestResult) -> LockTestResult:
+    """Return the test with its lock and server in each case's name. The periods of two searches only share names."""
+    owner = test.folder if test.search else f"{test.library} on {test.server}"
+
+    def named(cases: Iterable[CaseResult]) -> list[CaseResult]:
+        return [structs.replace(case, name=f"{owner}: {case.name}") for case in cases]
+
+    left_out = {row: [f"{owner}: {name}" for name in names] for row, names in test.left_out.items()}
+    return structs.replace(test, cases=named(test.cases), reruns=named(test.reruns), left_out=left_out)
+
+
+def _never_run(tests: Sequence[LockTestResult], ran: Collection[str]) -> dict[str, list[str]]:
+    rows: dict[str, dict[str, None]] = {}
+    for test in tests:
+        for row, names in test.left_out.items():
+            rows.setdefault(row, {}).update(dict.fromkeys(name for name in names if name not in ran))
+    return {row: list(names) for row, names in rows.items() if names}
 
 
 def broken_claims(test: LockTestResult) -> list[str]:

@@ -9,6 +9,9 @@ Without a time budget, each entry runs once, in order. With one, the important w
 4. The search: `fuzz` entries, and then repeats with fresh seeds in proportion to the weights, while a run still fits.
    A test is not repeated if a `fuzz` entry searches its adapter. One search lasts up to half an hour.
 
+A search starts only when the tests of its adapter have ended, and skips the cases that the suite has run. A test that
+did not fit into earlier suite runs starts with the cases that those left out (`case_ledger`).
+
 A `fuzz` entry is for the time that is left, so the suite is complete without it if a test has run. All choices are
 drawn from the suite's seed.
 """
@@ -16,17 +19,19 @@ drawn from the suite's seed.
 from __future__ import annotations
 
 import random
-from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import cache
 from typing import NamedTuple
 
 from fencepost.exits import UserError
 from fencepost.locktest import seeded_runs
+from fencepost.locktest.results.result import LockTestResult
 from fencepost.scenario import Scenario, ScenarioError, lock_test
 from fencepost.scenario.suite_file import SuiteEntry, variants
 from fencepost.scenario.syntax.value_parsers import SEED_MAX
+from fencepost.suites.case_ledger import CaseLedger
 
 #: The initial estimate of a run's time beyond its time limit, for starting, stopping and checking.
 OVERHEAD_S = 6.0
@@ -74,6 +79,8 @@ class _Outline(NamedTuple):
     is_test: bool = False
     #: Whether it is a search that runs for as long as it is given.
     is_continuous: bool = False
+    #: The settings besides the library on which the result of a case depends.
+    conditions: Hashable = None
 
 
 class Plan:
@@ -93,29 +100,40 @@ class Plan:
         red: Collection[str] = (),
         examples: Mapping[str, Sequence[Scenario]] | None = None,
         width: int = 1,
+        ledger: CaseLedger | None = None,
     ) -> None:
         number, shards = shard
         self._entries = {place: one for place, one in enumerate(entries) if place % shards == number - 1}
         self._variants = variants(entries)
         self._budget_s, self._width = budget_s, width
         self._seed = f"{seed}/{number}"
+        self._ledger = ledger
         outline = cache(_outline)  # read each file once, however many seeds it has
-        outlines = {place: outline(replace(one, seed=None)) for place, one in self._entries.items()}
-        self._expected_s = {place: one.usual_s for place, one in outlines.items()}
-        self._red = {place for place, one in outlines.items() if one.name in red}
-        self._tests = {place for place, one in outlines.items() if one.is_test}
+        self._outlines = {place: outline(replace(one, seed=None)) for place, one in self._entries.items()}
+        self._expected_s = {place: one.usual_s for place, one in self._outlines.items()}
+        self._red = self._where(lambda one: one.name in red)
+        self._tests = self._where(lambda one: one.is_test)
         self._searches = {place for place, one in self._entries.items() if one.fuzz}
-        self._continuous = {place for place, one in outlines.items() if one.is_continuous}
+        self._continuous = self._where(lambda one: one.is_continuous)
         known = examples if examples and budget_s is not None else {}
-        self._examples = {place: known[one.name] for place, one in outlines.items() if known.get(one.name)}
+        self._examples = {place: known[one.name] for place, one in self._outlines.items() if known.get(one.name)}
         self._overhead_s = OVERHEAD_S
         self._runs: Counter[int] = Counter()
+        self._running: Counter[int] = Counter()
+        #: The cases that the suite has run, by library and conditions.
+        self._done: defaultdict[Hashable, frozenset[str]] = defaultdict(frozenset)
         self._count = 0
         self._first = list(self._entries)
-        searched = {outlines[place].library for place in self._searches}
-        self._repeated = [place for place, one in outlines.items() if not (one.is_test and one.library in searched)]
+        self._repeated = self._repeatable()
         if budget_s is not None:
             self._first.sort(key=self._rank)
+
+    def _where(self, applies: Callable[[_Outline], bool]) -> set[int]:
+        return {place for place, one in self._outlines.items() if applies(one)}
+
+    def _repeatable(self) -> list[int]:
+        searched = {self._outlines[place].library for place in self._searches}
+        return sorted(self._where(lambda one: not (one.is_test and one.library in searched)))
 
     @property
     def size(self) -> int:
@@ -160,14 +178,10 @@ class Plan:
         Return None if no job is left, or none fits into the remaining time budget.
         """
         left_s = float("inf") if self._budget_s is None else self._budget_s - spent_s
-        fitting = next((place for place in self._first if self._fits(place, left_s)), None)
+        ready = (place for place in self._first if not self._awaits_test(place))
+        fitting = next((place for place in ready if self._fits(place, left_s)), None)
         if fitting is not None:
-            entry = self._entries[fitting]
-            if entry.fuzz and entry.seed is None:  # or each night would begin with the same run
-                draws = self._draws()
-                failed = None if fitting in self._continuous else self._examples.get(fitting)
-                entry = replace(entry, seed=draws.choice(failed).seed if failed else draws.randint(0, SEED_MAX))
-            return self._job(fitting, entry, left_s)
+            return self._job(fitting, self._seeded(fitting), left_s)
         if self._budget_s is None or self._first:
             return None
         again = [place for place in self._repeated if self._needs_s(place) <= left_s and self._expected_s[place]]
@@ -177,8 +191,39 @@ class Plan:
         place = min(again, key=lambda one: (self._runs[one] / self._weight(one), draws.random()))
         return self._job(place, replace(self._entries[place], seed=draws.randint(0, SEED_MAX)), left_s)
 
+    def _awaits_test(self, place: int) -> bool:
+        """Return whether the entry is a search that would repeat the cases of a test that has not ended."""
+        if place not in self._continuous:
+            return False
+        unfinished = (one for one in self._tests if self._running[one] or one in self._first)
+        return any(self._outlines[one].library == self._outlines[place].library for one in unfinished)
+
+    def _seeded(self, place: int) -> SuiteEntry:
+        """Return the entry for its first run. A search gets a seed, or each night would begin with the same run."""
+        entry = self._entries[place]
+        if not entry.fuzz or entry.seed is not None:
+            return entry
+        draws = self._draws()
+        failed = None if place in self._continuous else self._examples.get(place)
+        return replace(entry, seed=draws.choice(failed).seed if failed else draws.randint(0, SEED_MAX))
+
+    def tested(self, place: int, test: LockTestResult, *, resumed: bool = False) -> None:
+        """Note the cases that a run of the entry has had. The ledger already has those of a `resumed` suite."""
+        if place not in self._outlines:  # the suite was resumed with other entries
+            return
+        self._done[self._lock(place)] |= {case.name for case in test.cases}
+        if self._ledger is not None and not resumed:
+            self._ledger.add(self._title(place), test)
+
+    def _lock(self, place: int) -> Hashable:
+        return self._outlines[place].library, self._outlines[place].conditions
+
+    def _title(self, place: int) -> str:
+        return ", ".join(filter(None, (self._outlines[place].name, self.variant(place))))
+
     def took(self, job: Job, seconds: float) -> None:
-        """Update the estimate of a run's start-up and checking time from a finished run, unless it was simulated."""
+        """Note the end of a run. Unless it was simulated, it improves the estimate of a run's overhead."""
+        self._running[job.place] -= 1
         has_fixed_length = job.place not in self._tests | self._continuous
         if self._expected_s[job.place] and job.entry.place != "sim" and has_fixed_length:
             self._overhead_s = 0.7 * self._overhead_s + 0.3 * max(0.0, seconds - self._expected_s[job.place])
@@ -231,7 +276,12 @@ class Plan:
             entry = replace(entry, budget_ns=round(self._share_s(place, left_s)) * 10**9, first=first)
         elif place in self._continuous and self._budget_s is not None:
             entry = replace(entry, budget_ns=round(self._search_s(place, left_s)) * 10**9, first=first)
+        if self._ledger is not None and place in self._tests | self._continuous:
+            entry = replace(entry, earlier=self._ledger.earlier(self._title(place)))
+        if place in self._continuous:
+            entry = replace(entry, done=self._done[self._lock(place)])
         self.skip(self._count + 1, place)
+        self._running[place] += 1
         return Job(self._count, place, _drawn(entry) if entry.fuzz else entry)
 
 
@@ -256,4 +306,7 @@ def _outline(one: SuiteEntry) -> _Outline:
     usual_s = (scenario.time_limit_ns if one.fuzz else scenario.usual_ns) / 1e9
     is_test = scenario.test is not None and not one.fuzz
     is_continuous = one.fuzz and seeded_runs.is_searched_whole(scenario)
-    return _Outline(scenario.name, usual_s, scenario.library, is_test, is_continuous)
+    lease_ms = scenario.test and scenario.test.lease_ms
+    servers = scenario.system, scenario.server_version, scenario.place, scenario.nodes, repr(scenario.deployment)
+    conditions = scenario.version, scenario.python, lease_ms, servers
+    return _Outline(scenario.name, usual_s, scenario.library, is_test, is_continuous, conditions)

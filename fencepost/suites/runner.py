@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -38,6 +38,8 @@ def run(
     entries = [replace(done.entry, variant=plan.variant(done.place)) for done in journal.done]
     for done in journal.done:
         plan.skip(done.number, done.place)
+        if (test := lock_test_failures.whole_test(done.entry)) is not None:
+            plan.tested(done.place, test, resumed=True)
     before_s = journal.done[-1].at_s if journal.done else 0.0
     began = time.monotonic()
 
@@ -46,6 +48,8 @@ def run(
 
     def ended(job: Job, entry: Entry) -> None:
         plan.took(job, entry.seconds)
+        if (test := lock_test_failures.test_of(entry)) is not None:
+            plan.tested(job.place, test)
         parts = lock_test_failures.split(entry, store) if split_tests else [entry]
         entries.extend(replace(part, variant=plan.variant(job.place)) for part in parts)
         cut_short = entry.run.get("interrupted") and entry.status in (Status.UNKNOWN, Status.HARNESS)
@@ -65,12 +69,15 @@ def run(
     else:
         interrupted = _run_sequentially(plan, store, console, spent_s, ended)
     journal.interrupted = interrupted
+    return [*entries, *_not_run(plan, interrupted=interrupted)]
+
+
+def _not_run(plan: Plan, *, interrupted: bool) -> Iterator[Entry]:
     for place, one, needs_s in plan.missed():
         late = f"the time budget ran out before this scenario ran; it needs at least {needs_s:.0f} s"
         why = "the suite was interrupted before this scenario ran" if interrupted else late
         variant = ", ".join(filter(None, (plan.variant(place), None if one.seed is None else f"seed {one.seed}")))
-        entries.append(Entry(one.file, one.file.stem, Status.NOT_RUN, why, variant=variant))
-    return entries
+        yield Entry(one.file, one.file.stem, Status.NOT_RUN, why, variant=variant)
 
 
 def _run_sequentially(

@@ -140,7 +140,9 @@ class ClusterPlan:
         value = Value.URGENT if measures and outdated else value
         # The cuts before single disk calls are variations of the fault that recorded those.
         kind = fault.name.partition(".")[0] if fault.outage else fault.name
-        return Job(planned.name, case, kind, pace.expected_s(fault, odds), value, on_cluster=True, outdated=outdated)
+        seconds = pace.expected_s(fault, odds)
+        recency = self._plan.subject.spec.recency(planned.name)
+        return Job(planned.name, case, kind, seconds, value, on_cluster=True, outdated=outdated, recency=recency)
 
     def admit(self, waiting: Sequence[Job], running: int, *, beside_server: bool) -> Job | None:
         """Return which of the most valuable jobs is the cheapest to start now; None if there is no room for it."""
@@ -149,7 +151,7 @@ class ClusterPlan:
         waiting = [job for job in waiting if self._can_start(job)]
         if not waiting or running >= self.limits[beside_server]:
             return None
-        job = min((one for one in waiting if one.value is waiting[0].value), key=self._cost)
+        job = min((one for one in waiting if one.precedence == waiting[0].precedence), key=self._cost)
         cluster = None if job.confirms else pool.find(self._cases[job.name][0].fault)
         if cluster is not None:
             job = self._with_likeliest_leader(job, waiting, cluster)

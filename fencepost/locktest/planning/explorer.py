@@ -95,6 +95,8 @@ class Explorer:
 
     def _plan(self, recipe: Recipe, value: Value) -> bool:
         """Plan a case, and return whether it is new and possible."""
+        if value is not Value.RERUN and recipe.name in self._subject.spec.done:  # shrinking needs its own runs
+            return False
         if recipe.name in self._recipes or (case := recipe.case(self._subject)) is None:
             return False
         self._recipes[recipe.name] = recipe

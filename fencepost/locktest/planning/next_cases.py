@@ -7,6 +7,7 @@
    dropped once `RERUNS_MAX` reruns have left it open. That is the only budget.
 4. The order is by `Value`, and then each kind of fault has a case before any has two. Among equals the longest goes
    first, so that the others overlap with it. Under a time limit they keep the plan's order, the most telling first.
+5. In a suite that is too short for the test, the usual cases that have not run for the longest go first.
 """
 
 from __future__ import annotations
@@ -60,6 +61,14 @@ class Job:
     quiet: bool = False
     #: Whether its violations are to be confirmed in a shorter case instead.
     shrinks: bool = False
+    #: How recently an earlier suite run had its case (`LockTestSpec.recency`).
+    recency: int = 0
+
+    @property
+    def precedence(self) -> tuple[Value, int]:
+        """A sort key. No case gives way without which the test would be incomplete."""
+        gives_way = self.recency and self.value is Value.USUAL and not self.case.essential
+        return self.value, self.recency if gives_way else 0
 
 
 class Done(NamedTuple):
@@ -91,8 +100,8 @@ def next_cases(
         if job.question is None:
             turns[job.kind] += 1
         value = _value(job, first_of_kind=turn == 0, limited=limited)
-        rank = value, turn if limited else 0
-        ranked.append((rank, job if value is job.value else replace(job, value=value)))
+        valued = job if value is job.value else replace(job, value=value)
+        ranked.append(((valued.precedence, turn if limited else 0), valued))
     return [job for _, job in sorted(ranked, key=lambda one: one[0])]
 
 

@@ -231,7 +231,7 @@ class RequestPlan:
     def _add_all(self, cases: Iterable[Case]) -> None:
         spec = self._subject.spec
         for case in cases:
-            names = (one.name for one in (case, *case.then))
+            names = {one.name for one in (case, *case.then)} - spec.done
             if case.name in self.jobs or not any(
                 spec.selects(one) or self._explorer.leads_to_added(one) for one in names
             ):
@@ -246,7 +246,10 @@ class RequestPlan:
 
     def _add(self, case: Case, value: Value = Value.USUAL) -> None:
         value = Value.URGENT if case.then or case.name in self._subject.spec.first else value
-        self.jobs[case.name] = Job(case.name, case, case.row, _seconds(case), value, shrinks=case.generated)
+        recency = self._subject.spec.recency(case.name)
+        self.jobs[case.name] = Job(
+            case.name, case, case.row, _seconds(case), value, shrinks=case.generated, recency=recency
+        )
         self._unstarted.add(case.name)
         self._unfinished.add(case.name)
         if self._subject.spec.selects(case.name):

@@ -106,7 +106,9 @@ def test_a_compose_file_and_an_adapter_get_a_suite_that_tests_once_and_then_sear
 
     def night(seed):
         plan = Plan(suite_file.load(workflow.SUITE).entries, seed=seed, budget_s=1800)
-        jobs = [plan.next(spent_s) for spent_s in (0, 400, 1600)]
+        jobs = [plan.next(0)]
+        plan.took(jobs[0], 400)
+        jobs += [plan.next(400), plan.next(1600)]
         assert plan.next(1790) is None
         return jobs
 

@@ -150,7 +150,10 @@ def test_a_long_night_runs_open_findings_then_the_test_once_then_the_search(nigh
     plan = Plan(
         night, seed=1, budget_s=3000, red={name, "s1"}, examples={name: [replace(night[1].load(), name="seen")]}
     )
-    jobs = [plan.next(100 * number) for number in range(12)]
+    jobs = []
+    for number in range(12):
+        jobs.append(plan.next(100 * number))
+        plan.took(jobs[-1], 12)
     assert [job.place for job in jobs[:3]] == [1, 2, 0]
     assert jobs[2].entry.load().test.first == ("seen",)
     assert jobs[2].entry.load().test.explore.keep_going

@@ -62,7 +62,7 @@ def test_a_doubt_leads_a_suite_beside_a_clean_test_and_a_lesser_failure(tmp_path
     _, clean = stored(tmp_path / "clean/1", Status.PASSED)
     test, entry = stored(tmp_path / "mine/1", Status.VIOLATION, DOUBTED, failures=[late])
     headline = Summary("suite", (clean, *lock_test_failures.split(entry, tmp_path))).headline
-    assert (headline.startswith(test.suspicion), "5 cases" in headline) == (True, True)
+    assert (headline.startswith(test.suspicion), "3 cases" in headline) == (True, True)
 
 
 def searched(folder, injected, missed):

@@ -1,0 +1,154 @@
+"""A search follows its test and skips its cases, and short nights together cover the test."""
+
+import asyncio
+from dataclasses import replace
+from pathlib import Path
+
+import msgspec
+import pytest
+from rich.console import Console
+
+from fencepost import run_or_test
+from fencepost.locktest.judging.tolerance import Tolerance
+from fencepost.locktest.lock_under_test import subject_of
+from fencepost.locktest.planning.agenda import Agenda
+from fencepost.locktest.planning.state import LockTestState
+from fencepost.locktest.results.merged_outcome import merged
+from fencepost.locktest.results.result import CaseResult, LockTestResult, State
+from fencepost.runs.results.outcome import Outcome, Status
+from fencepost.runs.results.result_entry import Entry
+from fencepost.scenario import suite_file
+from fencepost.scenario.lock_test import ExploreSpec, LockTestSpec
+from fencepost.scenario.reader import for_test
+from fencepost.store import layout
+from fencepost.suites import case_ledger, lock_test_failures, runner
+from fencepost.suites.case_ledger import CaseLedger
+from fencepost.suites.journal import Journal
+from fencepost.suites.planning import Plan
+from tests.fencepost.locktest import scripted_lock
+from tests.fencepost.typed import fencepost
+
+SUITE = "suite: nightly\nscenarios: [{fuzz: redis-py}, {test: redis-py}]"
+ONLY = ("release.DEL.", "acquire.SET.")
+
+
+def result(ran, left_out=(), library="mine", **more):
+    cases = [CaseResult(name, "kill", "", State.HELD, guarantees={"mutual-exclusion": State.HELD}) for name in ran]
+    table = {"kill": {"mutual-exclusion": State.HELD}}
+    rows = {"kill": list(left_out)} if left_out else {}
+    return LockTestResult(library, "redis", "valid", 0, 1, "", table, [], [], [], {}, cases, left_out=rows, **more)
+
+
+def stored(test, store, scenario=None):
+    folder = layout.create(store, "mine")
+    outcome = Outcome(scenario or for_test("redis-py", LockTestSpec()), folder, merged(test, []))
+    (folder.path / "test.json").write_bytes(msgspec.json.encode(test))
+    folder.results.write_bytes(msgspec.json.encode(outcome.to_dict()))
+    return outcome
+
+
+def entries(tmp_path, text=SUITE):
+    (tmp_path / "suite.yaml").write_text(text)
+    return suite_file.load(tmp_path / "suite.yaml").entries
+
+
+@pytest.mark.parametrize("budget_s", [600, None])
+def test_a_search_waits_for_its_test_and_gets_its_cases(tmp_path, budget_s):
+    plan = Plan(entries(tmp_path), seed=1, budget_s=budget_s, width=2)
+    test = plan.next(0)
+    assert (test.place, plan.next(22)) == (1, None)
+    plan.took(test, 200)
+    plan.tested(test.place, result("ab"))
+    assert plan.next(200).entry.load().test.done == {"a", "b"}
+
+
+def test_a_search_does_not_wait_for_another_lock_or_skip_the_cases_of_another_lease(tmp_path):
+    text = "scenarios: [{test: redis-py, lease: 10s}, {fuzz: redis-py}, {fuzz: 'planted:Correct'}]"
+    plan = Plan(entries(tmp_path, text), seed=1, budget_s=900, width=3)
+    test, other = plan.next(0), plan.next(0)
+    plan.took(test, 100)
+    plan.tested(test.place, result("ab"))
+    assert (other.place, plan.next(100).entry.load().test.done) == (2, set())
+
+
+def test_a_resumed_suite_knows_the_cases_of_its_test(tmp_path, monkeypatch):
+    skipped = []
+
+    def run(scenario, store, _):
+        if scenario.test.explore is None:
+            return stored(result("ab"), store, scenario)
+        skipped.append(scenario.test.done)
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(run_or_test, "run", run)
+    for journal in (lambda: Journal.begin(tmp_path, "n", 1), lambda: Journal.resume(tmp_path, "n")):
+        runner.run(Plan(entries(tmp_path), seed=1), journal(), tmp_path, Console(quiet=True))
+    assert skipped == [{"a", "b"}] * 2
+
+
+def scheduled(folder, spec, monkeypatch, runs=1000):
+    """Return the result of the real scheduler, if the time suffices for this many runs."""
+    lock, state = subject_of(for_test("planted:Correct", spec)), LockTestState()
+    monkeypatch.setattr(Agenda, "spare_s", property(lambda _: 100 * (runs - len(state.log.runs))))
+    asyncio.run(scripted_lock.schedule(lock, scripted_lock.Executor(folder, {}, ()), state))
+    return state.summarize(lock, folder, "redis", 1, [], Tolerance())
+
+
+def names(test):
+    return {case.name for case in test.cases}
+
+
+def test_short_nights_together_run_every_case(tmp_path, monkeypatch):
+    whole = scheduled(tmp_path / "whole", LockTestSpec(only=ONLY), monkeypatch)
+    nights = []
+    for night in "abc":
+        spec = LockTestSpec(only=ONLY, earlier=CaseLedger(tmp_path).earlier("test"))
+        nights.append(scheduled(tmp_path / night, spec, monkeypatch, runs=len(whole.cases) - 4))
+        CaseLedger(tmp_path).add("test", nights[-1])
+    assert all(night.left_out for night in nights)
+    assert set().union(*map(names, nights)) == names(whole)
+    assert [set(night.untested) <= set(whole.untested) for night in nights] == [True] * 3
+
+
+def test_a_search_runs_only_the_traces_again_and_then_draws(tmp_path, monkeypatch):
+    spec = LockTestSpec(only=ONLY)
+    test = scheduled(tmp_path / "test", spec, monkeypatch)
+    traces = names(scheduled(tmp_path / "traces", LockTestSpec(only=("no-such-case",)), monkeypatch))
+    spec = replace(spec, explore=ExploreSpec(cases=3), done=frozenset(names(test)))
+    search = scheduled(tmp_path / "search", spec, monkeypatch)
+    assert names(search) & names(test) == traces < names(test)
+    assert search.explored + len(names(search) - traces) == 3
+
+
+def test_the_findings_directory_is_all_that_a_job_has_to_keep(tmp_path, monkeypatch):
+    cases = "abcde"
+
+    def run(scenario, store, _):
+        order = sorted(cases, key=scenario.test.recency)
+        ran.append("".join(order[:2]))
+        return stored(result(order[:2], order[2:]), store, scenario)
+
+    ran = []
+    monkeypatch.setattr(run_or_test, "run", run)
+    (tmp_path / "suite.yaml").write_text("scenarios: [{test: redis-py, for: 30s}]")
+    for night in range(4):
+        fencepost("suite", "suite.yaml", "--store", f"store{night}", "--findings", "kept", cwd=tmp_path)
+    assert ran == ["ab", "cd", "ea", "bc"]
+
+
+def test_the_ledger_survives_damage_and_forgets_a_test_that_fits(tmp_path):
+    ledger = CaseLedger(tmp_path)
+    (tmp_path / case_ledger.FILE).write_text("[1")
+    ledger.add("test", result("a", "b"))
+    ledger.add("test", msgspec.structs.replace(result(""), problems=["the server did not start"]))
+    assert (ledger.earlier("test"), ledger.earlier("other")) == (({"a"},), ())
+    ledger.add("test", result("ab"))
+    assert ledger.earlier("test") == ()
+    CaseLedger(tmp_path / case_ledger.FILE).add("test", result("a", "b"))  # it cannot be written
+
+
+def test_a_case_counts_once_for_each_lock(tmp_path):
+    tests = result("ab", "cd"), result("ac", "bd"), result("a", library="other")
+    folders = (stored(test, tmp_path) for test in tests)
+    whole = lock_test_failures.combined(Entry(Path(), "mine", Status.PASSED, results=one.to_dict()) for one in folders)
+    assert (len(whole.cases), len(whole.left_out["kill"])) == (4, 1)
