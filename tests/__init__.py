@@ -22,6 +22,7 @@ ports              ports for programs that have to be told one
 ordinary_user      running the project as somebody who is not root
 docker_engine      the machine's Docker engine; `own_engine` is a second one that may be stopped
 rootless_engine    one that an ordinary user runs
+compose_answers    asks Compose once about each project
 ssh_hosts          containers with sshd, as hosts
 tinylock_runs      runs of the example of a system of one's own
 wheels             small wheels and projects that install without a package index

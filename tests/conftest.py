@@ -45,6 +45,14 @@ def long_budgets(monkeypatch: pytest.MonkeyPatch) -> None:
     budgets.lengthen(monkeypatch.setattr)
 
 
+@pytest.fixture
+def compose_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    """For tests that share a Compose file, and are not about how it is read."""
+    from tests.compose_answers import resolve_once
+
+    monkeypatch.setattr("cluster.places.docker.compose.compose_cli.resolve", resolve_once)
+
+
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--slow-group", choices=list(GROUPS), help="run only the slow tests of this area")
 

@@ -1,9 +1,10 @@
 """Runs the command line and Python on stored files."""
 
+import functools
+import lzma
 import os
 import subprocess
 import sys
-import tarfile
 from pathlib import Path
 from unittest import mock
 
@@ -35,6 +36,12 @@ def python(*words: str | Path, cwd: Path) -> subprocess.CompletedProcess[str]:
 
 def unpack(release: str, folder: Path) -> Path:
     """Extract the project directory that a release wrote into `folder`, and return `folder`."""
-    with tarfile.open(STORED / release / "project.tar.xz") as archive:
-        archive.extractall(folder)
+    folder.mkdir(parents=True, exist_ok=True)
+    # `tarfile` takes five times as long, and a project has up to 1,400 files.
+    subprocess.run(["tar", "-x", "--no-same-owner", "-f", "-", "-C", folder], input=_archive(release), check=True)
     return folder
+
+
+@functools.cache
+def _archive(release: str) -> bytes:
+    return lzma.decompress((STORED / release / "project.tar.xz").read_bytes())

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import io
 import subprocess
 import sys
@@ -13,6 +14,7 @@ import msgspec
 
 from checker.history import Event
 from fencepost import cli, commands
+from fencepost.commands import command_groups
 
 ROOT = Path(__file__).parents[2]
 TINY = """
@@ -22,6 +24,8 @@ nodes: 1
 time_limit: 2s
 workload: {kind: mutex, clients: 1, keys: 1, rate: 5/s, lease: 500ms, hold: 5ms..20ms, timeout: 500ms}
 """
+#: Building a command from its annotations takes longer than most commands here do.
+_load_once = functools.cache(command_groups.load)
 
 
 def fencepost(*arguments: str | Path, cwd: Path = Path()) -> subprocess.CompletedProcess[str]:
@@ -30,6 +34,7 @@ def fencepost(*arguments: str | Path, cwd: Path = Path()) -> subprocess.Complete
     argv, stdout, stderr = ["fencepost", *map(str, arguments)], io.StringIO(), io.StringIO()
     with (
         mock.patch.object(sys, "argv", argv),
+        mock.patch.object(command_groups, "load", _load_once),
         contextlib.chdir(cwd),
         contextlib.redirect_stdout(stdout),
         contextlib.redirect_stderr(stderr),

@@ -53,7 +53,9 @@ def test_a_new_scenario_is_good_and_names_its_schema(tmp_path: Path) -> None:
 def test_the_schema_knows_all_that_shipped_scenarios_say() -> None:
     validator = jsonschema.Draft7Validator(schema())
     for name, file in shipped.scenarios().items():
-        assert [error.message for error in validator.iter_errors(yaml.safe_load(file.read_text()))] == [], name
+        assert [
+            error.message for error in validator.iter_errors(yaml.load(file.read_text(), yaml.CSafeLoader))
+        ] == [], name
     assert not validator.is_valid(yaml.safe_load(TINY.replace("place", "plase")))
 
 

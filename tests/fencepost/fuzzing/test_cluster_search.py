@@ -17,6 +17,8 @@ from fencepost.scenario.lock_test import SearchSpec
 from fencepost.scenario.rules.validation import rule_violations
 from fencepost.suites.planning import Plan
 
+pytestmark = pytest.mark.usefixtures("compose_once")
+
 COMPOSE = "services:\n" + "".join(f"  lock{n}: {{image: 'lock:dev', expose: [8080]}}\n" for n in (1, 2, 3))
 ADAPTER = """
 class Lock:

@@ -49,6 +49,7 @@ from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.results import result
+from fencepost.locktest.sequences import actions, generation
 from fencepost.run_folder import ORIGIN, RunFolder
 from fencepost.runs.results import judging
 from fencepost.runs.results.outcome import Outcome
@@ -295,6 +296,7 @@ def replayed(name, folder, tolerance=None, only=None):
     executor, test_state = Replay(recording, folder), LockTestState()
     thorough, lease_ms, seed = recording["options"]
     selected = LockTestSpec(only=only or ()).selects
+    has_sequences = any(case.startswith(actions.PREFIX) and selected(case) for case in executor.recorded)
 
     def selects(_, case):
         offered.add(case)
@@ -311,6 +313,8 @@ def replayed(name, folder, tolerance=None, only=None):
             mock.patch.object(LockTestSpec, "selects", selects),
             mock.patch.object(worker, "started", _cluster_for(lock)),
             mock.patch.object(Plan, "no_disks", None),
+            # Choosing the sequences takes longer than most replays, and those that were not recorded are deselected.
+            mock.patch.object(generation, "covering", generation.covering if has_sequences else lambda _: ()),
             mock.patch("cluster.places.networks.privileges.unsupported", return_value=None),
         ):
             asyncio.run(run())

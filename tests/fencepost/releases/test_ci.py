@@ -21,6 +21,8 @@ from tests.fencepost.suites.calm import CALM
 from tests.fencepost.typed import fencepost
 from tests.needed import needs_program
 
+pytestmark = pytest.mark.usefixtures("compose_once")
+
 
 def job(folder, provider):
     """Return the shell steps, and the path that is cached even after a failure."""

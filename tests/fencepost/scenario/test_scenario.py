@@ -20,6 +20,7 @@ from fencepost.scenario import (
     Expectation,
     Scenario,
     ScenarioError,
+    adapters,
     dump,
     fault_plan,
     load,
@@ -119,8 +120,9 @@ def test_every_shipped_scenario_is_in_order_and_named_after_its_file(path: Path)
 
 def test_the_suites_that_are_shipped_are_in_order() -> None:
     suites = {path.stem: suite_file.load(path) for path in (WORKLOADS / "suites").glob("*.yaml")}
-    for suite in suites.values():
-        assert all(entry.load() for entry in {replace(entry, seed=None) for entry in (*suite.entries, *suite.planted)})
+    entries = {replace(entry, seed=None) for suite in suites.values() for entry in (*suite.entries, *suite.planted)}
+    with adapters.pinned():
+        assert all(entry.load() for entry in entries)
     smoke = [entry.load() for entry in suites["smoke"].entries]
     assert len(smoke) >= 4
     assert any(scenario.mutant and scenario.expect.invalid for scenario in smoke)

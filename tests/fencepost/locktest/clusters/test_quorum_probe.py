@@ -20,6 +20,8 @@ from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.fencepost.locktest.scripted_lock import FINE, TWO_HOLDERS, attempt, schedule
 
+pytestmark = pytest.mark.usefixtures("compose_once")
+
 COMPOSE = {"services": {name: {"image": "locks", "expose": [7000]} for name in ("n1", "n2", "n3")}}
 ADAPTER = """
 class Lock:

@@ -29,6 +29,8 @@ from tests.docker_engine import compose_engine
 from tests.fencepost.clusters import team
 from tests.patience import PATIENCE_S
 
+pytestmark = pytest.mark.usefixtures("compose_once")
+
 COMPOSE = "services:\n" + "".join(f"  lock{n}: {{image: 'lock:2', expose: [8080]}}\n" for n in (1, 2, 3))
 COMMANDS = {"transfer": ["ctl", "move", "{node}"], "compact": "ctl compact", "remove-member": "r", "add-member": "a"}
 ADAPTER = f"""
