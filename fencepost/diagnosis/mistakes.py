@@ -19,6 +19,7 @@ from nemesis.faults.clients import client_name
 from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, KILL
 
 SPENT_WAIT = "a lease that starts before the wait"
+UNREPLICATED = "an unreplicated grant"
 _FILE_LOCKS = ("flock ", "lockf ", "fcntl ")
 _OF_FALSE_GRANTS = (*EXCLUSION, fencing.CLAIM, lost_lock.CLAIM, release_answers.CLAIM)
 
@@ -230,7 +231,7 @@ def _unchecked_renewal(blame: Blame) -> str | None:
 RULES: dict[str, Callable[[Blame], str | None]] = {
     SPENT_WAIT: _spent_wait,
     "client clocks": _client_clocks,
-    "an unreplicated grant": _unreplicated_grant,
+    UNREPLICATED: _unreplicated_grant,
     "an election that ends silently": _silent_election,
     "no local deadline": _no_deadline,
     "failing open": _failing_open,
@@ -244,10 +245,15 @@ RULES: dict[str, Callable[[Blame], str | None]] = {
     "a refused acquire that writes": _refused_write,
 }
 #: These are in no single call, so the request that a fault hit says nothing about their place.
-OF_DESIGN = (SPENT_WAIT, "client clocks", "an unreplicated grant", "no local deadline")
+OF_DESIGN = (SPENT_WAIT, "client clocks", UNREPLICATED, "no local deadline")
 
 
 def recognize(blame: Blame) -> Mistake | None:
     if not blame.cited:  # a process crashed, which none of these mistakes explains
         return None
     return next((Mistake(name, seen, blame.on_files) for name, rule in RULES.items() if (seen := rule(blame))), None)
+
+
+def blames_client(mistake: Mistake | None) -> bool:
+    """Return whether a mistake is in the client's code, so that the cluster needs no diagnosis."""
+    return mistake is not None and mistake.name != UNREPLICATED

@@ -17,16 +17,22 @@ from rich.console import Console
 from rich.text import Text
 
 from checker.severity import is_safety
+from checker.timeline import NANOSECONDS
 from fencepost import vocabulary
 from fencepost.atomic_files import write_json
 from fencepost.command_hints import NAME, command
+from fencepost.diagnosis.clusters import Diagnosis
 from fencepost.diagnosis.mistakes import Mistake
+from fencepost.report import node_logs
 from fencepost.report.request_diagram import Diagram
+from fencepost.run_folder import RunFolder
 from fencepost.terminal_escaping import escape_controls, indented
 
 FILE = "bugs.json"
 #: The columns of a summary.
 WIDTH = 100
+#: The columns that a number and a label leave to a line of a log.
+LOG_WIDTH = WIDTH - 11
 #: The labels of the rows that are code or commands, and so are never wrapped.
 VERBATIM = ("", "Before", "Logs", "Docs", "Calls", "Report", "Bisect", "Replay")
 
@@ -40,7 +46,7 @@ class BugEntry:
 
     `where` has the place, followed by its code and its callers. `docs` is the manual's page on the `fix`. A bug that
     matches no known mistake has what was `seen` instead, and a `hint` if that calls for one. `more` has further rows,
-    such as the bug's other symptoms.
+    such as the bug's other symptoms. A bug of a cluster has the `steps` that led to it, and lines of its nodes' `logs`.
     """
 
     claim: str
@@ -58,6 +64,8 @@ class BugEntry:
     seen: str = ""
     #: The claim whose name describes the bug better than that of the violated one.
     shown_as: str | None = None
+    steps: tuple[str, ...] = ()
+    logs: tuple[str, ...] = ()
 
     @property
     def kind(self) -> str:
@@ -75,19 +83,20 @@ class BugEntry:
         rows = [
             *labelled("Where", self.where),
             ("When", self.when),
+            *labelled("Seen", self.steps),
             ("Cause", self.cause),
             ("Fix", self.fix),
             ("Docs", self.docs and f"{NAME} docs {self.docs}"),
             ("Seen", self.seen),
             ("Hint", self.hint),
+            *labelled("Logs", self.logs),
             *self.more,
             ("Replay", self.replay),
         ]
         return [(label, text) for label, text in rows if text]
 
-    @staticmethod
-    def is_code(label: str) -> bool:
-        return label in VERBATIM
+    def is_code(self, label: str) -> bool:
+        return label in VERBATIM or (label == "Seen" and bool(self.steps))
 
     def lines(self, prefix: str = "") -> Iterator[str]:
         """Yield the entry for a terminal, with control characters escaped. `prefix` is a text such as "1. "."""
@@ -175,3 +184,21 @@ def explained_by(mistake: Mistake, entry: BugEntry) -> BugEntry:
     if mistake.on_files:
         fix = vocabulary.FILE_FIXES.get(mistake.name, fix)
     return replace(entry, cause=vocabulary.plain(mistake.seen), fix=fix, docs=mistake.page)
+
+
+def diagnosed(diagnosis: Diagnosis, entry: BugEntry, run: RunFolder | None) -> BugEntry:
+    """Return the entry with the diagnosis of its cluster, and with what the nodes of that `run` logged meanwhile."""
+    times = [f"{time / NANOSECONDS:.2f} s" for time, _ in diagnosis.seen]
+    width = max(map(len, times), default=0)
+    steps = (f"{time:<{width}}  {text}" for time, (_, text) in zip(times, diagnosis.seen, strict=True))
+    moments = [time for time, _ in diagnosis.seen]
+    return replace(
+        entry,
+        sentence=diagnosis.sentence,
+        when=diagnosis.when or entry.when,
+        steps=tuple(steps),
+        cause=diagnosis.cause,
+        fix=diagnosis.fix,
+        docs=diagnosis.docs,
+        logs=() if run is None else tuple(node_logs.telling(run, moments, LOG_WIDTH)),
+    )

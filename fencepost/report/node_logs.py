@@ -3,24 +3,32 @@
 The lines come from `timed.log`. A run of an earlier release has only `node.log`, without times, so its last lines are
 shown instead. A stack trace counts as one entry. A node that is cut off or whose peer was killed logs connection errors
 by the hundred, and they would crowd out the lines that matter, so those that occur during a fault are set aside.
+Of the rest, a kind of line that is rare in the node's whole log says most, such as an election among requests.
 """
 
 from __future__ import annotations
 
 import contextlib
+import math
 import re
 import shutil
-from collections.abc import Iterable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
 from cluster.plurals import counted
+from fencepost.report import log_lines
 from fencepost.run_folder import RunFolder
 from fencepost.terminal_escaping import escape_controls
 
 #: Limits on what is shown of one node: entries, lines of a stack trace, and characters of a line.
 ENTRIES_MAX, TRACE_LINES_MAX, CHARACTERS_MAX = 15, 60, 400
+#: The lines in a bug's entry.
+TELLING_MAX = 3
+#: A kind of line that a node logged no more often than this is no routine.
+RARE_MAX = 3
 #: Shown before and after the explained period. Errors that a fault causes are also logged this long after it.
 MARGIN_NS = 2_000_000_000
 #: A finding keeps a longer log only for the explained period.
@@ -91,17 +99,33 @@ def files(folder: RunFolder) -> dict[str, Path]:
 
 
 def around(folder: RunFolder, moments: Sequence[int], faults: Sequence[tuple[int, int]]) -> tuple[Excerpt, ...]:
-    """Return each node's entries that are nearest to `moments`. `faults` are intervals. All times are in ns."""
+    """Return each node's entries that say most about `moments`. `faults` are intervals. All times are in ns."""
     found = []
     for node, file in files(folder).items() if moments else ():
         timed = file == folder.timed_log(node)
         with contextlib.suppress(OSError):
-            lines = (
-                (one for one in _between(_timed(file), moments) if one[0] != START_UP) if timed else _last_lines(file)
-            )
+            ranking = _Ranking(moments)
+            lines = ranking.read(file) if timed else _last_lines(file, log_lines.readable)
             excerpt = Excerpt(node, file.relative_to(folder.path).as_posix(), timed, ())
-            found.append(_selected(excerpt, _entries(lines), moments, faults))
+            found.append(_selected(excerpt, _entries(lines), ranking, faults))
     return tuple(found)
+
+
+def telling(folder: RunFolder, moments: Sequence[int], width: int) -> list[str]:
+    """Return, for a few nodes, the line around `moments` that says most. A node with only routine lines has none."""
+    ranked: list[tuple[float, str, int, str]] = []
+    for node, file in files(folder).items() if moments else ():
+        with contextlib.suppress(OSError):
+            ranking = _Ranking(moments)
+            entries = _entries(ranking.read(file) if file == folder.timed_log(node) else ())
+            ranked += ((ranking.cost(one), node, one.time or 0, one.text) for one in entries if ranking.is_notable(one))
+    chosen: dict[str, tuple[int, str]] = {}
+    kinds = set()
+    for _, node, time, text in sorted(ranked):
+        if len(chosen) < TELLING_MAX and node not in chosen and log_lines.kind(text) not in kinds:
+            kinds.add(log_lines.kind(text))
+            chosen[node] = time, log_lines.shortened(f"{node}  {text}", width)
+    return [text for _, text in sorted(chosen.values())]
 
 
 def copy(run: RunFolder, target: RunFolder, moments: Sequence[int]) -> None:
@@ -145,26 +169,74 @@ def merged(excerpts: Sequence[Excerpt]) -> list[tuple[str, Entry]]:
 _Line = tuple[int | None, str]
 
 
+class _Ranking:
+    """Ranks the entries of one node's log for an explanation of these `moments`."""
+
+    def __init__(self, moments: Sequence[int]) -> None:
+        self._moments = moments
+        self._counts: Counter[str] = Counter()
+
+    def read(self, file: Path) -> list[_Line]:
+        """Count the kinds of line in a whole timed log, and return its lines around the moments."""
+        first, last = _period(self._moments)
+        lines: list[_Line] = []
+        for time, text in _timed(file, log_lines.readable):
+            self._counts[log_lines.kind(text)] += 1
+            if time != START_UP and first <= (time or 0) <= last:
+                lines.append((time, text))
+        return lines
+
+    def is_notable(self, entry: Entry) -> bool:
+        unusual = log_lines.weight(entry.text) > 0 or self._count(entry) <= RARE_MAX
+        return unusual and not _CONNECTION_ERROR.search(entry.text)
+
+    def cost(self, entry: Entry) -> float:
+        """Return how little an entry says. Twice as many lines of its kind cost as much as twice the distance."""
+        distance_s = min(abs((entry.time or 0) - moment) for moment in self._moments) / 1e9
+        return math.log2(self._count(entry)) + math.log2(1 + distance_s) - 2 * log_lines.weight(entry.text)
+
+    def best(self, entries: Sequence[Entry]) -> list[Entry]:
+        """Return the `ENTRIES_MAX` entries that say most, in their order. The kinds of line take turns."""
+        turns: Counter[str] = Counter()
+        ranks = []
+        for cost, place in sorted((self.cost(entry), place) for place, entry in enumerate(entries)):
+            kind = log_lines.kind(entries[place].text)
+            turns[kind] += 1
+            ranks.append((turns[kind], cost, place))
+        return [entries[place] for place in sorted(place for _, _, place in sorted(ranks)[:ENTRIES_MAX])]
+
+    def _count(self, entry: Entry) -> int:
+        return max(1, self._counts[log_lines.kind(entry.text)])
+
+
 def _read(file: Path, offset: int = 0) -> Iterator[str]:
-    """Yield a file's lines without colours, each cut to `CHARACTERS_MAX`. A long line is never held in memory."""
+    """Yield a file's lines without colours, and only the start of one that is too long to hold in memory."""
     with file.open("rb") as log:
         log.seek(offset)
         whole = True
         for piece in iter(partial(log.readline, 16 * CHARACTERS_MAX), b""):
             if whole:
-                text = _COLOUR.sub("", piece.decode(errors="replace").rstrip("\r\n")).expandtabs(4)
-                yield text if len(text) <= CHARACTERS_MAX else text[:CHARACTERS_MAX] + " ..."
+                yield _COLOUR.sub("", piece.decode(errors="replace").rstrip("\r\n")).expandtabs(4)
             whole = piece.endswith(b"\n")
 
 
-def _timed(file: Path) -> Iterator[_Line]:
+def _cut(text: str) -> str:
+    return text if len(text) <= CHARACTERS_MAX else text[:CHARACTERS_MAX] + " ..."
+
+
+def _timed(file: Path, shown: Callable[[str], str] = str) -> Iterator[_Line]:
     for line in _read(file):
         if stamp := _STAMP.match(line):
-            yield START_UP if stamp[1] == "-" else int(stamp[1].replace(".", "")) * 1_000_000, line[stamp.end() :]
+            time = START_UP if stamp[1] == "-" else int(stamp[1].replace(".", "")) * 1_000_000
+            yield time, _cut(shown(line[stamp.end() :]))
+
+
+def _period(moments: Sequence[int]) -> tuple[int, int]:
+    return min(moments) - MARGIN_NS, max(moments) + MARGIN_NS
 
 
 def _between(lines: Iterable[_Line], moments: Sequence[int]) -> Iterator[_Line]:
-    first, last = min(moments) - MARGIN_NS, max(moments) + MARGIN_NS
+    first, last = _period(moments)
     for time, text in lines:
         if (time or 0) > last:
             return
@@ -172,9 +244,9 @@ def _between(lines: Iterable[_Line], moments: Sequence[int]) -> Iterator[_Line]:
             yield time, text
 
 
-def _last_lines(file: Path) -> Sequence[_Line]:
+def _last_lines(file: Path, shown: Callable[[str], str] = str) -> Sequence[_Line]:
     offset = max(0, file.stat().st_size - KEPT_BYTES_MAX // 10)
-    return [(None, text) for text in _read(file, offset)][bool(offset) :]
+    return [(None, _cut(shown(text))) for text in _read(file, offset)][bool(offset) :]
 
 
 def _entries(lines: Iterable[_Line]) -> Iterator[Entry]:
@@ -199,7 +271,7 @@ def _entries(lines: Iterable[_Line]) -> Iterator[Entry]:
 
 
 def _selected(
-    excerpt: Excerpt, entries: Iterable[Entry], moments: Sequence[int], faults: Sequence[tuple[int, int]]
+    excerpt: Excerpt, entries: Iterable[Entry], ranking: _Ranking, faults: Sequence[tuple[int, int]]
 ) -> Excerpt:
     others: list[Entry] = []
     errors, examples = 0, dict[str, Entry]()
@@ -211,21 +283,6 @@ def _selected(
                 examples.setdefault(re.sub(r"\d+", "0", entry.text), entry)
         else:
             others.append(entry)
-    shown = _nearest(others, moments) if excerpt.timed else others[-ENTRIES_MAX:]
+    shown = ranking.best(others) if excerpt.timed else others[-ENTRIES_MAX:]
     omitted = len(others) - len(shown)
     return replace(excerpt, entries=tuple(shown), omitted=omitted, errors=errors, examples=tuple(examples.values()))
-
-
-def _nearest(entries: Sequence[Entry], moments: Sequence[int]) -> list[Entry]:
-    """Return the `ENTRIES_MAX` entries nearest to a moment, in their order.
-
-    Lines that differ only in their numbers take turns with other kinds, so that a request log cannot hide an election.
-    """
-    distances = [min(abs((entry.time or 0) - moment) for moment in moments) for entry in entries]
-    turns: dict[str, int] = {}
-    ranks = []
-    for place in sorted(range(len(entries)), key=distances.__getitem__):
-        kind = re.sub(r"[0-9a-f]*\d[0-9a-f]*", "0", entries[place].text)
-        turns[kind] = turns.get(kind, 0) + 1
-        ranks.append((turns[kind], distances[place], place))
-    return [entries[place] for place in sorted(place for _, _, place in sorted(ranks)[:ENTRIES_MAX])]

@@ -1,4 +1,4 @@
-"""Draws the recorded network requests that led to a violation as a sequence diagram, with the lock's holders."""
+"""Draws the calls, requests and faults that led to a violation as a sequence diagram, with the lock's holders."""
 
 from __future__ import annotations
 
@@ -6,12 +6,13 @@ import math
 import textwrap
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import NamedTuple
 
 from checker.claims.catalog import EXCLUSION
+from checker.faults.traits import traits
 from checker.timeline import NANOSECONDS
 from checker.verdict import Finding
 from cluster.wire.log import Record
@@ -19,6 +20,7 @@ from fencepost import vocabulary
 from fencepost.report.call_pairing import Call
 from fencepost.report.history_view import HistoryView
 from fencepost.report.hold_intervals import Grant
+from fencepost.report.node_lanes import NodeLanes
 from fencepost.terminal_escaping import escape_controls
 from nemesis.kinds import MESSAGE_FAULTS
 
@@ -32,6 +34,8 @@ ERROR_WIDTH = 48
 #: What Redis clients send on each new connection.
 _HANDSHAKE = ("CLIENT", "HELLO")
 _LEASE_ENDS = "lease ends"
+#: The lane of a line about servers.
+_NO_CLIENT = -1
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,12 +55,18 @@ class Row:
     overlap: bool = False
     #: Whether the line is about no single client.
     general: bool = False
+    #: Lanes of nodes: those that a `general` line is about or that gave a call's answer, those that lead from this line
+    #: on, and those that have a fault.
+    nodes: tuple[int, ...] = ()
+    leading: tuple[int, ...] = ()
+    faulty: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class Diagram:
     clients: list[str]
     rows: list[Row]
+    nodes: list[str] = field(default_factory=list)
 
     @property
     def has_requests(self) -> bool:
@@ -68,7 +78,9 @@ class Diagram:
         width = 8 + max([16, *(len(text) for row, text in zip(self.rows, texts, strict=True) if row.arrow)])
         name_width = max(map(len, self.clients)) + 1
         numbers = "".join(f"{name.split()[-1]:<3}" for name in self.clients)
-        yield f"   client  {numbers}{' ' * (name_width + width)}{'server' * self.has_requests}".rstrip()
+        nodes = "".join(f"{name}  " for name in self.nodes)
+        heading = f"{' ' * 11}{nodes}client  " if nodes else "   client  "
+        yield f"{heading}{numbers}{' ' * (name_width + width)}{'server' * self.has_requests}".rstrip()
         for row, text in zip(self.rows, texts, strict=True):
             marks = ("▒█"[row.overlap] if lane in row.holders else "│" for lane in range(len(self.clients)))
             drawn = {
@@ -76,8 +88,29 @@ class Diagram:
                 "reply": f"<╌╌ {text} ".ljust(width, "╌") + "│",
             }.get(row.arrow, "✗ " * row.fault + text)
             name = "" if row.general else self.clients[row.lane].ljust(name_width)
-            yield escape_controls(f"{row.time / NANOSECONDS:7.3f} s  {'  '.join(marks)}  {name}{drawn}")
-        yield " " * 11 + "▒ holds the lock" + "   █ too many holders" * any(row.overlap for row in self.rows)
+            lifelines = self._node_marks(row) + "  ".join(marks)
+            yield escape_controls(f"{row.time / NANOSECONDS:7.3f} s  {lifelines}  {name}{drawn}{self._by(row)}")
+        yield " " * 11 + "   ".join(self._legend())
+
+    def _node_marks(self, row: Row) -> str:
+        marks = ("║" if lane in row.leading else "│" for lane in range(len(self.nodes)))
+        cells = (
+            (mark + "✗" * (lane in row.faulty)).ljust(len(name) + 2)
+            for lane, (mark, name) in enumerate(zip(marks, self.nodes, strict=True))
+        )
+        return "".join(cells) + " " * len("client  ") * bool(self.nodes)
+
+    def _by(self, row: Row) -> str:
+        return "" if row.general or not row.nodes else f" ({self.nodes[row.nodes[0]]})"
+
+    def _legend(self) -> Iterator[str]:
+        yield "▒ holds the lock"
+        if any(row.overlap for row in self.rows):
+            yield "█ too many holders"
+        if any(row.leading for row in self.rows):
+            yield "║ leader"
+        if any(row.faulty for row in self.rows):
+            yield "✗ fault"
 
 
 class _Recording:
@@ -135,39 +168,60 @@ def diagram(
     finding: Finding, view: HistoryView, wire: Sequence[Record], culprit: Record | None = None
 ) -> Diagram | None:
     """Return the sequence diagram around a finding, or None if it cites no call. `culprit` is the request at fault."""
-    if not (cited := finding.operations):
+    if not finding.operations:
         return None
-    seen, key = _Recording(view, wire), finding.key
-    indexes = {one.index for one in cited}  # a finding about tokens may span keys, and then has none
+    seen, key, nodes = _Recording(view, wire), finding.key, NodeLanes(view)
+    indexes = {one.index for one in finding.operations}  # a finding about tokens may span keys, and then has none
     calls = [call for call in seen.calls if call.invoke.key == key or call.invoke.index in indexes]
-    first = min(one.index for one in cited)
-    granted = [call.invoke.time for call in calls if call.invoke.index <= first and _outcome(call) == "ok"]
-    start = (
-        granted[-CONTEXT_CALLS - 1] if len(granted) > CONTEXT_CALLS else min((c.invoke.time for c in calls), default=0)
-    )
-    end = (max(one.completed_s or one.invoked_s for one in cited) + 1e-6) * NANOSECONDS
-    needed = {*finding.data.get("renewals", ()), finding.data.get("late_renewal")}
-    renewals = [call for call in calls if call.invoke.index in needed]
-    end = max([end, *(call.completion.time for call in renewals if call.completion is not None)])
-    if culprit is not None and (sender := seen.call(culprit)) in calls and sender is not None:
-        start = min(start, sender.invoke.time)
+    start, end = _period(finding, calls, None if culprit is None else seen.call(culprit))
     grants = [one for one in view.grants if one.key == key and one.start <= end and one.believed >= start]
     holds = [hold for one in grants for hold in _holds(one, grants, finding, seen, view)]
-    rows = [*_call_rows(seen, calls, grants), *_message_rows(seen, wire, key, culprit), *_fault_rows(seen)]
-    rows += [Row(hold.end, hold.lane, hold.ending) for hold in holds if hold.ending]
-    rows += [Row(hold.expiry, hold.lane, _LEASE_ENDS) for hold in holds if hold.expiry]
-    rows = _folded(sorted((row for row in rows if start <= row.time <= end), key=lambda row: row.time))
+    shown = [call for call in calls if call.invoke.time <= end and start <= (call.completion or call.invoke).time]
+    rows = [*_call_rows(seen, shown, grants, nodes), *_message_rows(seen, wire, key, culprit)]
+    rows += [*_fault_rows(seen, nodes, {row.lane for row in rows}), *_hold_rows(holds)]
+    rows = _shortened(sorted((row for row in rows if start <= row.time <= end), key=lambda row: row.time))
     if not rows:
         return None
-    if len(rows) > ROWS_MAX:
-        half = ROWS_MAX // 2
-        rows[half:-half] = [
-            Row(rows[half].time, rows[0].lane, f"({len(rows) - ROWS_MAX} lines omitted: see wire.jsonl)", general=True)
-        ]
     # The overlap begins when the last of the cited holders gets the lock, or gets it again by a late renewal.
-    starts = [one.start for one in grants if one.index in indexes]
+    starts = [one.start for one in grants if one.index in indexes and finding.claim in EXCLUSION]
     allowed = view.options.promises.permits if view.options.promises else 1
-    since = max(starts) if finding.claim in EXCLUSION and starts else math.inf
+    return _laid_out(rows, holds, nodes, max(starts, default=math.inf), allowed)
+
+
+def _period(finding: Finding, calls: Sequence[Call], at_fault: Call | None) -> tuple[int, float]:
+    """Return the first and the last time (ns) to draw."""
+    first = min(one.index for one in finding.operations)
+    granted = [call.invoke.time for call in calls if call.invoke.index <= first and _outcome(call) == "ok"]
+    start = min((call.invoke.time for call in calls), default=0)
+    if len(granted) > CONTEXT_CALLS:
+        start = granted[-CONTEXT_CALLS - 1]
+    if at_fault is not None and at_fault in calls:
+        start = min(start, at_fault.invoke.time)
+    needed = {*finding.data.get("renewals", ()), finding.data.get("late_renewal")}
+    renewed = (call.completion.time for call in calls if call.invoke.index in needed and call.completion is not None)
+    return start, max([(_last_s(finding) + 1e-6) * NANOSECONDS, *renewed])
+
+
+def _last_s(finding: Finding) -> float:
+    return max(one.completed_s or one.invoked_s for one in finding.operations)
+
+
+def _hold_rows(holds: Sequence[_Hold]) -> Iterator[Row]:
+    yield from (Row(hold.end, hold.lane, hold.ending) for hold in holds if hold.ending)
+    yield from (Row(hold.expiry, hold.lane, _LEASE_ENDS) for hold in holds if hold.expiry)
+
+
+def _shortened(rows: Sequence[Row]) -> list[Row]:
+    folded = _folded(rows)
+    if len(folded) > ROWS_MAX:
+        half = ROWS_MAX // 2
+        note = f"({len(folded) - ROWS_MAX} lines omitted: see wire.jsonl)"
+        folded[half:-half] = [Row(folded[half].time, folded[0].lane, note, general=True)]
+    return folded
+
+
+def _laid_out(rows: list[Row], holds: Sequence[_Hold], nodes: NodeLanes, since: float, allowed: int) -> Diagram:
+    """Return the rows with their lanes and bands. More than `allowed` holders are too many from the time `since` on."""
 
     def holding(time: int) -> list[_Hold]:
         return [hold for hold in holds if hold.start <= time < max(hold.end, hold.start + 1)]
@@ -177,14 +231,21 @@ def diagram(
 
     if (place := next((n for n, row in enumerate(rows) if overlaps(row.time)), None)) is not None:
         row = rows[place]
-        rows.insert(
-            place + 1, Row(row.time, row.lane, f"{len(holding(row.time))} holders at once", fault=True, general=True)
-        )
-    lanes = sorted({row.lane for row in rows} | {hold.lane for row in rows for hold in holding(row.time)})
+        text = f"{len(holding(row.time))} holders at once"
+        rows.insert(place + 1, Row(row.time, row.lane, text, fault=True, general=True))
+    involved = {row.lane for row in rows} | {hold.lane for row in rows for hold in holding(row.time)}
+    lanes = sorted(involved - {_NO_CLIENT}) or [0]
+    places = {lane: place for place, lane in enumerate(lanes)}
     for place, row in enumerate(rows):
-        holders = tuple(sorted({lanes.index(hold.lane) for hold in holding(row.time)}))
-        rows[place] = replace(row, lane=lanes.index(row.lane), holders=holders, overlap=overlaps(row.time))
-    return Diagram([f"client {lane}" for lane in lanes], rows)
+        holders = tuple(sorted({places[hold.lane] for hold in holding(row.time)}))
+        rows[place] = replace(row, lane=places.get(row.lane, 0), holders=holders, overlap=overlaps(row.time))
+    return Diagram([f"client {lane}" for lane in lanes], _with_bands(rows, nodes), nodes.names)
+
+
+def _with_bands(rows: list[Row], nodes: NodeLanes) -> list[Row]:
+    if not nodes.names:
+        return rows
+    return [replace(row, leading=nodes.leading(row.time), faulty=nodes.faulty(row.time)) for row in rows]
 
 
 def _holds(
@@ -220,7 +281,7 @@ def _outcome(call: Call) -> str:
     return "open" if end is None else textwrap.shorten(end.error or end.type, ERROR_WIDTH, placeholder=" ...")
 
 
-def _call_rows(seen: _Recording, calls: Sequence[Call], grants: Sequence[Grant]) -> Iterator[Row]:
+def _call_rows(seen: _Recording, calls: Sequence[Call], grants: Sequence[Grant], nodes: NodeLanes) -> Iterator[Row]:
     leases = {one.index: f" for {one.lease / NANOSECONDS:g} s" for one in grants if one.lease}
     plain = {
         "acquire: ok": "acquire: granted",
@@ -237,7 +298,9 @@ def _call_rows(seen: _Recording, calls: Sequence[Call], grants: Sequence[Grant])
         yield Row(call.invoke.time, lane, f"calls {name}")
         if call.completion is not None:
             text = f"{name}: {_outcome(call)}"
-            yield Row(call.completion.time, lane, plain.get(text, text) + leases.get(call.invoke.index, ""))
+            text = plain.get(text, text) + leases.get(call.invoke.index, "")
+            by = nodes.server(call.invoke.index) if nodes.names and not seen.records else ()
+            yield Row(call.completion.time, lane, text, nodes=by)
 
 
 def _message_rows(seen: _Recording, wire: Sequence[Record], key: str | None, culprit: Record | None) -> Iterator[Row]:
@@ -267,19 +330,20 @@ def _message_rows(seen: _Recording, wire: Sequence[Record], key: str | None, cul
                 yield row(f"{kind} '{label}' is delayed", fault=True)
 
 
-def _fault_rows(seen: _Recording) -> Iterator[Row]:
+def _fault_rows(seen: _Recording, nodes: NodeLanes, involved: Collection[int]) -> Iterator[Row]:
+    """Yield the starts and ends of faults. A cluster's search has many clients, and only the `involved` are drawn."""
+    for event in nodes.events() if nodes.names else ():
+        yield Row(event.time, _NO_CLIENT, event.text, fault=event.fault, general=True, nodes=event.lanes)
     for fault in seen.timeline.faults:
-        if fault.kind not in MESSAGE_FAULTS:
-            lane = next((int(name.partition("-")[2]) for name in fault.targets if name.startswith("client-")), 0)
-            for seconds, verb in ((fault.start_s, "starts"), (fault.healing_s, "ends")):
-                if seconds is not None:
-                    yield Row(
-                        round(seconds * NANOSECONDS),
-                        lane,
-                        f"{fault.kind} of {', '.join(fault.targets)} {verb}",
-                        fault=True,
-                        general=True,
-                    )
+        clients = [int(name.partition("-")[2]) for name in fault.targets if name.startswith("client-")]
+        drawn_above = traits(fault.kind).group != "clients"
+        bystanders = bool(clients) and not any(client in involved for client in clients)
+        if fault.kind in MESSAGE_FAULTS or (nodes.names and (drawn_above or bystanders)):
+            continue
+        for seconds, verb in ((fault.start_s, "starts"), (fault.healing_s, "ends")):
+            if seconds is not None:
+                text = f"{fault.kind} of {', '.join(fault.targets)} {verb}"
+                yield Row(round(seconds * NANOSECONDS), next(iter(clients), _NO_CLIENT), text, fault=True, general=True)
 
 
 def _folded(rows: Sequence[Row]) -> list[Row]:

@@ -64,18 +64,7 @@ def _hint(blame: Blame, holder: Operation, rival: Operation, during: list[Fault]
         of_all = len(fault.targets) == blame.timeline.nodes
         if of_all and not endless and blame.held_until < fault.start_s * NANOSECONDS:
             return "the lock did not survive the restart: store it durably before confirming it, and restore its lease"
-    for fault in during:
-        throughout = fault.start < holder.index and rival.end < (fault.healing or OPEN)
-        if throughout and _separates(fault, holder.node, rival.node):
-            return "both sides of the partition granted it: confirm an acquire only once a majority has stored it"
     return ""
-
-
-def _separates(fault: Fault, first: str | None, second: str | None) -> bool:
-    """Return whether a fault leaves two nodes neither a link nor a common peer, in a cluster of three or more."""
-    others = set(fault.targets) - {first, second}
-    bridged = any((first, node) not in fault.cuts and (second, node) not in fault.cuts for node in others)
-    return (first, second) in fault.cuts and bool(others) and not bridged
 
 
 def _named(faults: list[Fault]) -> str:

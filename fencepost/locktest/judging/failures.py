@@ -15,7 +15,7 @@ from checker import Finding
 from checker.error_reasons import Reason
 from checker.run_warnings import message_kind
 from cluster.wire.fallback_decoder import UNLABELLED
-from fencepost.diagnosis import culprit, mistakes, observations, source_lines
+from fencepost.diagnosis import clusters, culprit, mistakes, observations, source_lines
 from fencepost.diagnosis.blame import Blame
 from fencepost.diagnosis.client_traces import Traces
 from fencepost.findings.lock_tests import Trigger
@@ -27,6 +27,7 @@ from fencepost.locktest.judging import confirmation, failure_marks, root_causes,
 from fencepost.locktest.judging.attempt import Attempt, headline
 from fencepost.locktest.judging.run_log import BasicCheck, Run, RunLog
 from fencepost.locktest.results.result import BASICS, Failure
+from fencepost.runs.results.stored_run import StoredRun
 from workloads.script_thread_mapping import STEP
 
 
@@ -97,7 +98,7 @@ def of_cause(cause: Cause, showing: Sequence[Run], log: RunLog, folder: Path, ro
     )
     failure, telling_line = _diagnosed(failure, blame, traces, root)
     marks = failure_marks.of_cause(cause, failure, blame, [example, *runs], telling=telling_line is not None)
-    failure = replace(failure, marks=marks)
+    failure = replace(failure, marks=marks, diagnosis=_of_cluster(failure, attempt, blame))
     if blame.request is not None:
         labels.add(blame.request.label)
         failure = _with_command(failure, blame.request.label, traces.label(blame.request))
@@ -105,6 +106,13 @@ def of_cause(cause: Cause, showing: Sequence[Run], log: RunLog, folder: Path, ro
     clues = _with_run_clues(_clues(failure, cause, faultless=faultless), runs, blame)
     clues = dataclasses.replace(clues, requests=frozenset(labels), telling_line=telling_line)
     return Found(failure, cause, confirmation.is_confirmed(log, cause), trigger, clues, runs)
+
+
+def _of_cluster(failure: Failure, attempt: Attempt, blame: Blame) -> clusters.Diagnosis | None:
+    """Return what went wrong in the cluster, unless the client's code is to blame."""
+    if failure.source is not None or mistakes.blames_client(failure.mistake):
+        return None
+    return clusters.diagnose(blame.finding, blame.history, StoredRun(attempt.outcome.folder).drawing_options.promises)
 
 
 def _violation_of(attempt: Attempt, claim: str) -> Finding | None:

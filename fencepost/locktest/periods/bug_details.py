@@ -5,7 +5,6 @@ from __future__ import annotations
 import dataclasses
 import math
 import re
-import textwrap
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -24,7 +23,7 @@ from fencepost.locktest.periods.search_log import first_shown_s
 from fencepost.locktest.periods.searcher import Searcher
 from fencepost.locktest.results.result import Failure, LockTestResult
 from fencepost.report import node_logs
-from fencepost.report.bug_entry import WIDTH, labelled
+from fencepost.report.bug_entry import LOG_WIDTH, labelled
 from fencepost.scenario import Scenario
 from fencepost.scenario.lock_test import SearchSpec
 from fencepost.scenario.writer import dump_repro
@@ -46,18 +45,11 @@ def detailed(result: LockTestResult, searcher: Searcher, scenario: Scenario) -> 
         usual_s = searcher.boot_s + reduction.usual_s(searcher.log.effort)
         replay = _replay(scenario, failure.claim, reduction.kinds, usual_s)
         replays.setdefault(attempt.outcome.folder.repro, {})[failure.claim] = replay
-        shown_s = first_shown_s(attempt, failure.claim)
-        events = [one for one in sorted(_events(attempt.evidence.timeline)) if one[0] <= shown_s][-EVENTS_MAX:]
-        rows = [
-            ("Needs", _needs(reduction, searcher, usual_s)),
-            *labelled("Before", [f"{time_s - shown_s:+.1f} s  {what}" for time_s, what in events]),
-            *labelled("Logs", list(_log_lines(attempt, shown_s))),
-        ]
-        if events:
-            last_s, last = events[-1]
-            failure = replace(failure, title=f"{shown_s - last_s:.1f} s after the {last}, under {failure.title}")
+        rows = [("Needs", _needs(reduction, searcher, usual_s))]
+        if failure.diagnosis is None:
+            failure = _in_context(failure, attempt)
         failure = replace(failure, message=_with_nodes(failure, attempt))
-        return replace(failure, rows=tuple(rows), also=tuple(map(with_details, failure.also)))
+        return replace(failure, rows=(*rows, *failure.rows), also=tuple(map(with_details, failure.also)))
 
     figures = searcher.totals.figures()
     notes = list(result.notes)
@@ -72,6 +64,20 @@ def detailed(result: LockTestResult, searcher: Searcher, scenario: Scenario) -> 
     for path, by_claim in replays.items():  # a period may show several bugs, and has one file
         write_text(path, dump_repro(by_claim[min(by_claim, key=worst_first)]))
     return replace(result, failures=failures, unconfirmed=unconfirmed, notes=notes, search=figures)
+
+
+def _in_context(failure: Failure, attempt: Attempt) -> Failure:
+    """Return a failure that has no diagnosis with the events before its last call, and with the nodes' logs."""
+    of_claim = (finding for finding in attempt.violations if finding.claim == failure.claim)
+    ends_s = [max(call.completed_s or call.invoked_s for call in one.operations) for one in of_claim if one.operations]
+    shown_s = min(ends_s, default=None) or first_shown_s(attempt, failure.claim)
+    events = [one for one in sorted(_events(attempt.evidence.timeline)) if one[0] <= shown_s][-EVENTS_MAX:]
+    logs = node_logs.telling(attempt.outcome.folder, [round(shown_s * NANOSECONDS)], LOG_WIDTH)
+    before = [f"{time_s - shown_s:+.1f} s  {what}" for time_s, what in events]
+    if events:
+        last_s, last = events[-1]
+        failure = replace(failure, title=f"{shown_s - last_s:.1f} s after the {last}, under {failure.title}")
+    return replace(failure, rows=(*labelled("Before", before), *labelled("Logs", logs)))
 
 
 def _with_nodes(failure: Failure, attempt: Attempt) -> str:
@@ -114,13 +120,3 @@ def _events(timeline: Timeline) -> Iterator[tuple[float, str]]:
             yield fault.end_s, f"end of the {fault.kind} of {', '.join(fault.targets)}"
     for _, leader in timeline.leader_changes():
         yield leader.time_s, f"election of {leader.node}{leader.in_term}"
-
-
-def _log_lines(attempt: Attempt, shown_s: float) -> Iterator[str]:
-    """Yield the last line that each node logged before the violation."""
-    shown_ns = round(shown_s * NANOSECONDS)
-    faults = [(one.start_ns, one.end_ns or shown_ns) for one in attempt.evidence.timeline.logged]
-    for excerpt in node_logs.around(attempt.outcome.folder, [shown_ns], faults):
-        earlier = [entry.text for entry in excerpt.entries if (entry.time or 0) <= shown_ns]
-        for text in earlier[-1:]:
-            yield textwrap.shorten(f"{excerpt.node} | {text}", 2 * WIDTH, placeholder=" ...")

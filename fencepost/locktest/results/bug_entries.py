@@ -21,29 +21,37 @@ from fencepost.runs.results.stored_run import StoredRun
 from fencepost.vocabulary import plain
 
 
-def entry_of(failure: Failure, test: Path | None = None) -> BugEntry:
-    """Return a failure's entry as it is stored. It has a diagram if the directory of its `test` is given."""
+def entry_of(failure: Failure, test: Path | None = None, *, drawn: bool = True) -> BugEntry:
+    """Return a failure's entry as it is stored. Its diagram and its logs need the directory of its `test`."""
+    run = None if test is None or failure.folder is None else RunFolder(test / failure.folder)
     entry = BugEntry(
         failure.violated,
         failure.sentence,
         failure.id or "",
         where=tuple(_where(failure)),
-        when="" if failure.claim == BASICS else plain(failure.title),
-        more=(*failure.rows, *(("Also", f"{other.kind} ({other.id}): {plain(other.title)}") for other in failure.also)),
+        when="" if failure.claim == BASICS else when(failure),
+        more=(*failure.rows, *(("Also", f"{other.kind} ({other.id}): {when(other)}") for other in failure.also)),
     )
-    if test is not None and failure.folder is not None:
-        entry = replace(entry, diagram=diagram(RunFolder(test / failure.folder), failure.violated))
+    if run is not None and drawn:
+        entry = replace(entry, diagram=diagram(run, failure.violated))
     if failure.folder is None:
         entry = entry.shown_with(*bug_entry.labelled("Calls", [call.describe() for call in failure.calls]))
+    if failure.diagnosis is not None:
+        return bug_entry.diagnosed(failure.diagnosis, entry, run)
     if failure.mistake is not None:
         return explained_by(failure.mistake, entry)
     return replace(entry, seen=plain(failure.seen), hint=failure.hint, shown_as=failure.shown_as)
 
 
+def when(failure: Failure) -> str:
+    """Return the faults that led to a failure, or else what its case tried."""
+    return (failure.diagnosis and failure.diagnosis.when) or plain(failure.title)
+
+
 def shown(failure: Failure, result: LockTestResult, *, drawn: bool = False) -> BugEntry:
     """Return a failure's entry as its own test reports it: with what is tolerated, and how to replay it."""
     folder = Path(result.folder)
-    entry = entry_of(failure, folder if drawn else None)
+    entry = entry_of(failure, folder, drawn=drawn)
     if failure in result.unconfirmed:
         entry = replace(entry, sentence=f"Possible bug, seen once. {entry.sentence}")
     if failure.folder is None:

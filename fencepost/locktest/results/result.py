@@ -14,6 +14,7 @@ from checker.claims import fencing, node_exits
 from checker.claims.catalog import EXCLUSION
 from cluster.plurals import counted
 from fencepost import vocabulary
+from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.frames import Frame as Frame
 from fencepost.diagnosis.frames import Source as Source
 from fencepost.diagnosis.mistakes import Mistake as Mistake
@@ -151,6 +152,8 @@ class Failure(msgspec.Struct, frozen=True):
     shown_as: str | None = None
     #: Whether the evidence points to `request`. Otherwise a fault there only exposed the bug.
     at_request: bool = True
+    #: What went wrong first, if the bug is in a cluster.
+    diagnosis: Diagnosis | None = None
 
     def __post_init__(self) -> None:
         force_setattr(self, "severity", str(severity.severity_of(self.violated)))
@@ -182,6 +185,8 @@ class Failure(msgspec.Struct, frozen=True):
 
     @property
     def sentence(self) -> str:
+        if self.diagnosis is not None:
+            return self.diagnosis.sentence
         subject = f"{self.title}: " if self.claim == BASICS else ""
         return vocabulary.capitalized(vocabulary.plain(f"{self.kind}: {subject}{self.message}"))
 

@@ -46,7 +46,8 @@ def show(result: LockTestResult, console: Console, *, verbose: bool = False) -> 
 def show_confirmed(failure: Failure, console: Console) -> None:
     place = "".join(f"  {one.file}:{one.line}" for one in (failure.source.frames[:1] if failure.source else ()))
     room = max(WIDTH - 5 - len(place), WIDTH // 2)
-    what = textwrap.shorten(plain(f"{failure.kind}: {failure.title}"), room, placeholder=" ...")
+    kind = failure.kind if failure.diagnosis is None else failure.diagnosis.name
+    what = textwrap.shorten(f"{plain(kind)}: {bug_entries.when(failure)}", room, placeholder=" ...")
     console.print(Text.assemble(("FAIL ", "bold red"), indented(what + place)), soft_wrap=True)
 
 

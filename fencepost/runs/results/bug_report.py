@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
-from checker import Finding
+from checker import Finding, History
 from checker.history import Event
 from fencepost import vocabulary
 from fencepost.atomic_files import write_text
-from fencepost.report import bug_entry, explanation, node_logs, run_entries
+from fencepost.diagnosis import clusters, mistakes
+from fencepost.report import bug_entry, explanation, node_logs, request_diagram, run_entries
 from fencepost.report.bug_entry import BugEntry, escaped
 from fencepost.report.explanation import Step
+from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 
@@ -36,8 +39,16 @@ def write(folder: RunFolder, results: Mapping[str, Any], events: Sequence[Event]
 
 def entry_of(folder: RunFolder, finding: Finding, told: explanation.Explanation, events: Sequence[Event]) -> BugEntry:
     """Return the entry of a violation in a run that is no case of a test."""
-    wire = StoredRun(folder).wire
-    return run_entries.entry_of(finding, told, run_entries.LibraryRun(events, wire).blame(finding) if wire else None)
+    stored = StoredRun(folder)
+    blame = run_entries.LibraryRun(events, stored.wire).blame(finding) if stored.wire else None
+    entry = run_entries.entry_of(finding, told, blame)
+    if blame is not None and mistakes.blames_client(mistakes.recognize(blame)):
+        return entry
+    diagnosis = clusters.diagnose(finding, History.of(events), stored.drawing_options.promises)
+    if diagnosis is None:
+        return entry
+    drawn = entry.diagram or request_diagram.diagram(finding, HistoryView.of(events, stored.drawing_options), ())
+    return bug_entry.diagnosed(diagnosis, replace(entry, diagram=drawn), folder)
 
 
 def steps(explanation: Sequence[Step]) -> str:

@@ -44,7 +44,7 @@ def outcome_table(outcome: Outcome) -> RenderableType:
             parts.append(Text.from_ansi(verdicts.summary_line(results)))
         lines = [*verdicts.results_lines(results, outcome.scenario.coverage), ""]
         for entry in bug_entry.read(outcome.folder.path):
-            if entry.cause:  # any other would only repeat the table
+            if entry.cause or entry.steps:  # any other would only repeat the table
                 lines += [*entry.lines(), ""]
         lines.append(line)
         parts.append(Text.from_ansi("\n".join(lines)))

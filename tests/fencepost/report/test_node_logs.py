@@ -198,3 +198,29 @@ async def test_runs_that_share_nodes_each_get_the_lines_of_their_own_time(tmp_pa
         place.output += b"later\n"
     assert first.timed_log("a").read_text().split() == ["1.000", "both", "1.000", "later"]
     assert second.timed_log("a").read_text().split() == ["2.000", "both"]
+
+
+@pytest.mark.parametrize(
+    ("line", "text"),
+    [
+        ('{"t":{"$date":"x"},"s":"I","c":"REPL","msg":"Elected","attr":{"term":2,"all":{}}}', "I  Elected  term=2"),
+        ('{"level":"warn","ts":"x","caller":"a.go:1","msg":"slow disk","took":"2s"}', "WARN  slow disk  took=2s"),
+        ('{"s":"W","msg":"Rollback","attr":{"ops":"' + "x" * 9000, "W  Rollback"),
+        ('time=x level=info msg="new leader" id=3 term=4', "INFO  new leader  term=4"),
+        ('{"rows": 3}', '{"rows": 3}'),
+        ("event=role role=leader", "event=role role=leader"),
+    ],
+    ids=lambda text: text[:20],
+)
+def test_a_structured_line_is_shown_by_its_level_and_message(run, line, text):
+    logged(run, "a", [(10, line)])
+    assert [entry.text for entry in shown(run).entries] == [text]
+
+
+def test_a_rare_line_beats_many_kinds_of_routine_that_are_nearer(run):
+    routine = [(at_s, json.dumps({"msg": f"request {kind}"})) for at_s in range(30) for kind in "ghijklmnopqrstuvwxyz"]
+    logged(run, "a", sorted([*routine, (12.5, '{"s":"I","msg":"Dropped an index"}'), (12.6, "Election succeeded")]))
+    logged(run, "b", routine)
+    [excerpt, _] = node_logs.around(run, [10 * S, 15 * S], ())
+    assert {"I  Dropped an index", "Election succeeded"} <= {entry.text for entry in excerpt.entries}
+    assert node_logs.telling(run, [10 * S, 15 * S], 80) == ["a  Election succeeded"]

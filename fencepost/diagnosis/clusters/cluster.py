@@ -1,0 +1,171 @@
+"""Answers what state a cluster was in during a call: who led, who could reach whom, and who served the call."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Collection
+from functools import cached_property
+
+from checker import History, Promises
+from checker.faults.traits import Effect, Topology, traits
+from checker.history import OPEN, Operation
+from checker.timeline import NANOSECONDS, Leader, Timeline
+from checker.verdict import Fault
+from nemesis.kinds import MEMBERSHIP, TRANSFER
+
+#: The monitor polls, so a node may have led for this long before the history says so.
+LEADER_LAG_S = 1.0
+#: No cluster replaces a failed leader sooner.
+FAILOVER_MIN_S = 0.15
+
+
+class Cluster:
+    """The nodes of one run. Positions are history indexes."""
+
+    def __init__(self, history: History, promises: Promises | None) -> None:
+        self.history = history
+        self.promises = promises
+        self.timeline = Timeline.of(history.events).with_attempts()
+        #: The faults of nodes and of their links, in the order in which they began.
+        self.faults = [fault for fault in self.timeline.faults if traits(fault.kind).group != "clients"]
+        self._injected = {fault.id: fault.injected_at for fault in self.timeline.logged}
+
+    @cached_property
+    def nodes(self) -> frozenset[str]:
+        """The nodes that the history names. A node without a client, a fault or a leadership is missing."""
+        named = {call.node for call in self.history.operations if call.node}
+        named.update(leader.node for leader in self.timeline.leaders)
+        for fault in self.faults:
+            reached = {*fault.targets, *(node for link in fault.cuts for node in link)}
+            named.update(reached.difference(self.timeline.other_services(fault)))
+        return frozenset(named - self.timeline.entries)
+
+    @property
+    def size(self) -> int:
+        return max(self.timeline.nodes or 0, len(self.nodes))
+
+    @property
+    def pinned(self) -> bool:
+        """Whether each call certainly went to the node that the history names. A driver may choose its own."""
+        return not self.timeline.entries and (self.promises is None or self.promises.connects_to == "assigned")
+
+    @cached_property
+    def roams(self) -> bool:
+        """Whether calls certainly went to other nodes than the history names."""
+        if self.timeline.entries or (self.promises is not None and self.promises.connects_to == "any"):
+            return True
+        succeeded = (call for call in self.history.operations if (call.f, call.outcome) == ("acquire", "ok"))
+        return not self.pinned and any(call.node in self.down(self.throughout(call)) for call in succeeded)
+
+    def in_effect_from(self, fault: Fault) -> int:
+        """Return the position from which a fault certainly had its effect."""
+        return self._injected.get(fault.id) or OPEN
+
+    def throughout(self, call: Operation) -> list[Fault]:
+        """Return the faults that were in effect from the start of a call to its end."""
+        begun = (fault for fault in self.timeline.active(call.index, call.index) if fault in self.faults)
+        return [one for one in begun if self.in_effect_from(one) < call.index and call.end < (one.healing or OPEN)]
+
+    def between(self, start: int, end: int) -> list[Fault]:
+        """Return the faults that were active at any time between two positions."""
+        return [fault for fault in self.faults if fault.start <= end and start <= (fault.end or OPEN)]
+
+    @staticmethod
+    def down(faults: Collection[Fault]) -> set[str]:
+        return {node for fault in faults if traits(fault.kind).topology is Topology.DOWN for node in fault.targets}
+
+    def side(self, node: str, faults: Collection[Fault]) -> set[str]:
+        """Return the nodes that could exchange messages with `node` under these faults, directly or through others."""
+        running = self.nodes - self.down(faults)
+        cuts = {link for fault in faults if self._cuts_all_ports(fault) for link in fault.cuts}
+        links = {(source, target) for source in running for target in running} - cuts
+        return _reached(node, links) & _reached(node, {(target, source) for source, target in links})
+
+    def lacks_majority(self, node: str, faults: Collection[Fault]) -> bool:
+        """Return whether a running node certainly could not reach a majority under these faults."""
+        if node not in self.nodes - self.down(faults) or any(fault.kind == MEMBERSHIP for fault in self.faults):
+            return False
+        unreachable = self.nodes - self.side(node, faults)
+        return 2 * len(unreachable) >= self.size
+
+    def takes_out(self, fault: Fault, node: str) -> bool:
+        """Return whether a fault stops a node, or leaves it without a majority together with those before it."""
+        if node in fault.targets and (restarts(fault) or node in self.down([fault])):
+            return True
+        before = [other for other in self.between(fault.start, fault.start) if other is not fault]
+        return self.lacks_majority(node, [*before, fault]) and not self.lacks_majority(node, before)
+
+    def leader_at(self, position: int) -> str | None:
+        """Return the node that was last seen to lead before a position; None if the service names no leader."""
+        return next((leader.node for leader in reversed(self.timeline.leaders) if leader.index < position), None)
+
+    def elections(self, start: int, end: int) -> list[Leader]:
+        """Return each change of the leader or its term between two positions, and those that were seen just after."""
+        until_s = self.seconds(end) + LEADER_LAG_S
+        return [new for _, new in self.timeline.leader_changes() if start < new.index and new.time_s <= until_s]
+
+    def seconds(self, position: int) -> float:
+        events = self.history.events
+        place = bisect_left(events, position, key=lambda event: event.index)
+        return events[min(place, len(events) - 1)].time / NANOSECONDS
+
+    def server(self, call: Operation) -> str | None:
+        """Return the node that decided a call, or None if the run does not show which one did.
+
+        That is the leader, unless the client used a node that could not reach it. Near an election, and while a deposed
+        leader is cut off, either leader may have answered a client that chooses its own node.
+        """
+        possible = self._possible_servers(call, self.throughout(call))
+        if len(possible) > 1:  # a fault that has caused an election is in effect, even before that is verified
+            begun = [one for one in self.between(call.index, call.index) if call.end < (one.healing or OPEN)]
+            possible = self._possible_servers(call, begun)
+        return possible.pop() if len(possible) == 1 else None
+
+    def _possible_servers(self, call: Operation, faults: Collection[Fault]) -> set[str]:
+        elected = self.elections(call.index, call.end)
+        unseen = bool(elected) and self._may_have_failed_over(call)
+        seen = [self.leader_at(call.index), *(new.node for new in elected if unseen or new.index < call.end)]
+        seen += (self.leader_at(fault.start) for fault in faults if fault.cuts)
+        possible = {node for node in seen if node is not None} - self.down(faults)
+        if self.pinned and call.node is not None:
+            return possible & self.side(call.node, faults) or {call.node}
+        return possible
+
+    def restarted(self, faults: Collection[Fault], before: int) -> set[str]:
+        """Return the nodes that these faults ended, and that were started again before a position."""
+        over = (fault for fault in faults if restarts(fault) and (fault.healing or OPEN) < before)
+        return {node for fault in over for node in fault.targets} & self.nodes
+
+    def all_restarted(self, faults: Collection[Fault]) -> bool:
+        """Return whether these faults left no node with its memory at some moment."""
+        ending = list(filter(restarts, faults))
+        at_once = ([one for one in ending if one.start <= last.start < (one.healing or OPEN)] for last in ending)
+        return any(len({node for one in group for node in one.targets} & self.nodes) == self.size for group in at_once)
+
+    def _may_have_failed_over(self, call: Operation) -> bool:
+        """Return whether a new leader may have begun to serve by the end of a call, before the monitor saw it."""
+        if (leader := self.leader_at(call.end)) is None:
+            return True
+        elected = max(one.index for one in self.timeline.leaders if one.index < call.end)
+        latest_s = call.last_time / NANOSECONDS - FAILOVER_MIN_S
+        since = self.between(elected, call.end)
+        return any(one.kind == TRANSFER or (one.start_s < latest_s and self.takes_out(one, leader)) for one in since)
+
+    def _cuts_all_ports(self, fault: Fault) -> bool:
+        return traits(fault.kind).topology is Topology.CUT and "port" not in self.timeline.details.get(fault.id, {})
+
+
+def restarts(fault: Fault) -> bool:
+    """Return whether a fault ends the processes of its targets, so that they lose their memory."""
+    return traits(fault.kind).effect is Effect.RESTARTS
+
+
+def shifts_clock(fault: Fault) -> bool:
+    return traits(fault.kind).effect is Effect.SHIFTS_CLOCK
+
+
+def _reached(node: str, links: Collection[tuple[str, str]]) -> set[str]:
+    reached = {node}
+    while more := {target for source, target in links if source in reached} - reached:
+        reached |= more
+    return reached

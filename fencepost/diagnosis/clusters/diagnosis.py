@@ -1,0 +1,27 @@
+"""The result of a rule in this package. It is stored in `test.json`."""
+
+from __future__ import annotations
+
+import msgspec
+
+
+class Diagnosis(msgspec.Struct, frozen=True):
+    """What went wrong first in a cluster. A text that the run does not support is empty.
+
+    `name` is that of the failure, such as "lost grant", and `summary` completes the sentence. `when` names the faults
+    between the last right answer and the first wrong one. `seen` has the steps, each with its time in ns. `docs` is the
+    manual's page on the `fix`. `origin` is the history index of the call whose effect was lost, if there is one.
+    """
+
+    name: str
+    summary: str
+    when: str = ""
+    seen: tuple[tuple[int, str], ...] = ()
+    cause: str = ""
+    fix: str = ""
+    docs: str = ""
+    origin: int | None = None
+
+    @property
+    def sentence(self) -> str:
+        return f"{self.name.capitalize()}: {self.summary}"

@@ -1,0 +1,160 @@
+"""Finds the write that a violation contradicts, and the last right and first wrong answers about it."""
+
+from __future__ import annotations
+
+from functools import cached_property
+
+from checker import Finding
+from checker.claims import availability, fencing, leases, linearizable, mutual_exclusion, release_answers
+from checker.error_reasons import HELD
+from checker.history import OPEN, Operation
+from checker.lock.grant_intervals import calls_by_grant
+from checker.verdict import Fault
+from fencepost.diagnosis.clusters.cluster import Cluster
+
+#: The claims whose violation can mean that a grant vanished.
+_OF_GRANTS = (mutual_exclusion.CLAIM, release_answers.CLAIM, linearizable.CLAIM, leases.CLAIM, fencing.CLAIM)
+#: The claims whose violation can mean that a release vanished.
+_OF_RELEASES = (linearizable.CLAIM, availability.CLAIM)
+
+
+def is_grant(call: Operation) -> bool:
+    return (call.f, call.outcome) == ("acquire", "ok")
+
+
+def is_denial(call: Operation) -> bool:
+    """Return whether a client was told that it does not hold the lock."""
+    return call.f in ("release", "renew") and call.error == "not-held"
+
+
+def is_refusal(call: Operation) -> bool:
+    return (call.f, call.outcome, call.error) == ("acquire", "fail", HELD)
+
+
+class Incident:
+    """One violation in a cluster.
+
+    `write` is a confirmed grant or release, and `wrong` the first answer that contradicts it. Both are None if the
+    violation is of another kind.
+    """
+
+    def __init__(self, finding: Finding, cluster: Cluster) -> None:
+        self.finding = finding
+        self.cluster = cluster
+        indexes = {call.index for call in finding.operations}
+        cited = (call for call in cluster.history.operations if call.index in indexes)
+        #: The calls that the finding cites, in the order in which they ended.
+        self.cited = sorted(cited, key=lambda call: (call.last_time, call.index))
+        found = self._vanished_grant() or self._reused_token() or self._vanished_release()
+        self.write: Operation | None = found[0] if found else None
+        self.wrong: Operation | None = found[1] if found else None
+
+    @cached_property
+    def last_right(self) -> int:
+        """The position at which the write was last known to exist."""
+        assert self.write is not None
+        if not self.was_held or self.reuses_token:  # a rollback can bring back an earlier holder, who causes refusals
+            return self.write.index
+        return max(call.index for call in (self.write, *filter(self._shows_lock, self._meanwhile)))
+
+    @cached_property
+    def faults(self) -> list[Fault]:
+        """The faults between the last right answer and the first wrong one."""
+        assert self.wrong is not None
+        return self.cluster.between(self.last_right, self.wrong.end)
+
+    @cached_property
+    def reuses_token(self) -> bool:
+        """Whether the write is a grant whose token was granted again by the wrong answer, as after a rollback."""
+        write, wrong, promises = self.write, self.wrong, self.cluster.promises
+        if write is None or wrong is None or not is_grant(write) or write.token is None:
+            return False
+        per_key = promises is not None and promises.tokens == "per-key"
+        calls = self.cluster.history.by_key[write.key] if per_key else self.cluster.history.operations
+        return any(is_grant(call) and call.token == write.token and write.end < call.end <= wrong.end for call in calls)
+
+    @cached_property
+    def was_held(self) -> bool:
+        """Whether the write is a grant that neither its lease nor any release can have ended by the wrong answer."""
+        return self.write is not None and self.wrong is not None and self._outlasts(self.write, self.wrong)
+
+    @cached_property
+    def _meanwhile(self) -> list[Operation]:
+        assert self.write is not None
+        assert self.wrong is not None
+        calls = self.cluster.history.by_key[self.write.key]
+        return [call for call in calls if self.write.end < call.index and call.end < self.wrong.index]
+
+    def _shows_lock(self, call: Operation) -> bool:
+        """Return whether a call shows that the cluster had the grant, and not just a node that was cut off with it."""
+        assert self.write is not None
+        if not (is_refusal(call) or (call.f, call.outcome) == ("renew", "ok")):
+            return False
+        divided = any(fault.cuts for fault in self.cluster.between(call.index, call.end))
+        return not divided or self.cluster.server(call) not in (None, self.cluster.server(self.write))
+
+    def _outlasts(self, grant: Operation, answer: Operation) -> bool:
+        if not is_grant(grant) or grant.key != answer.key:
+            return False
+        calls = self.cluster.history.by_key[grant.key]
+        # Even a denied release may have removed another client's lock.
+        releases = (call for call in calls if call.f == "release" and (call.outcome != "fail" or is_denial(call)))
+        if any(call is not answer and call.index < answer.end and grant.last_time < _ended(call) for call in releases):
+            return False
+        if [grant.index, answer.index] == self.finding.data.get("operations", [])[-2:]:
+            return True  # the checker knows more about when a waiter's lease began
+        own = calls_by_grant(calls, ("renew",)).get(grant.index, ())
+        leased = max((grant, *(call for call in own if call.outcome == "ok" and call.end < answer.end)), key=_position)
+        return leased.lease_ns is not None and answer.last_time < leased.invoke.time + leased.lease_ns
+
+    def _vanished_grant(self) -> tuple[Operation, Operation] | None:
+        promises = self.cluster.promises
+        if self.finding.claim not in _OF_GRANTS or (promises is not None and promises.several):
+            return None
+        for grant in filter(is_grant, self.cited):
+            calls = self.cluster.history.by_key[grant.key]
+            own = calls_by_grant(calls, ("release", "renew")).get(grant.index, ())
+            rivals = [call for call in calls if is_grant(call) and grant.end < call.end]
+            answer = min([*rivals, *filter(is_denial, own)], key=lambda call: call.end, default=None)
+            if answer is not None and answer.last_time <= self.cited[-1].last_time and self._outlasts(grant, answer):
+                return grant, answer
+        return None
+
+    def _reused_token(self) -> tuple[Operation, Operation] | None:
+        """Return the first grant whose token a later one failed to exceed, and that later one."""
+        fenced = [call for call in self.cited if is_grant(call) and call.token is not None]
+        if self.finding.claim not in _OF_GRANTS or len(fenced) < 2:
+            return None
+        earlier, later = fenced[-2:]
+        token = later.token or 0
+        ordered = earlier.end < later.index
+        if not (earlier.token == token or (ordered and token < (earlier.token or 0))):
+            return None
+        history = self.cluster.history
+        calls = history.by_key[later.key] if earlier.key == later.key else history.operations
+        repeated = (call for call in calls if is_grant(call) and call.token == token and call.end < later.end)
+        return next(repeated, earlier), later
+
+    def _vanished_release(self) -> tuple[Operation, Operation] | None:
+        refusal = next(filter(is_refusal, self.cited), None)
+        if self.finding.claim not in _OF_RELEASES or refusal is None:
+            return None
+        calls = [call for call in self.cluster.history.by_key[refusal.key] if call.index < refusal.end]
+        # An acquire of unknown outcome may hold the lock.
+        takers = [call for call in calls if call.f == "acquire" and call.outcome != "fail"]
+        if not takers or not is_grant(takers[-1]) or any(call.end > takers[-1].index for call in takers[:-1]):
+            return None
+        own = calls_by_grant(calls, ("release",)).get(takers[-1].index, ())
+        release = next((call for call in own if call.outcome == "ok" and call.end < refusal.index), None)
+        if release is None:
+            return None
+        return release, next(call for call in calls if is_refusal(call) and call.index > release.end)
+
+
+def _position(call: Operation) -> int:
+    return call.index
+
+
+def _ended(call: Operation) -> int:
+    """Return the time (ns) at which a call ended; OPEN if it never did."""
+    return OPEN if call.completion is None else call.completion.time

@@ -1,0 +1,153 @@
+"""A grant or a release was confirmed, and the cluster then behaved as if it had never happened."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from checker.faults.traits import traits
+from checker.history import Operation
+from checker.timeline import NANOSECONDS
+from checker.verdict import Fault
+from fencepost.diagnosis.clusters import wording
+from fencepost.diagnosis.clusters.cluster import Cluster, shifts_clock
+from fencepost.diagnosis.clusters.diagnosis import Diagnosis
+from fencepost.diagnosis.clusters.incident import Incident, is_grant
+
+#: A healthy replica is less than this behind its leader. The loss of an older write has another reason.
+REPLICATION_LAG_S = 1.0
+#: The manual's section on confirming too early.
+UNREPLICATED = "mistakes#an-unreplicated-grant"
+
+_NOT_INHERITED = "the new leader did not have a write that the old one had confirmed"
+_NOT_KEPT = "the nodes that served after the fault did not have a write that had been confirmed just before it"
+
+
+def confirmed_by_minority(incident: Incident) -> Diagnosis | None:
+    """A node confirmed the write while it could reach no majority."""
+    cluster, write = incident.cluster, incident.write
+    if write is None or (node := cluster.server(write)) is None:
+        return None
+    faults = cluster.throughout(write)
+    if not cluster.lacks_majority(node, faults):
+        return None
+    reached = cluster.side(node, faults) - {node}
+    reach = f"only {wording.listed(reached)}" if reached else "no other node"
+    blocking = [fault for fault in faults if traits(fault.kind).topology is not None]
+    return replace(
+        _lost(incident, write),
+        when=wording.when(blocking, cluster) + _took_over(_successor(incident, node)),
+        cause=f"{node} confirmed the {_noun(write)} while it could reach {reach}",
+        fix=_majority_first(write),
+        docs=UNREPLICATED,
+    )
+
+
+def confirmed_before_failure(incident: Incident) -> Diagnosis | None:
+    """The node that confirmed the write failed a moment later."""
+    cluster, write, wrong = incident.cluster, incident.write, incident.wrong
+    if write is None or wrong is None or not _vanished(incident, write, wrong):
+        return None
+    node = cluster.server(write) if cluster.timeline.leaders else None
+    later = (one for one in incident.faults if incident.last_right < cluster.in_effect_from(one))
+    fault = next((one for one in later if _follows_closely(one, write, node, cluster)), None)
+    restarted, successor = cluster.restarted(incident.faults, wrong.end), _successor(incident, node)
+    kept_memory = node is not None and cluster.server(wrong) == node and node not in restarted
+    if fault is None or kept_memory or _may_be_counter(incident, cluster.server(wrong), restarted):
+        return None
+    when = _moment(fault, write, node, cluster) + _took_over(successor)
+    cause = _NOT_INHERITED if successor else _NOT_KEPT
+    if successor and fault.cuts and fault.start < write.end:
+        cause = f"{node} confirmed the {_noun(write)} while it was being cut off, and the new leader did not have it"
+    lost = replace(_lost(incident, write), when=when, cause=cause)
+    if any(traits(one.kind).group == "files" for one in cluster.between(0, wrong.end)):
+        return lost  # damage can take the write from a majority that had stored it
+    fix = _majority_first(write) + " on disk" * bool(restarted)
+    if incident.faults != [fault] or cluster.elections(write.index, wrong.end)[1:]:
+        # A majority may have had the write, and then followed a node that had missed it.
+        fix += "; if that is so already, check how leaders are elected and logs are repaired"
+    return replace(lost, fix=fix, docs=UNREPLICATED)
+
+
+def forgotten_grant(incident: Incident) -> Diagnosis | None:
+    """A lock vanished across a failover or a restart. It may have been lost, or its lease may have been dropped."""
+    cluster, write, wrong = incident.cluster, incident.write, incident.wrong
+    if write is None or wrong is None or not incident.was_held or any(map(shifts_clock, incident.faults)):
+        return None
+    restarted = cluster.restarted(incident.faults, wrong.end)
+    if not incident.faults or not (restarted or cluster.elections(incident.last_right, wrong.end)):
+        return None
+    successor = _successor(incident, cluster.server(write))
+    lost = replace(_lost(incident, write), when=wording.when(incident.faults, cluster) + _took_over(successor))
+    if cluster.all_restarted(incident.faults) and _has_lease(incident):
+        fix = "store a grant on disk before confirming it, and restore it with its lease at a restart"
+        return replace(lost, cause="the lock did not survive the restart of all nodes", fix=fix)
+    if incident.reuses_token and successor:
+        return replace(lost, cause=_NOT_INHERITED)
+    return lost
+
+
+def _lost(incident: Incident, write: Operation) -> Diagnosis:
+    cluster = incident.cluster
+    who = wording.client(write, cluster)
+    what = f"the lock to {who}" if is_grant(write) else f"{who}'s release"
+    node = cluster.server(write)
+    summary = f"{node} confirmed {what}, and the cluster" if node else f"the cluster confirmed {what}, and"
+    assert incident.wrong is not None
+    seen = wording.steps(write, incident.wrong, cluster)
+    return Diagnosis(f"lost {_noun(write)}", f"{summary} forgot it", seen=seen, origin=write.index)
+
+
+def _vanished(incident: Incident, write: Operation, wrong: Operation) -> bool:
+    """Return whether the wrong answer shows that the write itself is gone, and not that its lock was ended."""
+    if not is_grant(write) or incident.reuses_token:
+        return True
+    counted_on = is_grant(wrong) and write.token is not None and (wrong.token or 0) > write.token
+    return incident.was_held and _has_lease(incident) and not counted_on
+
+
+def _has_lease(incident: Incident) -> bool:
+    promises = incident.cluster.promises
+    return promises is None or promises.lease != "session"
+
+
+def _follows_closely(fault: Fault, write: Operation, node: str | None, cluster: Cluster) -> bool:
+    """Return whether a fault took out `node` just after it confirmed. Without a known leader, any node may have."""
+    if fault.start_s - write.last_time / NANOSECONDS > REPLICATION_LAG_S:
+        return False
+    return any(cluster.takes_out(fault, one) for one in ([node] if node else cluster.nodes))
+
+
+def _may_be_counter(incident: Incident, server: str | None, restarted: set[str]) -> bool:
+    """Return whether only a token was repeated, by a `server` that may have rebuilt its counter at a restart."""
+    if incident.was_held or not incident.reuses_token:
+        return False
+    return server in restarted if server is not None else 2 * len(restarted) > incident.cluster.size
+
+
+def _successor(incident: Incident, node: str | None) -> str | None:
+    """Return the leader that had replaced `node` by the wrong answer, if one had."""
+    assert incident.wrong is not None
+    cluster = incident.cluster
+    successor = cluster.server(incident.wrong) or cluster.leader_at(incident.wrong.end)
+    has_led = any(leader.node == successor for leader in cluster.timeline.leaders)
+    return successor if has_led and node not in (None, successor) else None
+
+
+def _took_over(successor: str | None) -> str:
+    return f"; {successor} took over" if successor else ""
+
+
+def _moment(fault: Fault, write: Operation, node: str | None, cluster: Cluster) -> str:
+    """Return a clause such as "n1, the leader, was killed 43 ms after it confirmed"."""
+    happened = wording.happening(fault, cluster, past=True)
+    delay_s = fault.start_s - write.last_time / NANOSECONDS
+    confirmer = "it" if happened.startswith(f"{node}, the leader,") else node or "the cluster"
+    return f"{happened} {f'{wording.duration(delay_s)} after' if delay_s > 0 else 'as'} {confirmer} confirmed"
+
+
+def _noun(write: Operation) -> str:
+    return "grant" if is_grant(write) else "release"
+
+
+def _majority_first(write: Operation) -> str:
+    return f"confirm a {_noun(write)} only after a majority has stored it"

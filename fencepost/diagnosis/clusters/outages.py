@@ -1,0 +1,103 @@
+"""A cluster, or one of its nodes, did not serve again after a fault. A history never shows the cause."""
+
+from __future__ import annotations
+
+import re
+
+from checker.claims import availability, node_exits, progress, recovery
+from checker.history import OPEN, Operation
+from checker.operations import is_answered
+from checker.timeline import NANOSECONDS
+from checker.verdict import Fault
+from fencepost.diagnosis.clusters import wording
+from fencepost.diagnosis.clusters.cluster import restarts
+from fencepost.diagnosis.clusters.diagnosis import Diagnosis
+from fencepost.diagnosis.clusters.incident import Incident, is_grant
+from fencepost.diagnosis.observations.observation import ending
+
+_CLAIMS = (availability.CLAIM, progress.CLAIM, recovery.CLAIM)
+#: How a readiness probe that failed describes a node without a process.
+_DEAD = re.compile(r"^(\S+) is dead\b", re.MULTILINE)
+
+
+def node_died_at_restart(incident: Incident) -> Diagnosis | None:
+    cluster, data = incident.cluster, incident.finding.data
+    if incident.finding.claim == node_exits.CLAIM and data.get("kind") == "restart":
+        node, dead_s = data["node"], data["exited_s"]
+        how = ": " + incident.finding.message.partition("\n")[0].partition(": ")[2]
+    elif incident.finding.claim == recovery.CLAIM and (dead := _DEAD.search(data.get("error") or "")):
+        node, dead_s, how = dead[1], cluster.seconds(data["index"]), ""
+    else:
+        return None
+    own = [fault for fault in cluster.faults if node in fault.targets and restarts(fault) and fault.start_s < dead_s]
+    if not own:
+        return None
+    seen = (own[-1].start_s, wording.happening(own[-1], cluster)), (dead_s, f"{node} is found dead")
+    return Diagnosis(
+        "node did not rejoin",
+        f"{node} did not stay up after its restart{how}",
+        wording.when(own[-1:], cluster),
+        tuple((round(time_s * NANOSECONDS), text) for time_s, text in seen),
+    )
+
+
+def node_stayed_out(incident: Incident) -> Diagnosis | None:
+    """A node failed its clients after its fault had ended, while the others granted locks."""
+    cluster = incident.cluster
+    if (failed := _failed_call(incident)) is None or (node := failed.node) is None or cluster.roams:
+        return None
+    own = [one for one in cluster.between(0, failed.index) if node in one.targets and cluster.takes_out(one, node)]
+    if not own or (healed := own[-1].end or OPEN) > failed.index:
+        return None
+    since = [call for call in cluster.history.operations if healed < call.index and call.last_time <= failed.last_time]
+    serving = {call.node for call in since if is_grant(call) and call.node}
+    if not serving or any(call.node == node and call.f == "acquire" and is_answered(call) for call in since):
+        return None
+    waited = wording.duration(failed.last_time / NANOSECONDS - (own[-1].end_s or 0))
+    return Diagnosis(
+        "node did not rejoin",
+        f"{node} served no client for {waited} after its fault, while {wording.listed(serving)} granted locks",
+        wording.when(own[-1:], cluster),
+        (*wording.events(own[-1:], cluster, own[-1].start, failed.index), _failure(failed, incident)),
+    )
+
+
+def no_leader(incident: Incident) -> Diagnosis | None:
+    """A fault took out the leader, and from then on no other was seen and no lock was granted."""
+    cluster, failed = incident.cluster, _failed_call(incident)
+    end = incident.finding.data.get("index") if failed is None else (failed.completion or failed.invoke).index
+    if incident.finding.claim not in _CLAIMS or end is None or (leader := cluster.leader_at(end)) is None:
+        return None
+    elected = max(one.index for one in cluster.timeline.leaders if one.index < end)
+    granted = max((call.index for call in cluster.history.operations if is_grant(call) and call.end < end), default=0)
+    faults = [fault for fault in cluster.between(granted, end) if elected < fault.start]
+    fault = next((one for one in faults if cluster.takes_out(one, leader)), None)
+    # Once the fault is over, its leader may lead again without the monitor noting a change.
+    if fault is None or cluster.in_effect_from(fault) < granted or _may_lead_again(incident, fault, end):
+        return None
+    waited = wording.duration(cluster.seconds(end) - fault.start_s)
+    last = [] if failed is None else [_failure(failed, incident)]
+    return Diagnosis(
+        "no leader",
+        f"no node took over from {leader} within {waited}, so no lock was granted",
+        wording.when(faults, cluster),
+        (*wording.events(faults, cluster, fault.start, end), *last),
+    )
+
+
+def _may_lead_again(incident: Incident, fault: Fault, end: int) -> bool:
+    """Return whether the old leader may have resumed. After a restart, it would have needed a new term."""
+    if (fault.healing or OPEN) > end:
+        return False
+    return not restarts(fault) or any(leader.term is None for leader in incident.cluster.timeline.leaders)
+
+
+def _failed_call(incident: Incident) -> Operation | None:
+    """Return the last call of an outage, if it got an error or no answer. A refusal comes from a node that serves."""
+    if incident.finding.claim not in _CLAIMS or not incident.cited or is_answered(incident.cited[-1]):
+        return None
+    return incident.cited[-1]
+
+
+def _failure(call: Operation, incident: Incident) -> wording.Step:
+    return call.last_time, f"{wording.client(call, incident.cluster)}'s {call.f} {ending(call)}"

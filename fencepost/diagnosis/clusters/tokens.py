@@ -1,0 +1,32 @@
+"""A grant got a token that was no larger than an earlier one."""
+
+from __future__ import annotations
+
+from fencepost.diagnosis.clusters import wording
+from fencepost.diagnosis.clusters.diagnosis import Diagnosis
+from fencepost.diagnosis.clusters.incident import Incident, is_grant
+
+
+def counter_went_back(incident: Incident) -> Diagnosis | None:
+    cluster, repeated, wrong = incident.cluster, incident.write, incident.wrong
+    if repeated is None or wrong is None or not (is_grant(repeated) and is_grant(wrong)):
+        return None
+    if repeated.token is None or wrong.token is None or wrong.token > repeated.token:
+        return None
+    calls = cluster.history.by_key[wrong.key] if repeated.key == wrong.key else cluster.history.operations
+    earlier = [call for call in calls if is_grant(call) and call.end < wrong.end]
+    highest = max(earlier, key=lambda call: call.token or 0)
+    if not (faults := cluster.between(highest.index, wrong.end)):
+        return None
+    # A counter that only slipped may be that of a replica that lagged or had diverged.
+    began_again = wrong.token <= min(call.token or 0 for call in earlier) and cluster.all_restarted(faults)
+    again = "a second time" if highest.token == wrong.token else f"after token {highest.token}"
+    return Diagnosis(
+        "token went back",
+        f"{wording.server(wrong, cluster)} granted token {wrong.token} {again}",
+        wording.when(faults, cluster),
+        wording.steps(highest, wrong, cluster),
+        cause="the token counter did not survive the restart of all nodes" * began_again,
+        fix="store the counter on disk before confirming a grant, and keep it in snapshots" * began_again,
+        origin=repeated.index,
+    )

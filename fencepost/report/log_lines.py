@@ -1,0 +1,83 @@
+"""Reads one line of a server's log: its level and message if it is structured, its kind, and how much it says."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import msgspec
+
+#: The usual names of the fields of a structured line, in lower case.
+_MESSAGES = ("msg", "message", "@message", "@m")
+_LEVELS = ("level", "severity", "lvl", "s", "@level", "@l", "levelname", "log.level", "error_severity")
+#: The fields that say when and where a line was written, and those that hold its details.
+_ORIGINS = ("t", "ts", "time", "timestamp", "@timestamp", "@t", "caller", "logger", "c", "id", "ctx", "svc", "pid")
+_DETAILS = ("attr", "fields", "data")
+#: A longer value is a dump, which would hide the next line's message.
+_VALUE_CHARACTERS_MAX = 80
+_GAP = "  "
+
+_JSON_FIELD = re.compile(r'"([\w@.-]+)": ?"((?:[^"\\]|\\.)*)')
+_LOGFMT_FIELD = re.compile(r'(?:^| )([\w@.-]+)=(?:"((?:[^"\\]|\\.)*)"|(\S*))')
+_LOGFMT = re.compile(r"\w+=\S.*\b(msg|message)=|(msg|message)=")
+_NUMBER = re.compile(r"[0-9a-f]*\d[0-9a-f]*")
+_WARNING = re.compile(r"^[WEF]  |\b(WARN(ING)?|ERROR|ERR|FATAL|PANIC|CRIT(ICAL)?)\b")
+_OF_REPLICATION = re.compile(
+    r"\belect|\bleader\b(?!=)|\bprimary\b|roll(ed|ing)? ?back|recover|unclean|step(ped|ping|s)? ?down"
+    r"|(pro|de)mot|truncat|diverg|corrupt|quorum",
+    re.IGNORECASE,
+)
+
+
+def readable(line: str) -> str:
+    """Return a line in JSON or logfmt as its level, its message and its short details. Any other is unchanged."""
+    fields = _fields(line.strip())
+    message = next((fields.pop(name) for name in _MESSAGES if isinstance(fields.get(name), str)), None)
+    if message is None:
+        return line
+    level = next((str(fields.pop(name)).upper() for name in _LEVELS if name in fields), "")
+    return _GAP.join(filter(None, (level, " ".join(message.split()), " ".join(_details(fields)))))
+
+
+def kind(text: str) -> str:
+    """Return what the lines have in common that one statement of a server writes. `text` is `readable`."""
+    level, gap, rest = text.partition(_GAP)
+    structured = gap and level.isalpha() and level.isupper()
+    return _NUMBER.sub("0", level + gap + rest.partition(_GAP)[0] if structured else text)
+
+
+def weight(text: str) -> int:
+    """Return 1 for a warning, 2 for a line about elections or recovery, and 3 for one that is both."""
+    return bool(_WARNING.search(text)) + 2 * bool(_OF_REPLICATION.search(kind(text)))
+
+
+def shortened(text: str, width: int) -> str:
+    """Return a text within `width` columns, cut between words if it has any."""
+    if len(text) <= width:
+        return text
+    start = text[: width - 3]
+    return f"{(start.rpartition(' ')[0] if ' ' in start[width // 2 :] else start[:-1]).rstrip()} ..."
+
+
+def _fields(line: str) -> dict[str, Any]:
+    if line.startswith("{"):
+        try:
+            found = msgspec.json.decode(line, type=dict[str, Any])
+        except (msgspec.DecodeError, RecursionError):  # a long line was cut
+            texts = dict(reversed(_JSON_FIELD.findall(line)))
+            found = {name: text for name, text in texts.items() if name.lower() in (*_MESSAGES, *_LEVELS)}
+    elif _LOGFMT.match(line):
+        found = {name: quoted or bare for name, quoted, bare in _LOGFMT_FIELD.findall(line)}
+    else:
+        return {}
+    return {name.lower() if name.lower() in (*_MESSAGES, *_LEVELS) else name: value for name, value in found.items()}
+
+
+def _details(fields: Mapping[str, Any]) -> Iterator[str]:
+    nested = (fields[name] for name in _DETAILS if isinstance(fields.get(name), dict))
+    own = {name: value for name, value in fields.items() if name.lower() not in _ORIGINS}
+    for group in (own, *nested):
+        for name, value in group.items():
+            if isinstance(value, str | int | float) and len(str(value)) <= _VALUE_CHARACTERS_MAX:
+                yield f"{name}={' '.join(str(value).split())}"

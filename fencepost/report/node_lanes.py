@@ -1,0 +1,77 @@
+"""What a sequence diagram shows of a cluster: a lane for each node, with its faults and its leadership."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from checker.faults.traits import Topology, traits
+from checker.history import History
+from checker.timeline import NANOSECONDS
+from checker.verdict import Fault
+from fencepost.diagnosis.clusters import wording
+from fencepost.diagnosis.clusters.cluster import Cluster, restarts
+from fencepost.report.history_view import HistoryView
+from fencepost.report.leaders import leaders
+
+
+class NodeEvent(NamedTuple):
+    time: int
+    text: str
+    lanes: tuple[int, ...]
+    fault: bool
+
+
+class NodeLanes:
+    """`names` is empty for a single server, and for nodes that had neither a fault nor a leader. Times are in ns."""
+
+    def __init__(self, view: HistoryView) -> None:
+        self._cluster = cluster = Cluster(History(view.events, view.operations, {}), view.options.promises)
+        eventful = len(cluster.nodes) > 1 and (cluster.faults or cluster.timeline.leaders)
+        self.names = sorted(cluster.nodes) if eventful else []
+        self._reigns = leaders(view.timeline, view.end + 1)
+        self._calls = {call.index: call for call in view.operations}
+        self._hit = [(fault, self._lanes(fault)) for fault in cluster.faults]
+
+    def events(self) -> Iterator[NodeEvent]:
+        for fault, lanes in self._hit:
+            yield NodeEvent(_ns(fault.start_s), wording.happening(fault, self._cluster), lanes, fault=True)
+            if fault.end_s is not None:
+                yield NodeEvent(_ns(fault.end_s), wording.ending(fault), lanes, fault=False)
+        for _, leader in self._cluster.timeline.leader_changes():
+            lanes = (self.names.index(leader.node),)
+            yield NodeEvent(_ns(leader.time_s), wording.election(leader), lanes, fault=False)
+
+    def faulty(self, time: int) -> tuple[int, ...]:
+        active = (lanes for fault, lanes in self._hit if _is_active(fault, time))
+        return tuple(sorted({lane for lanes in active for lane in lanes}))
+
+    def leading(self, time: int) -> tuple[int, ...]:
+        """Return the lanes of the nodes that were last seen to lead, unless they have been down since."""
+        current = (reign for reign in self._reigns if reign.time <= time < reign.end)
+        return tuple(self.names.index(one.node) for one in current if not self._was_down(one.node, one.time, time))
+
+    def server(self, index: int) -> tuple[int, ...]:
+        """Return the lane of the node that decided the call at a history index, if the run shows it."""
+        call = self._calls.get(index)
+        node = None if call is None or call.outcome == "info" else self._cluster.server(call)
+        return (self.names.index(node),) if node in self.names else ()
+
+    def _was_down(self, node: str, since: int, until: int) -> bool:
+        """Return whether a node is paused at `until`, or has lost its memory between the two times."""
+        faults = [fault for fault, _ in self._hit if since < _ns(fault.start_s) <= until and node in fault.targets]
+        lasting = (fault for fault in faults if restarts(fault) or _is_active(fault, until))
+        return any(traits(fault.kind).topology is Topology.DOWN for fault in lasting)
+
+    def _lanes(self, fault: Fault) -> tuple[int, ...]:
+        """Return the lanes of a fault's targets. Of a partition, those are the nodes that it leaves no majority."""
+        alone = [node for node in self.names if fault.cuts and self._cluster.lacks_majority(node, [fault])]
+        return tuple(lane for lane, node in enumerate(self.names) if node in (alone or fault.targets))
+
+
+def _is_active(fault: Fault, time: int) -> bool:
+    return _ns(fault.start_s) <= time and (fault.end_s is None or time < _ns(fault.end_s))
+
+
+def _ns(seconds: float) -> int:
+    return round(seconds * NANOSECONDS)

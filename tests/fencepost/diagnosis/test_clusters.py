@@ -1,0 +1,199 @@
+"""What is named as the first thing that went wrong in a cluster, and when advice is given."""
+
+import json
+
+import msgspec
+import pytest
+
+import checker
+from checker import History, Options, Promises
+from checker.verdict import CitedOperation
+from fencepost.diagnosis import clusters
+from fencepost.report import bug_entry, request_diagram
+from fencepost.report.bug_entry import BugEntry
+from fencepost.report.history_view import HistoryView
+from tests.checker import script
+
+NODES = ("n1", "n2", "n3")
+SURVIVES = ("restart", "failover", "minority")
+PINNED = Promises(survives=SURVIVES, connects_to="assigned", clock="monotonic")
+ROAMING = Promises(survives=SURVIVES, clock="monotonic")
+
+
+def leader(at_s, node):
+    return at_s, f'nemesis leader {{"node": "{node}", "term": {int(at_s) + 1}}}'
+
+
+def fault(kind, targets, start_s, end_s=None, **detail):
+    """Return the events of a fault. A partition cuts its targets off from the other nodes."""
+    targets = targets.split()
+    if kind == "partition":
+        detail["cuts"] = [[a, b] for a in NODES for b in NODES if (a in targets) != (b in targets)]
+    value = {"fault": f"{kind}{start_s}", "targets": targets, "detail": detail, "evidence": "seen"}
+    actions = [(start_s, "inject"), (start_s + 0.01, "injected")]
+    actions += [(end_s, "heal"), (end_s + 0.01, "healed")] if end_s else []
+    return [(at_s, f"nemesis {kind} {json.dumps(value | {'action': action})}") for at_s, action in actions]
+
+
+def call(at_s, client, what, answer, key="k"):
+    f, _, rest = what.partition(" ")
+    return [(at_s - 0.005, f"{client} {f} {key} {rest}"), (at_s, f"{client} {answer}")]
+
+
+def grant(at_s, client, token="", key="k"):
+    return call(at_s, client, "acquire lease_ms=60000", f"ok {token}", key)
+
+
+def denied(at_s, client):
+    return call(at_s, client, "release", "fail not-held")
+
+
+def history(*parts):
+    lines = [(0, 'nemesis phase {"name": "main", "nodes": 3, "clients": 4}')]
+    for part in parts:
+        lines += part if isinstance(part, list) else [part]
+    return History.of(script.events("\n".join(f"@ {at_s}\n{line}" for at_s, line in sorted(lines))))
+
+
+def finding_of(run, claim, promises):
+    return checker.check(run, [claim], Options(promises=promises)).claims[claim].findings[0]
+
+
+def citing(claim, *calls):
+    """Return a violation that cites these calls, whether or not a known limit would excuse it."""
+    cited = (CitedOperation(one.index, None, 0, None, one.f, one.key, "", None, None, 0, 0, "") for one in calls)
+    return checker.Finding(claim, checker.Verdict.INVALID, "", "k", tuple(cited))
+
+
+def diagnosed(*parts, claim="mutual-exclusion", promises=PINNED):
+    run = history(*parts)
+    if any(one.token is not None for one in run.operations):
+        promises = Promises(tokens="per-key", survives=SURVIVES, connects_to=promises.connects_to)
+    return clusters.diagnose(finding_of(run, claim, promises), run, promises)
+
+
+FAILOVER = (leader(0, "n1"), grant(5, 1), fault("kill", "n1", 5.043), leader(8, "n3"), grant(9, 3))
+
+
+def test_a_grant_that_dies_with_its_leader_calls_for_a_majority():
+    found = diagnosed(*FAILOVER)
+    assert (found.name, found.origin) == ("lost grant", 2)
+    assert found.when == "n1, the leader, was killed 43 ms after it confirmed; n3 took over"
+    assert found.fix.endswith("a majority has stored it")
+    assert [round(time / 1e9, 3) for time, _ in found.seen] == [5, 5.043, 8, 9]
+
+
+@pytest.mark.parametrize("leaders", [[], [leader(0, "n1"), leader(18, "n3")]])
+@pytest.mark.parametrize("earlier_ends_s", [2, 16])
+def test_the_fault_after_the_grant_is_blamed_and_not_an_earlier_one(leaders, earlier_ends_s):
+    faults = fault("kill", "n2", 1, earlier_ends_s), fault("kill", "n1 n3", 5.04, 7)
+    found = diagnosed(leaders, *faults, grant(5, 3), denied(26, 3), claim="answers", promises=ROAMING)
+    assert (found.name, "n2" in found.when, "40 ms" in found.when) == ("lost grant", False, True)
+    assert "majority has stored it on disk" in found.fix
+    assert "n3" not in found.summary  # the driver chose its own node
+
+
+@pytest.mark.parametrize(("claim", "token"), [("mutual-exclusion", ""), ("fencing", 4)])
+def test_a_leader_that_confirms_alone_is_named_whichever_node_its_client_was_given(claim, token):
+    events = leader(0, "n1"), fault("partition", "n1", 1, 30), grant(2, 2, token), leader(12, "n3"), grant(14, 1, token)
+    found = diagnosed(*events, claim=claim, promises=ROAMING)
+    assert (found.name, found.summary.split()[0], found.origin) == ("lost grant", "n1", 4)
+    assert "no other node" in found.cause
+    assert found.when.startswith("n1, the leader, was cut off")
+
+
+def test_a_deposed_leader_that_grants_served_without_a_majority():
+    found = diagnosed(leader(0, "n1"), fault("partition", "n1", 1, 30), leader(3, "n2"), grant(6, 2), grant(9, 1))
+    assert (found.name, found.summary.split()[0]) == ("served without a majority", "n1")
+
+
+def test_a_release_can_be_lost_too():
+    refusals = [line for at_s in range(9, 40) for line in call(at_s, 3, "acquire wait_ms=0", "fail held")]
+    events = leader(0, "n1"), grant(2, 1, 1), call(5, 1, "release 1", "ok"), fault("kill", "n1", 5.02), leader(8, "n3")
+    found = diagnosed(*events, refusals, claim="linearizable")
+    assert (found.name, "majority" in found.fix) == ("lost release", True)
+
+
+#: Runs that resemble an unreplicated grant, and may have another cause.
+LOOKALIKES = {
+    "the grant was old": (grant(2, 1), fault("kill", "n1", 5), leader(8, "n3"), grant(9, 3)),
+    "a follower failed": (grant(5, 1), fault("kill", "n2", 5.04), grant(9, 3)),
+    "the new leader knew it": (*FAILOVER[1:], call(8.5, 2, "acquire", "fail held")),
+    "the counter went on": (grant(5, 1, 7), fault("kill", "n1", 5.04), leader(8, "n3"), grant(9, 3, 8)),
+    "another client released": (*FAILOVER[1:], call(8.5, 2, "release", "ok")),
+    "a disk was damaged": (*FAILOVER[1:], fault("disk-flip", "n3", 1, 2)),
+    "a bystander's clock was wrong": (fault("clock", "n2", 1, clock="wall", jump=10**11), grant(5, 1), grant(6, 3)),
+}
+
+
+@pytest.mark.parametrize("name", LOOKALIKES)
+def test_no_fix_is_given_without_evidence(name):
+    run = history(leader(0, "n1"), *LOOKALIKES[name])
+    grants = [one for one in run.operations if (one.f, one.outcome) == ("acquire", "ok")]
+    finding = citing("mutual-exclusion", *grants)
+    found = clusters.diagnose(finding, run, PINNED)
+    assert found is None or not found.fix
+
+
+def test_a_lock_that_a_restart_of_all_nodes_loses_needs_a_disk():
+    found = diagnosed(leader(0, "n1"), grant(2, 1), fault("kill", "n1 n2 n3", 5, 6), grant(9, 3))
+    assert (found.name, "on disk" in found.fix, "majority" in found.fix) == ("lost grant", True, False)
+
+
+def test_a_lease_that_ends_with_a_clock_jump_needs_a_monotonic_clock():
+    found = diagnosed(leader(0, "n1"), grant(2, 1), fault("clock", "n1", 3, clock="wall", jump=60 * 10**9), grant(4, 3))
+    assert (found.name, "+60 s" in found.when, "monotonic" in found.fix) == ("lease ended early", True, True)
+
+
+@pytest.mark.parametrize(("token", "explained"), [(1, True), (2, False)])
+def test_a_token_that_goes_back_has_a_cause_only_if_the_counter_began_again(token, explained):
+    used = [line for n in (1, 2, 3) for line in (*grant(n, 1, n), *call(n + 0.5, 1, f"release {n}", "ok"))]
+    found = diagnosed(leader(0, "n1"), used, fault("kill", "n1 n2 n3", 5, 6), grant(9, 3, token), claim="fencing")
+    assert (found.name, bool(found.cause)) == ("token went back", explained)
+
+
+def outage(*parts, node):
+    """Return the diagnosis of a violation that ends with a call to `node` that got no answer."""
+    run = history(leader(0, "n1"), grant(1, 1, key="a"), *parts, call(40, node, "acquire", "info timeout"))
+    return clusters.diagnose(citing("available", run.operations[-1]), run, PINNED)
+
+
+def test_outages_are_told_apart_and_get_no_advice():
+    stayed_out = outage(fault("kill", "n2", 5, 6), grant(20, 3, key="b"), node=2)
+    leaderless = outage(fault("kill", "n1", 5), node=2)
+    assert [(one.name, one.cause) for one in (stayed_out, leaderless)] == [
+        ("node did not rejoin", ""),
+        ("no leader", ""),
+    ]
+    assert outage(fault("kill", "n1", 5), leader(8, "n3"), node=2) is None
+    assert outage(fault("kill", "n2", 5, 6), grant(20, 2, key="b"), node=2) is None
+
+
+def test_diverged_replicas_name_the_faults_since_they_agreed():
+    run = history(fault("pause", "n1", 1, 2), grant(3, 1), fault("kill", "n2", 5, 6), grant(9, 3, key="b"))
+    data = {"nodes": ["n1", "n2"], "position": 9, "read_s": 9.0, "between": [6, 12]}
+    found = clusters.diagnose(checker.Finding("agreement", checker.Verdict.INVALID, "", data=data), run)
+    assert (found.name, found.when, found.cause) == ("replicas diverged", "n2 was killed", "")
+
+
+def test_the_diagram_has_a_lane_for_each_node_and_none_for_a_bystander():
+    run = history(*FAILOVER, grant(1, 2, key="other"), fault("client-pause", "client-2", 6, 7))
+    view = HistoryView.of(run.events, Options(promises=PINNED))
+    drawn = request_diagram.diagram(finding_of(run, "mutual-exclusion", PINNED), view, ())
+    assert (drawn.nodes, drawn.clients) == (list(NODES), ["client 1", "client 3"])
+    about_nodes = [(row.nodes, row.leading, row.faulty) for row in drawn.rows if row.nodes]
+    assert about_nodes == [((0,), (0,), ()), ((0,), (), (0,)), ((2,), (2,), (0,)), ((2,), (2,), (0,))]
+
+
+def test_an_entry_keeps_its_diagnosis_and_an_earlier_one_still_opens(tmp_path):
+    entry = bug_entry.diagnosed(diagnosed(*FAILOVER), BugEntry("mutual-exclusion", "two holders"), None)
+    assert [label for label, _ in entry.rows() if label] == ["When", "Seen", "Cause", "Fix", "Docs"]
+    bug_entry.write(tmp_path, [entry])
+    assert bug_entry.read(tmp_path) == [entry]
+    earlier = {
+        "claim": "fencing",
+        "sentence": "x",
+        "diagram": {"clients": ["client 0"], "rows": [{"time": 1, "lane": 0, "text": "y"}]},
+    }
+    (tmp_path / bug_entry.FILE).write_bytes(msgspec.json.encode([earlier]))
+    assert "y" in bug_entry.read(tmp_path)[0].text()
