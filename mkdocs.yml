@@ -12,8 +12,9 @@ nav:
   - index.md
   - Tutorials:
       - start/install.md
-      - start/tutorial-library.md
+      - start/tutorial-scenario.md
       - start/tutorial-service.md
+      - start/tutorial-library.md
       - start/upgrading.md
   - How-to guides:
       - guides/test.md

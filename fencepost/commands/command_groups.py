@@ -20,7 +20,7 @@ SECTIONS = {
         ("test", "test", "Test your lock under every fault."),
         ("try", "new_and_try", "Check your lock without faults."),
         ("run", "run", "Run one scenario file."),
-        ("fuzz", "fuzz", "Search for violations with many seeds."),
+        ("fuzz", "fuzz", "Search for bugs with random faults."),
         ("validate", "validate", "Validate files and show the faults that they plan."),
         ("scenarios", "scenarios_and_docs", "List, show and copy the shipped scenarios."),
     ],
@@ -57,7 +57,11 @@ SECTIONS = {
     ],
 }
 #: What `--help` lists, in groups. `--help-all` lists the sections.
-FIRST_DAY = (("new", "try", "test", "explain", "repro", "open"), ("run", "suite", "audit", "doctor", "docs"))
+FIRST_DAY = (
+    ("new", "try", "test", "fuzz", "run"),
+    ("explain", "repro", "open"),
+    ("suite", "audit", "check", "doctor", "docs"),
+)
 HELP_ALL = "--help-all"
 HIDDEN = {"field": "findings_page"}
 #: These only manage real processes. For commands that can also simulate, the place reports an unsupported platform.

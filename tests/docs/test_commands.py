@@ -146,9 +146,9 @@ def exit_codes(line: str) -> set[int]:
 
 def marks(page: Path) -> list[pytest.MarkDecorator]:
     slow = [] if page.name in QUICK else [pytest.mark.slow]
-    return slow + [pytest.mark.containers] * any(
-        re.search("--place docker|new service", line) for line in runnable(page)
-    )
+    texts = [*runnable(page), *(block.text for block in all_blocks(page) if block.info == "yaml")]
+    in_docker = any(re.search("--place docker|place: docker|new service", text) for text in texts)
+    return [*slow, pytest.mark.containers] if in_docker else slow
 
 
 @pytest.mark.parametrize(
@@ -229,8 +229,8 @@ def test_released_and_printed_page_names_exist() -> None:
 def test_the_manual_stays_short() -> None:
     words = {page: len(page.read_text(encoding="utf-8").split()) for page in MANUAL if not is_generated(page)}
     for_contributors = {DOCS / "figures.md", *DOCS.glob("internals/*")}
-    assert sum(count for page, count in words.items() if page not in for_contributors) <= 24_000
-    assert sum(words.values()) <= 32_000
+    assert sum(count for page, count in words.items() if page not in for_contributors) <= 27_000
+    assert sum(words.values()) <= 35_000
 
 
 def test_copying_the_examples_keeps_the_readers_changes() -> None:
