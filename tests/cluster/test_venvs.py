@@ -39,12 +39,14 @@ def test_changed_code_under_the_same_name_is_installed_again(tmp_path, make):
     assert [value(make(tmp_path / "my code", "mylock", "1.1", f"X = {x}")) for x in (1, 2)] == [1, 2]
 
 
+@pytest.mark.slow
 def test_a_rebuilt_wheel_in_a_find_links_directory_is_installed_again(index):
     for x in (1, 2):
         wheel(index, "mylock", "1.1", f"X = {x}")
         assert value("mylock==1.1") == x
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("index")
 def test_a_changed_dependency_that_is_named_by_path_is_installed_again(tmp_path):
     for x in (1, 2):
@@ -52,6 +54,7 @@ def test_a_changed_dependency_that_is_named_by_path_is_installed_again(tmp_path)
         assert value(wheel(tmp_path, "app", "1.0", "", [f"mylock @ {dependency.as_uri()}"])) == x
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("index")
 def test_a_wheel_that_changed_at_its_url_is_installed_again(tmp_path, monkeypatch):
     monkeypatch.delenv("PIP_NO_INDEX")
@@ -99,6 +102,7 @@ def test_an_unpinned_name_follows_releases_and_recorded_versions_are_replayed(in
     assert (value("mylock"), value("mylock", pins=pins), value("mylock>1", pins=pins)) == (2, 1, 2)
 
 
+@pytest.mark.slow
 def test_a_substitute_replaces_only_a_package_that_is_required(index, tmp_path):
     wheel(index, "mylock", "1.0", "X = 1")
     wheel(index, "app", "1.0", "", ["mylock"])

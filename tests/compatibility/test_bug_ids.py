@@ -20,7 +20,8 @@ from tests.compatibility.interface import contains
 from tests.fencepost.locktest.replay import RECORDINGS, replayed
 
 IDS = {path.parent.name: json.loads(path.read_text()) for path in sorted(STORED.glob("*/ids.json"))}
-WHOLE_TEST_BYTES = 50_000
+#: Larger recordings are replayed in the slow group.
+QUICK_BYTES_MAX = 7000
 
 
 def accepting(*ids):
@@ -31,8 +32,8 @@ def each_set_of_ids():
     """Yield each recording with the IDs of each release that changed them."""
     releases = {(name, frozenset(ids)): release for release in reversed(IDS) for name, ids in IDS[release].items()}
     for (name, ids), release in releases.items():
-        whole = (RECORDINGS / f"{name}.json.xz").stat().st_size > WHOLE_TEST_BYTES
-        yield pytest.param(name, ids, id=f"{name}-{release}", marks=[pytest.mark.slow] if whole else [])
+        large = (RECORDINGS / f"{name}.json.xz").stat().st_size > QUICK_BYTES_MAX
+        yield pytest.param(name, ids, id=f"{name}-{release}", marks=[pytest.mark.slow] if large else [])
 
 
 @pytest.mark.parametrize(("name", "ids"), list(each_set_of_ids()))
@@ -40,6 +41,12 @@ def test_the_ids_of_a_recording_still_accept_its_failures(name, ids, tmp_path):
     done = replayed(name, tmp_path, accepting(*ids))
     assert done.parts
     assert [(one.id, one.claim, one.cases) for one in done.parts if not one.tolerated] == []
+
+
+@pytest.mark.parametrize("release", IDS)
+def test_the_quick_tests_replay_ids_of_each_release(release):
+    quick = [one.values for one in each_set_of_ids() if not one.marks]
+    assert any(ids == set(IDS[release].get(name, ())) for name, ids in quick)
 
 
 @pytest.mark.parametrize("earlier", ["f97c95a4", "f6b2ddbc"], ids=["7190d06d", "0093b24f"])

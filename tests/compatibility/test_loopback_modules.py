@@ -76,7 +76,9 @@ checks: [mutual-exclusion, fencing]
 
 @needs_program("redis-server")
 @needs(privileges.unsupported())
-@pytest.mark.parametrize(("name", "network"), [("Protected", "proxies"), ("OwnHost", "namespaces")])
+@pytest.mark.parametrize(
+    ("name", "network"), [pytest.param("Protected", "proxies", marks=pytest.mark.slow), ("OwnHost", "namespaces")]
+)
 def test_a_module_gets_the_network_that_it_relies_on(tmp_path, name, network):
     shutil.copy(STORED / "system" / "tinylock.py", tmp_path)
     (tmp_path / "own.py").write_text(MODULE)

@@ -85,6 +85,7 @@ def test_what_breaks_the_declared_bound(spec: FaultSpec, breaks: bool) -> None:
     assert ClockBound(0.01, 1000 * MS).broken_by(spec) is breaks
 
 
+@pytest.mark.slow
 async def test_only_the_clock_of_leases_excuses_and_one_that_is_turned_is_left_alone(tmp_path: Path) -> None:
     arena = await open_arena(tmp_path, NODES, Lockd(), [Capability.TURN_LEASE_CLOCKS])
     try:

@@ -60,6 +60,7 @@ async def test_a_partition_takes_effect_and_ends(arena: Arena) -> None:
     assert arena.ledger() == [("f1", "inject"), ("f1", "healed")]
 
 
+@pytest.mark.slow
 async def test_two_partitions_unite_and_each_heals_its_own(arena: Arena) -> None:
     first = (("n1", "n2"), ("n2", "n1"), ("n1", "n3"))
     second = (("n1", "n2"), ("n4", "n5"))
@@ -347,6 +348,7 @@ async def test_the_resolved_schedule_does_the_same_again(arena: Arena) -> None:
     assert arena.event("f1", "injected")["detail"]["cuts"] == cuts
 
 
+@pytest.mark.slow
 async def test_the_same_seed_hits_the_same(arena: Arena) -> None:
     specs = [fault("pause", "one", lasts=500), fault("partition", shape="bridge", at=1000, lasts=500)]
 

@@ -29,6 +29,7 @@ async def served(call: Callable[[], Awaitable[Outcome]]) -> Outcome:
     return outcome
 
 
+@pytest.mark.slow
 async def test_every_kind_of_fault_and_the_cluster_serves_again(tmp_path: Path) -> None:
     arena = await open_arena(tmp_path, NODES, Lockd())
     try:

@@ -64,6 +64,7 @@ def test_a_mutant_is_found_with_the_shortest_trace(mutant: str, claim: str, even
     assert mermaid(told).count("\n") == len(told) + 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", sorted(model_checking.MUTANT_SETTINGS))
 def test_the_true_node_is_valid_where_a_mutant_is_not(mutant: str) -> None:
     _, _, explored = model_checking.run(model_checking.MUTANT_SETTINGS[mutant], None, depth=7, for_s=None)

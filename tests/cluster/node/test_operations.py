@@ -93,6 +93,7 @@ async def test_an_admin_port_that_is_taken_is_named(tmp_path: Path) -> None:
         assert "Traceback" not in got.stderr
 
 
+@pytest.mark.slow
 async def test_a_request_that_is_too_large_is_refused_at_its_length(three: RealCluster) -> None:
     await three.serving("n1")
     reader, writer = await asyncio.open_connection("127.0.0.1", three.ports["n1"])
@@ -219,6 +220,7 @@ async def test_a_node_whose_log_is_gone_votes_for_nobody_and_joins_again(three: 
     assert await (await three.serving("n2")).inspect("a") == Reply("ok", token=1)
 
 
+@pytest.mark.slow
 async def test_a_secret_where_none_is_asked_for_is_named(three: RealCluster) -> None:
     await three.serving("n1")
     client = await connect("127.0.0.1", three.ports["n1"], timeout_s=PATIENCE_S, secret=b"correct horse battery staple")

@@ -9,7 +9,7 @@ from tests.cluster.node.random_runs import SAFETY, run
 from tests.cluster.node.simulated import check_log_matching
 
 
-@pytest.mark.parametrize("seed", [*range(8), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(8, 25))])
+@pytest.mark.parametrize("seed", [*range(3), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 25))])
 def test_the_true_node_keeps_every_promise(seed: int) -> None:
     net = run(seed, size=3 + 2 * (seed % 2))
     check_log_matching(net)

@@ -118,6 +118,7 @@ def test_mixed_leases() -> None:
     assert_safe(net)
 
 
+@pytest.mark.slow
 def test_mass_expiry_of_5000_leases() -> None:
     """All of them end together (etcd 10686), and the service goes on."""
     net = SimulatedCluster(3, seed=1, snapshot_every=1000)

@@ -48,6 +48,7 @@ async def test_locks_survive_the_leader_and_every_node_serves(three: RealCluster
     assert (await client.acquire("a", 1000)).token == 2
 
 
+@pytest.mark.slow
 async def test_after_kill_of_all_nothing_acknowledged_is_lost(three: RealCluster) -> None:
     client = await three.serving("n2")
     tokens = [(await client.acquire(f"k{i}", HOUR_MS)).token for i in range(20)]

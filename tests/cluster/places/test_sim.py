@@ -45,9 +45,8 @@ print(len(run.events), hashlib.sha256(msgspec.json.encode(run.events)).hexdigest
 """
 
 
-@pytest.mark.parametrize(
-    ("scenario", "seed"), [("older-term-commit", 0), pytest.param("guarded-resource-pauses", 3, marks=pytest.mark.slow)]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize(("scenario", "seed"), [("older-term-commit", 0), ("guarded-resource-pauses", 3)])
 def test_a_seed_gives_the_same_bytes_in_every_process(scenario: str, seed: int) -> None:
     def once(hash_seed: str) -> str:
         path = ROOT / "workloads" / "scenarios" / f"{scenario}.yaml"

@@ -145,6 +145,7 @@ def test_a_mongodb_error_aborts_its_transaction(in_transaction):
     assert (number in sent and b"session" in sent) is in_transaction
 
 
+@pytest.mark.slow
 @on("redis")
 async def test_redis_discards_a_transaction_and_is_busy(tmp_path):
     async with running("redis", tmp_path) as place:

@@ -171,10 +171,11 @@ def grants(folder):
     return sum((event.get("f"), event.get("type")) == ("acquire", "ok") for event in events)
 
 
+@pytest.mark.slow
 @needs_program("redis-server")
 @pytest.mark.parametrize(
     ("name", "text"),
-    [("talks.py:Talkative", TALKATIVE_ADAPTER), pytest.param("talks.yaml", TALKATIVE_PROGRAM, marks=pytest.mark.slow)],
+    [("talks.py:Talkative", TALKATIVE_ADAPTER), ("talks.yaml", TALKATIVE_PROGRAM)],
     ids=["python", "program"],
 )
 def test_a_client_logs_in_and_what_it_says_is_masked(tmp_path, serve, name, text):

@@ -220,6 +220,7 @@ def test_ctrl_c_while_a_report_is_drawn_ends_what_would_run_more(
     assert len(list(tmp_path.glob("store/x/*"))) == 1
 
 
+@pytest.mark.slow
 def test_what_was_found_is_run_again_also_beside_a_scenario_of_the_same_name(tmp_path: Path) -> None:
     broken = TINY.replace("nodes: 1", "nodes: 2\nmutant: every-node-grants").replace("clients: 1", "clients: 4")
     (tmp_path / "broken.yaml").write_text(broken.replace("rate: 5/s", "rate: 50/s"))
@@ -230,6 +231,7 @@ def test_what_was_found_is_run_again_also_beside_a_scenario_of_the_same_name(tmp
     assert json.loads((tmp_path / folder / "results.json").read_text())["verdict"] == "invalid"
 
 
+@pytest.mark.slow
 def test_what_was_found_is_told_also_where_it_can_not_be_kept(tmp_path: Path) -> None:
     (tmp_path / "store").write_text("a file")
     broken = ROOT / "workloads" / "scenarios" / "every-node-grants.yaml"

@@ -79,6 +79,7 @@ def test_defaults_come_from_the_environment_then_from_the_project(
     assert (result.returncode, "[run]: found sede; expected some of" in result.stderr) == (254, True)
 
 
+@pytest.mark.slow
 def test_it_runs_as_a_module_and_says_so(folder: Path) -> None:
     command = [sys.executable, "-m", "fencepost", "run", "s.yaml"]
     env = {**os.environ, "PYTHONPATH": str(ROOT)}

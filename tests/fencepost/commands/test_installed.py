@@ -55,15 +55,18 @@ def pipx(folder: Path) -> Path:
     return folder / "bin"
 
 
-@pytest.mark.parametrize(
-    "install",
-    [
-        wheel,
-        pytest.param(git_url, marks=pytest.mark.slow),
-        pytest.param(pipx, marks=[pytest.mark.slow, pytest.mark.timeout(900)]),
-    ],
-)
-def test_an_installed_package_is_whole(tmp_path: Path, install: Callable[[Path], Path]) -> None:
+@pytest.mark.slow
+def test_an_installed_wheel_is_whole(tmp_path: Path) -> None:
+    assert_whole(tmp_path, wheel)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("install", [git_url, pipx])
+def test_an_installed_tool_is_whole(tmp_path: Path, install: Callable[[Path], Path]) -> None:
+    assert_whole(tmp_path, install)
+
+
+def assert_whole(tmp_path: Path, install: Callable[[Path], Path]) -> None:
     programs = install(tmp_path)
     empty = tmp_path / "empty"
     empty.mkdir()

@@ -76,6 +76,7 @@ def fuzzed(scenario: Scenario, seeds: range, *, keep_going: bool = False, execut
     )
 
 
+@pytest.mark.slow
 def test_the_true_lockd_has_no_violation() -> None:
     tally = fuzzed(shipped("mutex-kills"), range(4))
     assert (tally.exit, tally.runs, tally.twice) == (Exit.VALID, 4, 1)
@@ -450,6 +451,7 @@ def test_what_violates_nothing_cannot_be_shrunk(claim: str | None, says: str) ->
         shrink.Shrinker(claim, lambda _: None, 5.0).shrink(plan)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mutant", "claim"),
     [

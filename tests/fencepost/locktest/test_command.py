@@ -10,6 +10,7 @@ from junitparser import JUnitXml
 import checker
 from fencepost.scenario.adapters import SHIPPED
 from tests.fencepost.locktest.guide_example import EXAMPLE
+from tests.fencepost.typed import fencepost
 
 PLANTED = (SHIPPED / "planted.py").read_text()
 LATE_DELETE = "release.DEL.hold-request"
@@ -45,12 +46,12 @@ def test_a_race_is_named_reported_explained_and_reproduced(tmp_path):
     assert [case.name for case in suite if case.result] == [LATE_DELETE]
     run = tmp_path / result["folder"] / failure["folder"]
     for text in (
-        call(tmp_path, "explain").stdout,
+        fencepost("explain", cwd=tmp_path).stdout,
         *((one / "report.html").read_text() for one in (run, run.parents[1])),
     ):
         assert "DEL arrives late" in text
     assert "redis.delete(key)" in (run.parents[1] / "report.html").read_text()  # from the manual
-    assert f"such as store/latest/{failure['folder']}" in call(tmp_path, "check", "store/latest").stderr
+    assert f"such as store/latest/{failure['folder']}" in fencepost("check", "store/latest", cwd=tmp_path).stderr
     (tmp_path / "mine.py").unlink()
     assert call(run, "repro", "repro.yaml").returncode == 1
 
@@ -76,6 +77,7 @@ def test_a_fix_that_changes_the_requests_is_judged_by_the_whole_test(tmp_path):
     assert call(tmp_path, "repro", f"{result['folder']}/repro.yaml", "--bisect").returncode == 0
 
 
+@pytest.mark.slow
 def test_a_correct_release_survives_every_fault(tmp_path):
     result = result_of(tmp_path, "planted:Correct", "-k", "release.EVAL")
     assert result["exit_code"] == 0, result

@@ -192,7 +192,7 @@ def lin_kv(seed):
     return "".join(lines)
 
 
-@pytest.mark.parametrize("seed", range(23))
+@pytest.mark.parametrize("seed", [*range(5), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(5, 23))])
 def test_the_advice_for_lin_kv_gives_right_verdicts(check, seed):
     (advice,) = re.findall(r"--model \S+", check("h", {"h": lin_kv(seed)})[1])
     assert check(f"h {advice}")[0] == 0

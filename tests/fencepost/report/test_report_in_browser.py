@@ -59,6 +59,7 @@ def tells_the_violation(page, width):
     page.context.close()
 
 
+@pytest.mark.slow
 def test_on_paper_nothing_is_folded(browser, address):
     page = opened(browser, address)
     folded = "[...document.querySelectorAll('details.finding')].filter((one) => !one.open).length"

@@ -86,6 +86,7 @@ def test_bisect_skips_a_commit_without_a_grant(project):
     assert shell(project, "fencepost repro no-grant.yaml --bisect").returncode == 125
 
 
+@pytest.mark.slow
 def test_a_suite_without_grants_or_releases_is_not_trustworthy(project):
     suite = shell(project, "fencepost suite no-grant.yaml no-release.yaml --junit j.xml --markdown m.md")
     assert (suite.returncode, "not trustworthy" in suite.stdout) == (2, True), suite.stdout

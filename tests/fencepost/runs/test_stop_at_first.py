@@ -70,6 +70,7 @@ def test_it_goes_on_without_one_that_is_asked_for(
     assert len(next(tmp_path.glob("store/watched/*/history.jsonl")).read_text().splitlines()) > 1000
 
 
+@pytest.mark.slow
 def test_a_monitor_that_fails_stops_nothing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

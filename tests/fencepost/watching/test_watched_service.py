@@ -106,6 +106,7 @@ def check(folder: Path, *options: str) -> tuple[int, dict[str, Any]]:
     return done.returncode, json.loads(done.stdout)
 
 
+@pytest.mark.slow
 def test_a_worker_that_stands_still_past_its_lease_is_found(python: Path, tmp_path: Path) -> None:
     with (
         service(python, tmp_path / "record") as web,

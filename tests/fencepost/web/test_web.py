@@ -94,6 +94,7 @@ def page(browser, address):
     assert mistakes == []
 
 
+@pytest.mark.slow
 def test_what_is_new_comes_first_and_leads_to_its_story(page, address):
     page.goto(address)
     assert page.locator("h1").inner_text() == "1 new finding"

@@ -439,6 +439,7 @@ async def test_clients_are_cut_off_alone(equipped: DockerPlace) -> None:
     await _clients_cut(equipped)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("clock", list(Clock))
 async def test_clocks_are_turned(equipped: DockerPlace, clock: Clock) -> None:
     async def ahead(node: str) -> float:

@@ -31,7 +31,8 @@ from tests.cluster.readings import ahead_s
 from tests.patience import PATIENCE_S
 from tests.ssh_hosts import ADMIN, PLAIN, Lab, as_user
 
-pytestmark = [pytest.mark.containers, pytest.mark.asyncio(loop_scope="module")]
+# The hosts need an image of their own, whose build would be a tenth of `make test`.
+pytestmark = [pytest.mark.slow, pytest.mark.containers, pytest.mark.asyncio(loop_scope="module")]
 
 NODES = ("n1", "n2", "n3")
 LINKS = {Link(a, b) for a in NODES for b in NODES if a != b}
@@ -417,7 +418,6 @@ async def test_what_hosts_lack_is_told_of_all_at_once(lab: Lab) -> None:
     assert re.search(r"Python 3\.\d+\.\d+ on x86_64, Linux .*; sudo; packet filter: nft, iptables", said[-1])
 
 
-@pytest.mark.slow
 async def test_without_root_what_needs_it_is_refused_and_the_rest_works(lab: Lab, tmp_path: Path) -> None:
     hosts = [replace(host, node_port=OTHER_PORT) for host in as_user(lab, PLAIN)[:1]]
     with pytest.raises(
@@ -437,7 +437,6 @@ async def test_without_root_what_needs_it_is_refused_and_the_rest_works(lab: Lab
     assert place.run not in "".join(lab.left(0))
 
 
-@pytest.mark.slow
 async def test_hosts_that_do_not_reach_each_other_are_named_before_anything_runs(lab: Lab, tmp_path: Path) -> None:
     hosts = [replace(host, node_port=OTHER_PORT) for host in lab.hosts[:2]]
     lab.run(1, f"iptables -A INPUT -p tcp --dport {OTHER_PORT} -s {hosts[0].address} -j DROP")
@@ -452,7 +451,6 @@ async def test_hosts_that_do_not_reach_each_other_are_named_before_anything_runs
 # ---- the end
 
 
-@pytest.mark.slow
 async def test_root_closes_with_logs_and_data_and_leaves_nothing(lab: Lab, tmp_path: Path) -> None:
     """With iptables, for hosts without nft."""
     hosts = [replace(host, node_port=OTHER_PORT) for host in as_user(lab, "root")[:2]]
@@ -492,7 +490,6 @@ class Interrupted(Lockd):
         return super().launch(node)
 
 
-@pytest.mark.slow
 async def test_a_start_that_fails_or_is_cancelled_leaves_nothing(lab: Lab, tmp_path: Path) -> None:
     hosts = [replace(host, node_port=OTHER_PORT) for host in lab.hosts[:2]]
     place = SshPlace(NoLicence(), ("n1", "n2"), tmp_path, hosts=hosts)

@@ -29,6 +29,7 @@ def test_patroni_loses_a_grant_of_its_isolated_primary_and_follows_its_wall_cloc
     assert kills == ["not exercised", "held"], "the first failover outlasted the leases, and only measured it"
 
 
+@pytest.mark.slow
 def test_patroni_with_synchronous_replication_keeps_that_grant(tmp_path):
     result = replayed("patroni-sync", tmp_path, only=("cluster.kill.leader", "cluster.isolate.leader"))
     assert (result.exit_code, result.overlaps) == (0, [])
@@ -55,6 +56,7 @@ def test_behind_a_balancer_a_new_caller_asks_once_a_killed_node_may_be_back(adap
         assert 10e9 < late.at_ns <= script.timing.restart_s / 2 * 1e9, "the held lock must outlast the wait"
 
 
+@pytest.mark.slow
 def test_pysyncobj_follows_its_wall_clocks_and_its_fixed_lease_may_end_in_a_stall(tmp_path):
     result = replayed("pysyncobj", tmp_path, only=("cluster.clock-forward", "cluster.disk-stall"))
     assert (faults_of(result), len(result.failures)) == ({("mutual-exclusion", "clock-forward")}, 1)
@@ -74,6 +76,7 @@ def test_a_whole_test_fails_only_for_the_known_weaknesses(name, faults, tmp_path
     assert faults_of(replayed(name, tmp_path)) == {("mutual-exclusion", fault) for fault in faults}
 
 
+@pytest.mark.slow
 def test_a_restart_that_excuses_lost_locks_comes_with_the_lease_that_would_not(tmp_path):
     result = replayed("pysyncobj-no-journal", tmp_path, only=("cluster.restart-all",))
     assert result.guarantees["server restart"]["mutual-exclusion"] == "not promised"
@@ -86,6 +89,7 @@ def test_a_lease_that_may_be_fixed_does_not_make_two_holders_a_pass(tmp_path):
     assert any("two clients" in problem for problem in result.problems)
 
 
+@pytest.mark.slow
 def test_rabbitmq_splits_in_the_long_partition(tmp_path):
     result = replayed("rabbitmq", tmp_path, only=("cluster.long-split",))
     assert result.exit_code == Exit.VIOLATED

@@ -132,7 +132,7 @@ def check(name, kind, draw, folder):
 
 
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.parametrize("name", SAMPLE)
+@pytest.mark.parametrize("name", [*SAMPLE[:2], *(pytest.param(one, marks=pytest.mark.slow) for one in SAMPLE[2:])])
 def test_a_sample(name, kind, tmp_path):
     check(name, kind, random.Random(name + kind), tmp_path)
 

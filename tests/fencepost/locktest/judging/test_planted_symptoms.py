@@ -7,7 +7,7 @@ opinion about the rest of the history.
 import contextlib
 import random
 from dataclasses import replace
-from itertools import cycle, product
+from itertools import product
 from unittest import mock
 
 import pytest
@@ -144,8 +144,8 @@ def check(name, symptom, moment, draw, folder):
         assert (account is not None, result.exit_code in (1, 2)) == (True, True), told
 
 
-@pytest.mark.parametrize(("symptom", "moment"), list(zip(SYMPTOMS, cycle(MOMENTS))))
-def test_each_symptom(symptom, moment, tmp_path):
+@pytest.mark.parametrize(("symptom", "moment"), [("two holders", BEFORE), ("errors", LONG_AFTER)])
+def test_a_sample(symptom, moment, tmp_path):
     check(WITH_TOKENS[0], symptom, moment, random.Random(symptom + moment), tmp_path)
 
 

@@ -27,8 +27,10 @@ CLUSTER_ROWS = ("failover", "clients split")
             "etcd-lock",
             (*CLUSTER_ROWS, "power failure", "disk stalled", "graceful restart", "links fail", "node isolated"),
         ),
-        ("etcd-operated", ("upgrade", "leadership moved", "member removed", "command defrag")),
-        ("consul", ("clients split", "server restart")),
+        pytest.param(
+            "etcd-operated", ("upgrade", "leadership moved", "member removed", "command defrag"), marks=pytest.mark.slow
+        ),
+        pytest.param("consul", ("clients split", "server restart"), marks=pytest.mark.slow),
         pytest.param("raftlocks", (*CLUSTER_ROWS, "power failure", "graceful restart"), marks=pytest.mark.slow),
         pytest.param("lockd-in-compose", (*CLUSTER_ROWS, "power failure", "disk stalled"), marks=pytest.mark.slow),
     ],
@@ -45,6 +47,7 @@ def test_the_second_opinion_finds_nothing_that_a_result_lacks(name, tmp_path):
     assert replayed(name, tmp_path).cases  # the replay asks it
 
 
+@pytest.mark.slow
 def test_a_kind_of_cluster_fault_without_a_recording_fails_the_replay(tmp_path):
     only = ("cluster.power-all",)
     assert replayed("raftlocks", tmp_path / "whole", only=only).exit_code == 0
@@ -57,12 +60,14 @@ def test_a_kind_of_cluster_fault_without_a_recording_fails_the_replay(tmp_path):
             replayed("raftlocks", tmp_path / str(number), only=only)
 
 
+@pytest.mark.slow
 def test_a_correct_service_passes_the_cluster_cases_on_one_of_its_nodes(tmp_path):
     result = replayed("lockd-in-compose", tmp_path, only=(".lock1", "cluster.long-split", "cluster.power-all"))
     assert (result.exit_code, result.overlaps) == (0, []), result.summary
     assert all(result.guarantees[row]["mutual-exclusion"] == "held" for row in (*CLUSTER_ROWS, "power failure"))
 
 
+@pytest.mark.slow
 def test_zookeeper_is_safe_and_kazoo_keeps_its_ids(tmp_path):
     earlier = Tolerance(accepted={name: Accepted(name, "reported") for name in ("f5f10ee5", "f9fd7cbe", "fd7b2d55")})
     result = replayed("kazoo", tmp_path, earlier)
@@ -71,6 +76,7 @@ def test_zookeeper_is_safe_and_kazoo_keeps_its_ids(tmp_path):
     assert [(one.name, set(one.exempted)) for one in result.overlaps] == [("cluster.split.leader", {SERVER_OUT})]
 
 
+@pytest.mark.slow
 def test_two_leaders_fail_although_no_question_met_them(tmp_path):
     """The official client's renewal has no timeout. It led for 8.5 s beside its successor, on a lease of 3 s."""
     result = replayed("kubernetes", tmp_path)
@@ -104,6 +110,7 @@ def test_a_case_whose_event_did_not_happen_is_not_held(name, row, tmp_path):
     assert msgspec.convert(msgspec.to_builtins(result), type(result)).cases == result.cases
 
 
+@pytest.mark.slow
 def test_cases_that_disturb_one_another_are_judged_alone(tmp_path):
     result = replayed("dbmutex", tmp_path)
     assert [one.claim for one in result.failures] == ["mutual-exclusion", "available"]
