@@ -9,6 +9,7 @@ from typing import Any
 
 from checker.claims.catalog import CATALOG
 from cluster.quantities import NS_PER_MS, format_duration
+from fencepost.scenario import renamed_cases
 from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, one_of
 from nemesis.walk.moves import MOVES
@@ -101,7 +102,8 @@ class LockTestSpec:
         return SEARCH_NS / 1e9 if endless else math.inf
 
     def selects(self, case: str) -> bool:
-        return not self.only or any(fnmatchcase(case.lower(), f"*{pattern.lower()}*") for pattern in self.only)
+        patterns = (spelling for pattern in self.only for spelling in renamed_cases.spellings(pattern))
+        return not self.only or any(fnmatchcase(case.lower(), f"*{pattern}*") for pattern in patterns)
 
     def recency(self, case: str) -> int:
         """Return 0 for a case that no earlier suite run has reached, and a higher number the later it last ran."""

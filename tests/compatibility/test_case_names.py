@@ -1,0 +1,32 @@
+"""The names that `-k` and `only` took in earlier releases still select their cases."""
+
+import pytest
+
+from fencepost.scenario.lock_test import LockTestSpec
+
+GET, PUT = "GET-apis-v1-namespaces-leases", "PUT-api-v1-namespaces-configmaps-2"
+
+
+@pytest.mark.parametrize(
+    ("pattern", "case", "selected"),
+    [
+        ("*.data*", f"hold.{GET}.error-reply", True),
+        ("*.data*", "holder-killed", False),
+        ("*.data*", "acquire.data.drop-reply", True),
+        ("*.data*", "acquire.SET.drop-reply", False),
+        ("release.data.hold-request", f"release.{PUT}.hold-request", True),
+        ("release.data-3.hold-request", f"release.{GET}.hold-request", True),
+        ("release.data-*.hold-request", f"release.{GET}.hold-request", True),
+        ("release.data.hold-request", f"release.{GET}.drop-request", False),
+        ("release.data.hold-request", f"acquire.{GET}.hold-request", False),
+        ("combined.acquire-data.hold-request", f"combined.acquire-{GET}.hold-request.rival-passes", True),
+        ("contend-handover", "release.unlink-KEY.hold-request", True),
+        ("contend-handover", "wait.flock-KEY.hold-request", True),
+        ("contend-late-*", "combined.late-renew-write-KEY.hold-request.rival-holds", True),
+        ("contend-late-release", "late-release.unlink-KEY.hold-request", True),
+        ("contend-late-release", "late-renew.write-KEY.hold-request", False),
+        ("contend", "release.unlink-KEY.hold-request", False),
+    ],
+)
+def test_a_former_name_selects_what_replaced_its_case(pattern, case, selected):
+    assert LockTestSpec(only=(pattern,)).selects(case) == selected
