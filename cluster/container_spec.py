@@ -90,6 +90,8 @@ class Deployment:
     tiers: tuple[Tier, ...] = field(default=(), compare=False)
     #: Its pattern has the groups `position` and `digest`.
     replica: Probe | None = None
+    #: The system that can ask the nodes for their leader, if the scenario names none. Derived like `tiers`.
+    known_server: str | None = field(default=None, compare=False)
 
     def other_services(self) -> tuple[str, ...]:
         """Return the services other than nodes that can be killed, paused and partitioned."""

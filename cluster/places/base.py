@@ -299,6 +299,12 @@ class SupportsSetupJobs(Protocol):
 
 
 @runtime_checkable
+class SupportsNotices(Protocol):
+    def notices(self) -> Sequence[str]:
+        """Return the problems of the set-up that did not keep the nodes from starting, but may explain a result."""
+
+
+@runtime_checkable
 class SupportsReplicaProbe(Protocol):
     def replica_probe(self) -> Callable[[str, float], Awaitable[ReplicaState]] | None:
         """Return the user's `replica` probe, if any. It takes a node and a timeout, and raises NodeUnreachable."""

@@ -19,6 +19,7 @@ from cluster.places.base import (
     Place,
     SupportsDiscovery,
     SupportsLeaderProbe,
+    SupportsNotices,
     SupportsPowerCuts,
     SupportsSetupJobs,
 )
@@ -113,6 +114,8 @@ class Service:
                 remedy = "raise `ready_timeout`, or give it `restart: unless-stopped` if it never ends"
                 self.notices.append(f"the clients started before the job {job} had ended: {remedy}")
                 logger.warning("%s", self.notices[-1])
+        if self.owns_nodes and isinstance(self.place, SupportsNotices):
+            self.notices.extend(self.place.notices())
         if isinstance(self.place, SupportsPowerCuts):
             await all_of(disk.begin_run() for disk in self.place.disks().values())
         if self.owns_nodes and isinstance(self.place, SupportsEntries) and (entries := await self.place.entries()):

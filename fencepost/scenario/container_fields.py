@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import difflib
 import json
 import os
 import re
@@ -22,7 +23,7 @@ from cluster.libraries.adapter_metadata import CLUSTER_FIELDS, Adapter
 from cluster.quantities import format_duration
 from cluster.registry import UnknownNameError
 from cluster.systems.credentials import Tls
-from fencepost.scenario import container_replay, credentials
+from fencepost.scenario import container_replay, credentials, fault_plan
 from fencepost.scenario.credentials import Auth, CredentialError
 from fencepost.scenario.model import NODES_MAX, Scenario
 from fencepost.scenario.syntax import value_parsers, yaml_parsing
@@ -90,9 +91,10 @@ def of_adapter(adapter: Adapter | None) -> Cluster:
     if adapter is None or not adapter.cluster:
         return Cluster()
     said = dict(adapter.cluster)
-    if not _is_probe(said.get("replica")):  # an adapter for an earlier release may have its own use for the name
+    whole = "compose" in said or "image" in said
+    if not _is_probe(said.get("replica"), misspelt=whole):  # an earlier release left this name to the adapter
         said.pop("replica", None)
-    if not (whole := "compose" in said or "image" in said):
+    if not whole:
         # Such an adapter may have its own use for these names, but a probe also serves a scenario's containers.
         said = {name: said[name] for name in _PROBES if _is_probe(said.get(name))}
     document = Document(str(adapter.file))
@@ -108,8 +110,13 @@ def of_adapter(adapter: Adapter | None) -> Cluster:
     return found
 
 
-def _is_probe(value: object) -> bool:
-    return isinstance(value, dict) or str(value).startswith("/")
+def _is_probe(value: object, *, misspelt: bool = False) -> bool:
+    """Return whether an adapter's attribute is meant as a probe. With `misspelt`, similar field names count too."""
+    if not isinstance(value, dict):
+        return str(value).startswith("/")
+    if misspelt:
+        return any(difflib.get_close_matches(str(key), ("http", "command", "match"), cutoff=0.8) for key in value)
+    return "http" in value or "command" in value
 
 
 def _deployment(fields: Fields, folder: Path) -> Deployment | None:
@@ -286,6 +293,9 @@ def with_node_services(scenario: Scenario, document: Document) -> Scenario:
     if deployment is None or document.broken("compose"):
         return scenario
     if not deployment.files:
+        deployment = _with_known_server(
+            deployment, [{"image": deployment.image, "command": deployment.command}], scenario
+        )
         return replace(scenario, deployment=container_replay.with_variables(deployment))
     if absent := [file for file in deployment.files if not os.path.isfile(file)]:
         remedy = "a Compose file, relative to the file that names it; repeat a run from its project's directory"
@@ -310,7 +320,17 @@ def with_node_services(scenario: Scenario, document: Document) -> Scenario:
         document.finish()  # the number of nodes is unknown, so other complaints would mislead
     nodes = [entry.partition(":")[0] for entry in services]
     deployment = replace(deployment, services=services, tiers=tiers.of(resolved["services"], nodes, scenario.system))
+    deployment = _with_known_server(deployment, [resolved["services"][node] for node in nodes], scenario)
     return replace(scenario, deployment=container_replay.with_variables(deployment, resolved))
+
+
+def _with_known_server(deployment: Deployment, nodes: Sequence[dict[str, Any]], scenario: Scenario) -> Deployment:
+    """Return the deployment with the server that its nodes run, if nothing else says how to find their leader."""
+    if scenario.system != systems.GENERIC or deployment.leader is not None:
+        return deployment
+    from cluster.places.docker.compose import known_servers  # the Docker SDK is slow to import
+
+    return replace(deployment, known_server=known_servers.recognize(nodes))
 
 
 def for_scenario(scenario: Scenario) -> Deployment | None:
@@ -328,6 +348,27 @@ def with_previous(scenario: Scenario, image: str | None) -> Scenario:
 
 
 def prepare(scenario: Scenario, say: Callable[[str], object]) -> None:
+    """Provide the scenario's servers, and say if their leader cannot be found. Raises PlaceError."""
+    provide(scenario, say)
+    if (notice := unknown_leader(scenario)) is not None:
+        say(notice)
+
+
+def unknown_leader(scenario: Scenario) -> str | None:
+    """Return the consequence and the remedy if the leader of the user's cluster cannot be found; else None."""
+    if (
+        scenario.deployment is None
+        or scenario.nodes < 2
+        or fault_plan.has_leader(scenario)
+        or fault_plan.roles(scenario)
+    ):
+        return None
+    fields = "`server` or `leader`" if scenario.system == systems.GENERIC else "`leader`"
+    cost = "no fault can aim at it, a test repeats each fault for every node, and reports show no elections"
+    return f"no leader is known, so {cost}. If the service has one, set {fields} (`fencepost docs compose`)"
+
+
+def provide(scenario: Scenario, say: Callable[[str], object]) -> None:
     """Provide the scenario's servers: the images of its deployment, or a local program. Raises PlaceError."""
     if scenario.deployment is not None:
         places.prepare(scenario.place, say, system=systems.create(scenario.system), deployment=for_scenario(scenario))

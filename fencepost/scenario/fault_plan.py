@@ -88,8 +88,8 @@ def roles(scenario: Scenario) -> Sequence[str]:
 
 
 def has_leader(scenario: Scenario) -> bool:
-    """Return whether the system or a `leader` probe reports which node leads. Raises UnknownNameError."""
-    probed = scenario.deployment is not None and scenario.deployment.leader is not None
+    """Return whether the system or the user's containers report which node leads. Raises UnknownNameError."""
+    probed = scenario.deployment is not None and bool(scenario.deployment.leader or scenario.deployment.known_server)
     return probed or reports_leader(systems.create(scenario.system, scenario.mutant))
 
 

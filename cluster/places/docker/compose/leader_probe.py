@@ -8,6 +8,7 @@ successor.
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 
 from cluster.container_spec import Probe
 from cluster.places.docker.compose.probe_runner import Execute, ProbeRunner
@@ -15,6 +16,14 @@ from cluster.systems.base import Address, NodeStatus, NodeUnreachable, System
 
 #: Starting a process in a container is expensive, so a command's answer is reused for this long.
 COMMAND_FRESH_S = 1.0
+
+
+def by_node(answers: Mapping[str, str]) -> str:
+    """Describe what a probe did on each node, naming the nodes with equal answers together."""
+    nodes: dict[str, list[str]] = {}
+    for node, answer in sorted(answers.items()):
+        nodes.setdefault(answer, []).append(node)
+    return "; ".join(f"on {', '.join(names)} it {answer}" for answer, names in nodes.items())
 
 
 class LeaderTracker:
@@ -25,7 +34,8 @@ class LeaderTracker:
         #: The term of each node whose latest answer was that it leads.
         self._claims: dict[str, int] = {}
         self._silent: set[str] = set()
-        self._last_answer: str | None = None
+        #: The latest answer of each node, for a probe that finds no leader.
+        self._answers: dict[str, str] = {}
 
     async def status(self, node: str, address: Address, timeout: float) -> NodeStatus:
         """Probe the node, over HTTP at `address` or with the command. Raises NodeUnreachable."""
@@ -33,10 +43,10 @@ class LeaderTracker:
             found, description = await self._runner.ask(node, address, timeout)
         except NodeUnreachable:
             self._silent.add(node)
-            self._last_answer = self._last_answer or f"{node} did not answer"
+            self._answers.setdefault(node, "got no answer")
             raise
         self._silent.discard(node)
-        self._last_answer = f"on {node} it {description}"
+        self._answers[node] = description
         if found is None:
             self._claims.pop(node, None)
         elif re.fullmatch("[0-9]{1,18}", term := found.groupdict().get("term") or ""):
@@ -48,9 +58,9 @@ class LeaderTracker:
 
     def problem(self) -> str | None:
         """Describe a probe that was used but never found a leader, which suggests a mistake in it; else None."""
-        if self._term or self._last_answer is None:
+        if self._term or not self._answers:
             return None
-        return f"the `leader` probe never found a leader: {self._last_answer}"
+        return f"the `leader` probe never found a leader: {by_node(self._answers)}"
 
     def _has_outlasted_successor(self, node: str) -> bool:
         """Return whether the node was replaced, but its successor no longer claims to lead."""

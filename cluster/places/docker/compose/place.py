@@ -39,6 +39,7 @@ from cluster.places.docker.compose.compose_cli import Document
 from cluster.places.docker.compose.dead_names import DeadNames
 from cluster.places.docker.compose.directory import Host, directory_of
 from cluster.places.docker.compose.health_checks import HealthChecks
+from cluster.places.docker.compose.known_servers import KnownServer
 from cluster.places.docker.compose.leader_probe import LeaderTracker
 from cluster.places.docker.compose.node_disks import NodeDisks
 from cluster.places.docker.compose.probe_runner import ProbeRunner
@@ -89,6 +90,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         self._directory: tuple[float, Directory] | None = None
         self._relays = contextlib.AsyncExitStack()
         self._leader = None if deployment.leader is None else LeaderTracker(deployment.leader, system, self._execute)
+        self._known = None if deployment.known_server is None else KnownServer(deployment.known_server, system)
         self._replica = None if deployment.replica is None else ProbeRunner(deployment.replica, system, self._execute)
         entries = nodes if deployment.image else project.node_services(self._project, deployment.services, system.name)
         client_ports = project.client_ports(self._project, entries, deployment.port, system, built=True)
@@ -96,7 +98,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         self._node_services = tuple(self._services.values())
         found = tiers.of(self._project["services"], self._node_services, system.name)
         jobs = (name for tier in found if tier.role is Role.JOB for name in tier.services)
-        self._jobs = {name for name in jobs if setup_jobs.ends(self._project["services"][name])}
+        self._jobs = setup_jobs.SetupJobs(self._project["services"], jobs)
         #: The tiers whose services have an agent as the nodes do, so that faults can name them.
         self.tiers = tuple(tier for tier in found if tier.takes_faults)
         self._services |= {name: name for tier in self.tiers for name in tier.services}
@@ -136,11 +138,12 @@ class ComposePlace(ContainerPlace[ContainerNode]):
             say(line)
 
     @staticmethod
-    def prepared() -> project.Resolved:
-        return project.resolved
+    def prepared() -> tuple[project.Resolved, setup_jobs.Overdue]:
+        return project.resolved, setup_jobs.overdue
 
     @staticmethod
-    def preload(resolved: project.Resolved) -> None:
+    def preload(prepared: tuple[project.Resolved, setup_jobs.Overdue]) -> None:
+        resolved, setup_jobs.overdue = prepared
         project.resolved.update(resolved)
         image_build.name(image_build.AGENTS)
         with contextlib.suppress(PlaceError):  # the first cluster reports it
@@ -338,7 +341,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
 
     async def probe_leader(self, node: str, timeout: float) -> NodeStatus | None:
         if self._leader is None:
-            return None
+            return self._known and await self._known.status(node, self.address(node), timeout)
         return await self._leader.status(node, self._probe_address(self._leader.probe, node), timeout)
 
     def replica_probe(self) -> Callable[[str, float], Awaitable[ReplicaState]] | None:
@@ -355,7 +358,8 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         return self.address(node) if probe.port in (None, own.port) else Address(own.host, probe.port or own.port)
 
     def leader_probe_problem(self) -> str | None:
-        return None if self._leader is None else self._leader.problem()
+        asker = self._leader or self._known
+        return None if asker is None else asker.problem()
 
     async def _execute(self, node: str, command: Sequence[str]) -> tuple[int, bytes]:
         try:
@@ -364,7 +368,10 @@ class ComposePlace(ContainerPlace[ContainerNode]):
             raise NodeUnreachable(str(problem)) from problem
 
     async def await_jobs(self, budget_s: float) -> list[str]:
-        return await setup_jobs.wait({name: job for name, _, job in self._others if name in self._jobs}, budget_s)
+        return await self._jobs.wait({name: job for name, _, job in self._others}, budget_s)
+
+    def notices(self) -> Sequence[str]:
+        return self._jobs.notices
 
     async def unhealthy(self, node: str) -> str | None:
         # At the first start only: a check's interval, 30 s by default, must not count as recovery time.
@@ -425,12 +432,18 @@ class ComposePlace(ContainerPlace[ContainerNode]):
 
 
 def _summary(loaded: Document, deployment: Deployment, client_ports: Mapping[str, int]) -> Iterator[str]:
-    """Yield a line for each tier, and one for the settings that the run leaves out."""
+    """Yield a line for each tier, for the jobs that clients wait for, and for the settings that are left out."""
     numbered = deployment.node_names() is None
     nodes = (
         f"n{number} is " * numbered + f"{name}:{port}" for number, (name, port) in enumerate(client_ports.items(), 1)
     )
     yield f"nodes: {', '.join(nodes)}"
     yield from (f"{tier.role}: {', '.join(tier.services)}" for tier in deployment.tiers[1:])
+    jobs = (name for tier in deployment.tiers if tier.role is Role.JOB for name in tier.services)
+    if awaited := ", ".join(setup_jobs.awaited(loaded["services"], jobs)):
+        remedy = "give a service that never ends `restart: unless-stopped`"
+        yield f"clients wait up to `ready_timeout` for the end of {awaited}; {remedy}"
+    if deployment.known_server is not None:
+        yield f"the nodes run {deployment.known_server}, which reports its leader"
     if dropped := ", ".join(isolation.dropped(loaded, client_ports)):
         yield f"left out of the run: {dropped}"

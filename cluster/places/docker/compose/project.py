@@ -10,7 +10,7 @@ from pathlib import Path
 
 from cluster.container_spec import Deployment, Role, split_reference
 from cluster.errors import DeploymentError, PlaceError
-from cluster.places.docker.compose import compose_cli, images, isolation, masking, ports, tiers
+from cluster.places.docker.compose import compose_cli, images, isolation, known_servers, masking, ports, profiles, tiers
 from cluster.places.docker.compose.compose_cli import Document
 
 #: Each replica is a container on this machine.
@@ -39,11 +39,13 @@ def load(deployment: Deployment, nodes: Sequence[str] = ("n1",), *, reuse: bool 
     services = project["services"]
     images.share_builds(project, name)
     for service in services.values():
+        service["volumes"] = [_long_mount(mount) for mount in service.get("volumes", ())]
+    profiles.drop_unsafe_companions(project)
+    for service in services.values():
         # Compose removes a service of an inactive profile, but not the optional dependencies on it.
         for other, dependency in list(service.get("depends_on", {}).items()):
             if other not in services and dependency.get("required") is False:
                 del service["depends_on"][other]
-        service["volumes"] = [_long_mount(mount) for mount in service.get("volumes", ())]
         if deployment.substitute and _repository(service) == split_reference(deployment.substitute)[0]:
             service["image"] = deployment.substitute
             service.pop("build", None)
@@ -74,15 +76,8 @@ def _resolve(deployment: Deployment, nodes: Sequence[str], variables: Mapping[st
     else:  # Compose 1 names no project, and prints the services of every profile
         name = re.sub(r"[^-_a-z0-9]", "", (variables.get("COMPOSE_PROJECT_NAME") or Path(files[0]).parent.name).lower())
         active = set(variables.get("COMPOSE_PROFILES", "").split(","))
-    # Naming a service activates its profiles.
-    for one in filter(None, (_listed_service(one, services) for one in listed)):
-        if active.isdisjoint(profiles := services[one].get("profiles", ())):
-            active.update(profiles)
-    project["services"] = {
-        one: {key: value for key, value in service.items() if value is not None and key != "profiles"}
-        for one, service in services.items()
-        if not service.get("profiles") or active.intersection(("*", *service["profiles"]))
-    }
+    named = [service for one in listed if (service := _listed_service(one, services))]
+    project["services"] = profiles.select(services, active, named)
     return project, name
 
 
@@ -227,7 +222,8 @@ def client_ports(
         if given := own or port:
             found[name] = int(given)
         elif (exposed := images.exposed_ports(service, built=built)) is not None or built:
-            if (inferred := ports.infer(service, exposed or (), usual, name)) is None:
+            inferred = ports.infer(service, exposed or (), usual, name) or known_servers.usual_port(service)
+            if inferred is None:
                 unknown[name] = service
             else:
                 found[name] = inferred

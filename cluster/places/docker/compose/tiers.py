@@ -2,7 +2,8 @@
 
 A Compose file does not say what its services are for, so this module goes by convention:
 
-1. A *job* is a service whose end another one waits for, or that looks like a set-up step and runs a program of its own.
+1. A *job* is a service whose end another one waits for, or that looks like a set-up step and runs another program than
+   the servers. A client of the servers that runs the same program as a job is one too.
 2. Long-running services form a *group* if they run the same program from the same image, or if their names differ only
    in a number or a replication role, as pg1 and pg2 or redis-master and redis-replica do.
 3. A group is a balancer or a coordination cluster if its name, image or program says so.
@@ -42,6 +43,10 @@ _JOB_WORDS = frozenset(
     _words("bootstrap create createbuckets creator init initialize initializer initiate job migrate migration")
     + _words("migrations provision seed setup cli curl flyway liquibase mc mongosh psql")
 )
+#: After the word `job`, these name a service that runs the jobs of an application.
+_RUNS_JOBS = re.compile(
+    r"(?i)job[-_.]?(?=api|consumer|daemon|manager|processor|queue|runner|scheduler|server|service|worker)"
+)
 #: Members of one group may differ in these words.
 _MEMBER_WORDS = frozenset(
     _words("arbiter backup follower leader main master primary replica secondary seed sentinel server slave standby")
@@ -72,7 +77,7 @@ def of(services: Services, nodes: Sequence[str], system: str) -> tuple[Tier, ...
 def choose_nodes(services: Services, system: str) -> list[str]:
     """Return the services that are clearly the lock servers; [] if that is in doubt."""
     every = groups(services, system)
-    found = [group for group in every if role(services, group) is not Role.BALANCER] or every
+    found = [group for group in every if _may_serve_locks(services, group)] or every
     sentinels = [name for group in found for name in group if is_sentinel(name, services[name])]
     if system in ("redis", _WITH_SENTINELS):
         found = [group for group in found if not set(group) <= set(sentinels)]
@@ -100,6 +105,11 @@ def choose_nodes(services: Services, system: str) -> list[str]:
     if any(_image(services[group[0]]) == _image(services[chosen[0]]) for group in unexplained):
         return []
     return [*(name for name in chosen if name not in sentinels), *sentinels] if system == _WITH_SENTINELS else chosen
+
+
+def _may_serve_locks(services: Services, group: Sequence[str]) -> bool:
+    is_worker = all(_RUNS_JOBS.search(name) and not _listens(services[name]) for name in group)
+    return not is_worker and role(services, group) is not Role.BALANCER
 
 
 def _is_compatible(services: Services, group: Sequence[str], family: set[str]) -> bool:
@@ -147,18 +157,47 @@ def _jobs(services: Services, system: str) -> set[str]:
     waits = [(name, one["condition"]) for of in services.values() for name, one in of.get("depends_on", {}).items()]
     jobs = {name for name, condition in waits if condition == "service_completed_successfully"}
     programs = {name: (_image(one), _program(name, one, system)) for name, one in services.items()}
-    for name, service in services.items():
-        if service.get("ports") or service.get("restart") in ("always", "unless-stopped") or not scale(service):
+    ending = [name for name, service in services.items() if _may_end(service)]
+    clients = {name for name in ending if _is_client(name, services, programs)}
+    servers = [name for name in services if name not in clients and not _has_job_name(name)]
+    for name in ending:
+        # A node may have a job's name, as consul-bootstrap and cassandra-seed do, but it runs what its peers run.
+        peers = (other for other in servers if other != name)
+        if any(programs[other] == programs[name] or _stem(other) == _stem(name) != () for other in peers):
             continue
-        # A node may have such a name too, as consul-bootstrap and cassandra-seed do, but it runs what its peers run.
-        unsuspected = [other for other in services if other != name and _JOB_WORDS.isdisjoint(_words(other))]
-        if any(programs[other] == programs[name] or _stem(other) == _stem(name) != () for other in unsuspected):
-            continue
-        unused = not (name in dict(waits) or service.get("expose") or service.get("healthcheck"))
-        runs_last = service.get("depends_on") and service.get("restart") == "no"
-        if _JOB_WORDS.intersection(_words(name)) or (unused and (runs_last or _JOB_WORDS & {*programs[name][1]})):
+        if _has_job_name(name) or (name not in dict(waits) and _is_last_step(services[name], programs[name][1])):
             jobs.add(name)
-    return jobs
+    return jobs | {name for name in clients if any(programs[job] == programs[name] for job in jobs)}
+
+
+def _has_job_name(name: str) -> bool:
+    return not _JOB_WORDS.isdisjoint(_words(_RUNS_JOBS.sub("", name)))
+
+
+def _may_end(service: Document) -> bool:
+    return (
+        bool(scale(service)) and not service.get("ports") and service.get("restart") not in ("always", "unless-stopped")
+    )
+
+
+def _listens(service: Document) -> bool:
+    return any(map(service.get, ("ports", "expose", "healthcheck")))
+
+
+def _is_last_step(service: Document, program: Collection[str]) -> bool:
+    """Return whether a service that no other depends on looks like a set-up step, whatever its name."""
+    runs_last = bool(service.get("depends_on")) and service.get("restart") == "no"
+    return not _listens(service) and (runs_last or not _JOB_WORDS.isdisjoint(program))
+
+
+def _is_client(name: str, services: Services, programs: Mapping[str, tuple[str, tuple[str, ...]]]) -> bool:
+    """Return whether the service runs a usual client, or another program of a server's image against that server."""
+    image, program = programs[name]
+    if _listens(services[name]) or not program:
+        return False
+    hosts = re.findall(r"[\w.-]+", " ".join(command_line(services[name])))
+    targets = (programs[host] for host in hosts if host in services)
+    return not _JOB_WORDS.isdisjoint(program) or any(one[0] == image and one[1] != program for one in targets)
 
 
 def _stem(name: str) -> tuple[str, ...]:
@@ -168,11 +207,7 @@ def _stem(name: str) -> tuple[str, ...]:
 
 def _program(name: str, service: Document, system: str) -> tuple[str, ...]:
     """Return the words that identify what the service runs; () for what its image usually runs."""
-    line = command_line(service)
-    if line and line[0].rpartition("/")[2] in _SHELLS and any(re.fullmatch(r"-\w*c", word) for word in line[1:-1]):
-        last = [part for part in re.split(r"[;\n]|&&", line[-1].replace("\\\n", " ")) if part.strip()][-1:]
-        line = [word for word in "".join(last).split() if word != "exec"]
-    if not line or _ARGUMENT.fullmatch(line[0]):
+    if not (line := main_command(service)):
         return ()
     first, rest = line[0].rpartition("/")[2], line[1:]
     if _INTERPRETER.fullmatch(first):
@@ -184,6 +219,15 @@ def _program(name: str, service: Document, system: str) -> tuple[str, ...]:
     return tuple(
         word for word in words if word not in _MEMBER_WORDS and usual.isdisjoint((word, word.removesuffix("d")))
     )
+
+
+def main_command(service: Document) -> list[str]:
+    """Return the service's command, or the last one of its shell script; [] if its image's own program runs."""
+    line = command_line(service)
+    if line and line[0].rpartition("/")[2] in _SHELLS and any(re.fullmatch(r"-\w*c", word) for word in line[1:-1]):
+        last = [part for part in re.split(r"[;\n]|&&", line[-1].replace("\\\n", " ")) if part.strip()][-1:]
+        line = [word for word in "".join(last).split() if word != "exec"]
+    return [] if line and _ARGUMENT.fullmatch(line[0]) else line
 
 
 def command_line(service: Document) -> list[str]:

@@ -5,10 +5,11 @@ from __future__ import annotations
 import os
 
 import pytest
+import yaml
 
 from cluster.container_spec import Deployment
 from cluster.errors import PlaceError
-from cluster.places.docker.compose import isolation, mounts, project
+from cluster.places.docker.compose import isolation, mounts, profiles, project
 from tests.fencepost.clusters.team import use_current_compose
 
 PROJECT = """
@@ -52,6 +53,49 @@ def test_profiles_values_and_names(load, tmp_path):
     assert aliases["node-2"] >= {"node", "shop-node-2", "shop_node_2", "node.shop_default", "shop-node-2.shop_default"}
     assert aliases["front"] == {"front", "door", "front.shop_outer", "door.shop_outer"}
     assert {"ports (front)", "enable_ipv6 (outer)"} <= set(isolation.dropped(loaded, ()))
+
+
+def test_a_named_service_brings_its_dependencies_but_no_catch_all_profile(load):
+    loaded = load(
+        """
+services:
+  redis: {image: redis, profiles: [all, standalone], depends_on: [disk]}
+  disk: {image: disk, profiles: [all, standalone]}
+  cluster: {image: redis, profiles: [all, cluster]}
+  monitor: {image: monitor, network_mode: host, profiles: [all]}
+""",
+        "redis",
+    )
+    assert loaded["services"].keys() == {"redis", "disk"}
+
+
+def selected(text, *named, active=()):
+    services = yaml.safe_load(text)
+    for service in services.values():
+        service["volumes"] = []
+    loaded = {"services": profiles.select(services, active, named)}
+    profiles.drop_unsafe_companions(loaded)
+    return loaded
+
+
+def test_the_companions_are_those_of_the_profile_that_has_all_named_services():
+    text = "{a: {profiles: [one, both]}, b: {profiles: [two, both]}, init: {profiles: [both]}, x: {profiles: [one]}}"
+    assert selected(text, "a", "b")["services"].keys() == {"a", "b", "init"}
+
+
+def test_only_a_companion_is_left_out_for_reaching_the_host():
+    text = """
+a: {profiles: [all], depends_on: {store: {}, extra: {required: false}}}
+store: {profiles: [other]}
+extra: {profiles: [other]}
+monitor: {profiles: [all], pid: host}
+panel: {profiles: [all], depends_on: {monitor: {}}}
+"""
+    loaded = selected(text, "a")
+    assert loaded["services"].keys() == {"a", "store"}
+    assert "(monitor, panel)" in "".join(isolation.dropped(loaded, ()))
+    assert list(isolation.hazards(selected(text, "a", "panel")))
+    assert list(isolation.hazards(selected(text, "a", active=["all"])))
 
 
 def test_a_label_file_is_dropped_like_labels():

@@ -62,7 +62,23 @@ def test_a_pattern_must_capture_both_values():
         load("replica: {command: state, match: '(?P<position>.)'}")
 
 
-@pytest.mark.parametrize(("value", "is_probe"), [("/state", True), ("db2", False)])
+def test_a_misspelt_probe_of_an_adapter_with_containers_is_reported():
+    adapter('compose = "deploy/compose.yaml"', 'replica = {"comand": "state"}')
+    with pytest.raises(ScenarioError, match="comand"):
+        load()
+
+
+@pytest.mark.parametrize("name", ["replica", "leader"])
+@pytest.mark.parametrize("value", [{"socket_timeout": 1}, {"host": "b", "port": 1}, {"match": "*"}, "db2", 2])
+def test_an_adapter_without_containers_keeps_its_own_attributes(name, value):
+    adapter('server = "redis"', f"{name} = {value!r}")
+    assert load().deployment is None
+
+
+@pytest.mark.parametrize(
+    ("value", "is_probe"),
+    [("/state", True), ({"command": "state"}, True), ("db2", False), ({"host": "db2", "port": 1}, False)],
+)
 def test_an_adapter_declares_the_probe_or_has_its_own_use_for_the_name(value, is_probe):
     adapter('compose = "deploy/compose.yaml"', f"replica = {value!r}")
     assert (load().deployment.replica is not None) == is_probe

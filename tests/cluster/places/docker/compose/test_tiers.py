@@ -37,6 +37,22 @@ a-watch: {image: redis, command: redis-server /s.conf --sentinel}
 master: {image: redis}
 replica: {image: redis, command: redis-server --replicaof master 6379}
 """
+SIBLINGS = """
+db: {image: postgres, ports: ["5432"]}
+init-schema: {image: postgres, command: psql -h db -c create, restart: on-failure, depends_on: [db]}
+grant-rights: {image: postgres, command: psql -h db -c grant, restart: on-failure, depends_on: [init-schema]}
+"""
+SQL_JOBS = "nodes db, one-shot job fill grant-rights init-schema"
+OWN_CLIENT = """
+roach1: {image: cockroach, command: start --join=roach2}
+roach2: {image: cockroach, command: start --join=roach1}
+init-schema: {image: cockroach, command: "sql --host=roach1:26257 -e create"}
+rights: {image: cockroach, command: sql --host roach1 -e grant, depends_on: [init-schema]}
+"""
+AGENTS = """
+consul-bootstrap: {image: consul, command: agent -bootstrap}
+peer: {image: consul, command: agent -join consul-bootstrap, depends_on: [consul-bootstrap]}
+"""
 
 
 @pytest.fixture(autouse=True)
@@ -89,6 +105,18 @@ def resolved(text):
             "{r1: {image: redis}, z: {image: redis, command: 'sh -c \"sleep 5 && redis-cli --cluster create\"'}}",
             "nodes r1, one-shot job z",
         ),
+        ("postgresql", SIBLINGS, "nodes db, one-shot job grant-rights init-schema"),
+        ("postgresql", SIBLINGS + "fill: {image: postgres, command: psql, depends_on: [grant-rights]}", SQL_JOBS),
+        ("tcp", OWN_CLIENT, "nodes roach1 roach2, one-shot job init-schema rights"),
+        ("tcp", AGENTS, "nodes consul-bootstrap peer"),
+        (
+            "redis",
+            "{r: {image: redis}, job-worker: {image: redis, command: run}}",
+            "nodes r, other service job-worker",
+        ),
+        ("tcp", "{lock: {image: x}, job_queue: {image: y}}", "nodes lock, other service job_queue"),
+        ("tcp", "{lock: {image: x}, schema-job: {image: y}}", "nodes lock, one-shot job schema-job"),
+        ("tcp", "{lock: {image: x}, init-job-runner: {image: y}}", "nodes lock, one-shot job init-job-runner"),
     ],
 )
 def test_tiers(system, text, expected):
