@@ -5,12 +5,13 @@ import zipfile
 from pathlib import Path
 
 
-def wheel(folder, name, version, code, requires=()):
+def wheel(folder, name, version, code, requires=(), python=None):
     """Write a wheel with one module and return its path."""
     path = Path(folder, f"{name}-{version}-py3-none-any.whl")
     path.parent.mkdir(parents=True, exist_ok=True)
     info = f"{name}-{version}.dist-info"
     needs = "".join(f"Requires-Dist: {one}\n" for one in requires)
+    needs += f"Requires-Python: {python}\n" if python else ""
     files = {
         f"{name}.py": code,
         f"{info}/METADATA": f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n{needs}",

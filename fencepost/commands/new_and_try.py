@@ -9,10 +9,12 @@ from pathlib import Path
 from typing import Annotated
 
 import typer
+from rich.console import Console
 from rich.text import Text
 
-from checker import PromiseError
+from checker import PromiseError, Promises
 from checker.claims.catalog import OF_SEVERAL
+from cluster.libraries.adapter_metadata import Adapter
 from cluster.pip_requirements import INSTALLED
 from cluster.registry import UnknownNameError, extend_import_path
 from cluster.venvs import InstallError
@@ -22,8 +24,8 @@ from fencepost.commands.adapter_options import adapter_scenario
 from fencepost.commands.app import ComposeOption, StoreOption, make_console
 from fencepost.console.progress import Status, shown
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.libraries import starter_files, try_session
-from fencepost.libraries.adapter_checks import AdapterChecks, CheckStatus
+from fencepost.libraries import setup_checks, starter_files, try_session
+from fencepost.libraries.adapter_checks import AdapterChecks, CheckResult, CheckStatus
 from fencepost.locktest.lock_under_test import smallest
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import adapters
@@ -34,6 +36,7 @@ from fencepost.terminal_escaping import indented
 app = typer.Typer()
 
 KINDS = ("library", "service", "system", "scenario", "ci")
+_COLOURS = {CheckStatus.FINE: "green", CheckStatus.WRONG: "bold red"}
 
 
 @app.command()
@@ -93,7 +96,8 @@ def try_adapter(
 ) -> None:
     """Check your lock without faults, and describe how it behaves.
 
-    Exits with 1 if the lock or its adapter misbehaves, and with 2 if a check has no verdict.
+    Of a cluster, it also shows which node leads. Exits with 1 if the lock, its adapter or a probe misbehaves, and
+    with 2 if a check has no verdict.
     """
     console = make_console(False)
     extend_import_path(Path.cwd())
@@ -106,22 +110,20 @@ def try_adapter(
     scenario = adapter_scenario(library, LockTestSpec(), system, compose)
     scenario = replace(scenario, version=INSTALLED if installed else None)
     promises = adapters.promises(scenario) or promises
+    scenario = smallest(scenario)
     folder = layout.create(store, f"try-{found.class_name}", link=False).path
-    colours = {CheckStatus.FINE: "green", CheckStatus.WRONG: "bold red"}
     marks: set[CheckStatus] = set()
     status = Status("preparing the code under test")
     say = partial(status.say, console)
 
-    async def tried() -> AdapterChecks:
-        async with try_session.open_session(smallest(scenario), RunFolder(folder), say) as clients:
-            trial = AdapterChecks(clients, promises)
+    async def tried() -> None:
+        async with try_session.open_session(scenario, RunFolder(folder), say) as (place, clients):
             status.doing = "waiting for the next check"
-            async for answer in trial.run():
-                marks.add(answer.mark)
-                mark = Text(f"{vocabulary.state(answer.mark):<6} ", style=colours.get(answer.mark, "yellow"))
-                console.print(Text.assemble(mark, indented(f"{answer.tried}: {answer.found}")), soft_wrap=True)
+            for checks in (setup_checks.run(scenario, place), AdapterChecks(clients, promises).run()):
+                async for answer in checks:
+                    marks.add(answer.mark)
+                    _print_result(console, answer)
             status.doing = "stopping the servers"
-            return trial
 
     try:
         with shown(status, console):
@@ -135,14 +137,23 @@ def try_adapter(
         if marks and CheckStatus.WRONG not in marks:
             server_data.discard(folder)
     console.print()
-    for claim in adapters.CLAIMS:
-        if claim in OF_SEVERAL and not promises.several:
-            continue  # these claims apply only to locks with several holders
-        if (reason := adapters.why_inapplicable(claim, found, promises)) is None:
-            console.print(f"can check     {vocabulary.check(claim)} ({claim})", soft_wrap=True)
-        else:
-            console.print(f"cannot check  {vocabulary.check(claim)} ({claim}): {reason}", soft_wrap=True)
+    _print_claims(console, found, promises)
     if CheckStatus.WRONG in marks:
         console.print(f"fix the failed checks first; the clients' logs are in {folder / 'clients'}", soft_wrap=True)
         raise Finished(Exit.VIOLATED)
     raise Finished(Exit.UNKNOWN if CheckStatus.UNKNOWN in marks else Exit.VALID)
+
+
+def _print_result(console: Console, answer: CheckResult) -> None:
+    mark = Text(f"{vocabulary.state(answer.mark):<6} ", style=_COLOURS.get(answer.mark, "yellow"))
+    console.print(Text.assemble(mark, indented(f"{answer.tried}: {answer.found}")), soft_wrap=True)
+
+
+def _print_claims(console: Console, adapter: Adapter, promises: Promises) -> None:
+    for claim in adapters.CLAIMS:
+        if claim in OF_SEVERAL and not promises.several:
+            continue  # these claims apply only to locks with several holders
+        if (reason := adapters.why_inapplicable(claim, adapter, promises)) is None:
+            console.print(f"can check     {vocabulary.check(claim)} ({claim})", soft_wrap=True)
+        else:
+            console.print(f"cannot check  {vocabulary.check(claim)} ({claim}): {reason}", soft_wrap=True)

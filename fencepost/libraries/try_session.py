@@ -9,6 +9,7 @@ from dataclasses import replace
 from cluster import systems
 from cluster.errors import PlaceError
 from cluster.libraries.clients import LibraryClients
+from cluster.places.base import Place
 from cluster.systems.server import missing
 from fencepost.libraries.adapter_checks import CLIENTS, first_lease_s
 from fencepost.run_folder import RunFolder
@@ -21,14 +22,14 @@ from fencepost.scenario import Scenario, adapters, container_fields
 @contextlib.asynccontextmanager
 async def open_session(
     scenario: Scenario, folder: RunFolder, say: Callable[[str], object]
-) -> AsyncIterator[LibraryClients]:
-    """Start the scenario's servers, yield connected clients, and stop them afterwards.
+) -> AsyncIterator[tuple[Place, LibraryClients]]:
+    """Start the scenario's servers, yield them with connected clients, and stop them afterwards.
 
     Raises PlaceError, InstallError.
     """
     record.write(folder, scenario)  # it tells `gc` that the directory is in use
     adapters.environment(scenario, say)
-    container_fields.prepare(scenario, say)
+    container_fields.provide(scenario, say)
     if scenario.deployment is None:
         system = systems.create(scenario.system)
         if (lacking := missing(system)) is not None:
@@ -41,7 +42,9 @@ async def open_session(
         say(f"starting {scenario.system if scenario.deployment is None else ', '.join(scenario.node_names())}")
         await service.start()
         assert service.clients.processes is not None
-        yield service.clients.processes
+        for notice in service.notices:
+            say(notice)
+        yield service.place, service.clients.processes
     except PhaseError as problem:
         raise PlaceError(str(problem)) from problem
     finally:

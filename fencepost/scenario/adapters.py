@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 from collections.abc import Callable, Iterator, Mapping
 from contextvars import ContextVar
 from dataclasses import replace
@@ -157,7 +158,24 @@ def environment(scenario: Scenario, say: Callable[[str], object]) -> venvs.Envir
     replacement = substitute(scenario)
     wanted = found.packages if replacement and found.packages and scenario.version == INSTALLED else packages(scenario)
     pins = () if earlier is None else replay_code_lookup.pins(earlier)
-    return venvs.build(wanted, say, python=python, pins=pins, substitute=replacement)
+    try:
+        return venvs.build(wanted, say, python=python, pins=pins, substitute=replacement)
+    except venvs.InstallError as problem:
+        if (remedy := _python_remedy(str(problem), in_scenario=scenario.python is not None)) is None:
+            raise
+        raise venvs.InstallError(f"{problem}\n{remedy}") from problem
+
+
+def _python_remedy(output: str, *, in_scenario: bool) -> str | None:
+    """Return how to choose the clients' Python if the installer's `output` blames its version; else None."""
+    if needed := re.search(r"(?:does not satisfy|requires) Python ?`?([<>=!~][<>=!~\d.,*]*[\d*])", output):
+        versions = needed[1]
+    elif "Python ABI tag" in output or "Python version tag" in output:
+        versions = "VERSION"
+    else:
+        return None
+    setting = f'`python: "{versions}"` in the scenario' if in_scenario else f'`python = "{versions}"` in the adapter'
+    return f"to run the clients on another Python, set {setting}"
 
 
 def replayed_directory(scenario: Scenario) -> RunFolder | None:
