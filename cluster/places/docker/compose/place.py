@@ -340,9 +340,9 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         return [host for host in found if host is not None]
 
     async def probe_leader(self, node: str, timeout: float) -> NodeStatus | None:
-        if self._leader is None:
-            return self._known and await self._known.status(node, self.address(node), timeout)
-        return await self._leader.status(node, self._probe_address(self._leader.probe, node), timeout)
+        if self._leader is not None:
+            return await self._leader.status(node, self._probe_address(self._leader.probe, node), timeout)
+        return None if self._known is None else await self._known.status(node, self.address(node), timeout)
 
     def replica_probe(self) -> Callable[[str, float], Awaitable[ReplicaState]] | None:
         if (runner := self._replica) is None:
