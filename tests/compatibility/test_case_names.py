@@ -1,8 +1,12 @@
 """The names that `-k` and `only` took in earlier releases still select their cases."""
 
+import json
+import re
+
 import pytest
 
 from fencepost.scenario.lock_test import LockTestSpec
+from tests.compatibility.commands import ROOT, STORED
 
 GET, PUT = "GET-apis-v1-namespaces-leases", "PUT-api-v1-namespaces-configmaps-2"
 
@@ -30,3 +34,10 @@ GET, PUT = "GET-apis-v1-namespaces-leases", "PUT-api-v1-namespaces-configmaps-2"
 )
 def test_a_former_name_selects_what_replaced_its_case(pattern, case, selected):
     assert LockTestSpec(only=(pattern,)).selects(case) == selected
+
+
+def test_every_released_name_selects_a_case():
+    """If this fails, add the former name to `fencepost.scenario.renamed_cases`."""
+    today = re.findall(r"(?m)^\| `([^`]+)`", (ROOT / "docs/reference/cases.md").read_text("utf-8"))
+    released = json.loads((STORED / "6f05697c/interface.json").read_text())["cases"]
+    assert [name for name in released if not any(map(LockTestSpec(only=(name,)).selects, today))] == []

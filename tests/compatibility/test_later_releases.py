@@ -22,6 +22,7 @@ FINDINGS = {
     "7190d06d": "fe9da992",
     "0093b24f": "fe9da992",
     "a129c8e4": "fe9da992",
+    "6f05697c": "fe9da992",
 }
 THEN = {name: json.loads((STORED / name / "interface.json").read_text()) for name in FINDINGS}
 each_release = pytest.mark.parametrize("release", THEN)

@@ -1,0 +1,67 @@
+"""What commit 6f05697c added still works: bug entries, searches of a cluster, and version 6 of the store's index."""
+
+import json
+import sqlite3
+from contextlib import closing
+
+import msgspec
+import pytest
+
+from cluster.places.networks import privileges
+from fencepost.findings.finding import Finding
+from fencepost.report import bug_entry
+from fencepost.store import index
+from tests.compatibility.commands import fencepost, unpack
+from tests.compatibility.interface import contains
+from tests.needed import needs, needs_program
+
+SEARCH, SEARCH_BUG = "store/search/2026-12-30T03-52-48Z", "f028bbe4"
+
+
+@pytest.fixture
+def project(tmp_path):
+    return unpack("6f05697c", tmp_path)
+
+
+def test_a_stored_index_lists_the_same_runs(project):
+    with closing(sqlite3.connect(project / "store" / "index.sqlite")) as database:
+        assert database.execute("PRAGMA user_version").fetchone() == (6,)
+        then = set(database.execute("SELECT folder, scenario, verdict, exit_code FROM runs"))
+    assert len(then) == 6
+    assert {(run.folder, run.scenario, run.verdict, run.exit_code) for run in index.runs(project / "store")} == then
+
+
+def test_every_stored_entry_is_read_whole(project):
+    paths = list(project.glob("store/**/bugs.json"))
+    assert len(paths) >= 7
+    for path in paths:
+        now = json.loads(msgspec.json.encode(bug_entry.read(path.parent)))
+        assert contains(now, json.loads(path.read_text())), path
+
+
+def test_every_stored_finding_is_read_whole(project):
+    paths = list(project.glob("store/findings/*/finding.json"))
+    assert len(paths) == 3
+    for path in paths:
+        then = json.loads(path.read_text())
+        assert contains(json.loads(msgspec.json.encode(Finding.parse(then).to_dict())), then), path
+
+
+def test_a_stored_search_is_explained_without_its_adapter(project):
+    (project / "forgetful.py").unlink()
+    done = fencepost("explain", SEARCH, cwd=project)
+    assert (done.returncode, "51.5 s of its lease" in " ".join(done.stdout.split())) == (1, True), done.stderr
+
+
+def test_the_bug_of_a_stored_search_can_be_replayed(project):
+    done = fencepost("validate", f"store/findings/{SEARCH_BUG}/repro.yaml", f"{SEARCH}/repro.yaml", cwd=project)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@needs_program("redis-server")
+@needs(privileges.unsupported())
+@pytest.mark.slow
+@pytest.mark.timeout(400)
+def test_the_bug_of_a_stored_search_is_found_again_and_still_accepted(project):
+    done = fencepost("suite", "search.yaml", "--accepted=accepted.yaml", cwd=project)
+    assert (done.returncode, SEARCH_BUG in done.stdout) == (0, True), done.stdout + done.stderr
