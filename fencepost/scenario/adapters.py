@@ -144,17 +144,7 @@ def environment(scenario: Scenario, say: Callable[[str], object]) -> venvs.Envir
             has = f"has version {version}" if version else "reports no version"
             raise venvs.InstallError(f"version {scenario.version} cannot be installed: the program {found.name} {has}")
         return venvs.build((), say)
-    python = scenario.python or found.python
-    if (
-        scenario.python is None
-        and earlier is not None
-        and (used := earlier.section(replay_code_lookup.LIBRARY).get("python"))
-    ):
-        minor = str(used).rpartition(".")[0]
-        allowed = None if python is None else interpreters.specifier(python)
-        with contextlib.suppress(venvs.InstallError):  # the run then warns that its Python differs
-            available = interpreters.find(minor).version
-            python = minor if allowed is None or available in allowed else python
+    python = scenario.python or _python_of_replay(earlier, found.python)
     replacement = substitute(scenario)
     wanted = found.packages if replacement and found.packages and scenario.version == INSTALLED else packages(scenario)
     pins = () if earlier is None else replay_code_lookup.pins(earlier)
@@ -164,6 +154,19 @@ def environment(scenario: Scenario, say: Callable[[str], object]) -> venvs.Envir
         if (remedy := _python_remedy(str(problem), in_scenario=scenario.python is not None)) is None:
             raise
         raise venvs.InstallError(f"{problem}\n{remedy}") from problem
+
+
+def _python_of_replay(earlier: RunFolder | None, wanted: str | None) -> str | None:
+    """Return the earlier run's Python if it is installed and within the `wanted` versions; else `wanted`."""
+    if earlier is None or not (used := earlier.section(replay_code_lookup.LIBRARY).get("python")):
+        return wanted
+    minor = str(used).rpartition(".")[0]
+    allowed = None if wanted is None else interpreters.specifier(wanted)
+    try:
+        available = interpreters.find(minor).version
+    except venvs.InstallError:  # the run then warns that its Python differs
+        return wanted
+    return minor if allowed is None or available in allowed else wanted
 
 
 def _python_remedy(output: str, *, in_scenario: bool) -> str | None:

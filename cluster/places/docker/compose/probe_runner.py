@@ -45,7 +45,7 @@ class ProbeRunner:
             succeeded, output = await self._get(node, address, timeout)
         else:
             succeeded, output = await self._run(node, timeout)
-        shown = redact_bytes(output)[:ANSWER_BYTES_SHOWN]
+        shown = redact_bytes(output)[:ANSWER_BYTES_SHOWN].decode(errors="replace").strip()
         if not succeeded:
             return Answer(None, f"failed with {shown!r}")
         pattern = self.probe.match.replace("{node}", re.escape(node))

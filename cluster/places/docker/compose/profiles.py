@@ -43,6 +43,14 @@ def drop_unsafe_companions(project: Document) -> None:
         project.setdefault(isolation.LEFT_OUT, []).append(name)
 
 
+def drop_absent_dependencies(services: Services) -> None:
+    """Remove the optional dependencies on services that do not run. Compose keeps them."""
+    for service in services.values():
+        for other, dependency in list(service.get("depends_on", {}).items()):
+            if other not in services and dependency.get("required") is False:
+                del service["depends_on"][other]
+
+
 def _is_enabled(service: Document, active: Collection[str]) -> bool:
     return not service.get("profiles") or any(one in active for one in ("*", *service["profiles"]))
 

@@ -41,11 +41,8 @@ def load(deployment: Deployment, nodes: Sequence[str] = ("n1",), *, reuse: bool 
     for service in services.values():
         service["volumes"] = [_long_mount(mount) for mount in service.get("volumes", ())]
     profiles.drop_unsafe_companions(project)
+    profiles.drop_absent_dependencies(services)
     for service in services.values():
-        # Compose removes a service of an inactive profile, but not the optional dependencies on it.
-        for other, dependency in list(service.get("depends_on", {}).items()):
-            if other not in services and dependency.get("required") is False:
-                del service["depends_on"][other]
         if deployment.substitute and _repository(service) == split_reference(deployment.substitute)[0]:
             service["image"] = deployment.substitute
             service.pop("build", None)

@@ -17,12 +17,15 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import chain
 
 from cluster.container_spec import Role, Tier, split_reference
 from cluster.places.docker.compose import images
 from cluster.places.docker.compose.compose_cli import Document
 
 Services = Mapping[str, Document]
+#: The image of each service, and the words of its program.
+Programs = Mapping[str, tuple[str, tuple[str, ...]]]
 
 
 def _words(text: str) -> list[str]:
@@ -78,33 +81,45 @@ def choose_nodes(services: Services, system: str) -> list[str]:
     """Return the services that are clearly the lock servers; [] if that is in doubt."""
     every = groups(services, system)
     found = [group for group in every if _may_serve_locks(services, group)] or every
-    sentinels = [name for group in found for name in group if is_sentinel(name, services[name])]
+    sentinels = [name for name in chain(*found) if is_sentinel(name, services[name])]
     if system in ("redis", _WITH_SENTINELS):
         found = [group for group in found if not set(group) <= set(sentinels)]
-    family = _family(system)
-    exact = [group for group in found if _image_name(services[group[0]]) in family]
-    # A lone image such as cp-zookeeper counts, but not one such as redis-exporter.
-    named = exact or [
-        group
-        for group in found
-        if family.intersection(
-            _described(services, group) if group[1:] else _words(_image_name(services[group[0]]))[-1:]
-        )
-    ]
-    named = named or [group for group in found if _is_compatible(services, group, family)]
-    if not named and system != "tcp":  # the system says that the lock is not in there
-        found = [group for group in found if role(services, group) is not Role.COORDINATION] or found
-    fitting = named or [group for group in found if group[1:]] or found
-    if not named and len(fitting) > 1 and fitting[0][1:]:  # the team's own code, rather than the store behind it
-        fitting = [group for group in fitting if "build" in services[group[0]]]
-    if len(fitting) != 1:
+    fitting = _named_after(services, found, system) or _most_likely(services, found, system)
+    if len(fitting) != 1 or _shares_image(services, fitting[0], found):
         return []
     (chosen,) = fitting
-    # Another program in the same image may be a tool, or another kind of node.
-    unexplained = (group for group in found if group is not chosen and role(services, group) is Role.OTHER)
-    if any(_image(services[group[0]]) == _image(services[chosen[0]]) for group in unexplained):
-        return []
     return [*(name for name in chosen if name not in sentinels), *sentinels] if system == _WITH_SENTINELS else chosen
+
+
+def _named_after(services: Services, found: Sequence[list[str]], system: str) -> list[list[str]]:
+    """Return the groups whose names say most clearly that they run the system."""
+    family = _family(system)
+
+    def words(group: Sequence[str]) -> Collection[str]:
+        # A lone image such as cp-zookeeper counts, but not one such as redis-exporter.
+        return _described(services, group) if group[1:] else _words(_image_name(services[group[0]]))[-1:]
+
+    return (
+        [group for group in found if _image_name(services[group[0]]) in family]
+        or [group for group in found if family.intersection(words(group))]
+        or [group for group in found if _is_compatible(services, group, family)]
+    )
+
+
+def _most_likely(services: Services, found: list[list[str]], system: str) -> list[list[str]]:
+    """Return the groups that may be the nodes, given that none is named after the system."""
+    if system != "tcp":  # the system says that the lock is not in there
+        found = [group for group in found if role(services, group) is not Role.COORDINATION] or found
+    replicated = [group for group in found if group[1:]]
+    if len(replicated) > 1:  # the team's own code, rather than the store behind it
+        return [group for group in replicated if "build" in services[group[0]]]
+    return replicated or found
+
+
+def _shares_image(services: Services, chosen: Sequence[str], found: Sequence[list[str]]) -> bool:
+    """Return whether another program runs in the same image. It may be a tool, or another kind of node."""
+    unexplained = (group for group in found if group is not chosen and role(services, group) is Role.OTHER)
+    return any(_image(services[group[0]]) == _image(services[chosen[0]]) for group in unexplained)
 
 
 def _may_serve_locks(services: Services, group: Sequence[str]) -> bool:
@@ -154,43 +169,56 @@ def is_sentinel(name: str, service: Document) -> bool:
 
 
 def _jobs(services: Services, system: str) -> set[str]:
-    waits = [(name, one["condition"]) for of in services.values() for name, one in of.get("depends_on", {}).items()]
-    jobs = {name for name, condition in waits if condition == "service_completed_successfully"}
-    programs = {name: (_image(one), _program(name, one, system)) for name, one in services.items()}
-    ending = [name for name, service in services.items() if _may_end(service)]
-    clients = {name for name in ending if _is_client(name, services, programs)}
-    servers = [name for name in services if name not in clients and not _has_job_name(name)]
-    for name in ending:
-        # A node may have a job's name, as consul-bootstrap and cassandra-seed do, but it runs what its peers run.
-        peers = (other for other in servers if other != name)
-        if any(programs[other] == programs[name] or _stem(other) == _stem(name) != () for other in peers):
-            continue
-        if _has_job_name(name) or (name not in dict(waits) and _is_last_step(services[name], programs[name][1])):
-            jobs.add(name)
-    return jobs | {name for name in clients if any(programs[job] == programs[name] for job in jobs)}
+    programs = _programs(services, system)
+    ending = [name for name, service in services.items() if _may_end(name, service)]
+    clients = {name for name in services if _is_client(name, services, programs)}
+    servers = {name for name in services.keys() - clients if not _has_job_name(name)}
+    # A node may have a job's name, as consul-bootstrap and cassandra-seed do, but it runs what its peers run.
+    loners = [name for name in ending if not _has_peer(name, servers - {name}, programs)]
+    jobs = _dependencies(services, "service_completed_successfully")
+    jobs.update(name for name in loners if _has_job_name(name) or _is_last_step(name, services, programs))
+    of_jobs = {programs[job] for job in jobs}
+    return jobs | {name for name in clients.intersection(ending) if programs[name] in of_jobs}
+
+
+def _programs(services: Services, system: str) -> Programs:
+    return {name: (_image(one), _program(name, one, system)) for name, one in services.items()}
+
+
+def _dependencies(services: Services, condition: str | None = None) -> set[str]:
+    """Return the services that another one depends on, with that condition if one is given."""
+    waits = (wait for service in services.values() for wait in service.get("depends_on", {}).items())
+    return {name for name, how in waits if condition in (None, how["condition"])}
+
+
+def _has_peer(name: str, others: Collection[str], programs: Programs) -> bool:
+    return any(programs[other] == programs[name] or _stem(other) == _stem(name) != () for other in others)
 
 
 def _has_job_name(name: str) -> bool:
     return not _JOB_WORDS.isdisjoint(_words(_RUNS_JOBS.sub("", name)))
 
 
-def _may_end(service: Document) -> bool:
-    return (
-        bool(scale(service)) and not service.get("ports") and service.get("restart") not in ("always", "unless-stopped")
-    )
+def _may_end(name: str, service: Document) -> bool:
+    is_worker = _RUNS_JOBS.search(name) and not _has_job_name(name)
+    is_restarted = service.get("restart") in ("always", "unless-stopped")
+    return bool(scale(service)) and not (service.get("ports") or is_worker or is_restarted)
 
 
 def _listens(service: Document) -> bool:
     return any(map(service.get, ("ports", "expose", "healthcheck")))
 
 
-def _is_last_step(service: Document, program: Collection[str]) -> bool:
-    """Return whether a service that no other depends on looks like a set-up step, whatever its name."""
+def _is_last_step(name: str, services: Services, programs: Programs) -> bool:
+    """Return whether nothing uses the service, and it looks like a set-up step whatever its name."""
+    service = services[name]
+    if _listens(service) or name in _dependencies(services):
+        return False
     runs_last = bool(service.get("depends_on")) and service.get("restart") == "no"
-    return not _listens(service) and (runs_last or not _JOB_WORDS.isdisjoint(program))
+    return runs_last or not _JOB_WORDS.isdisjoint(programs[name][1])
 
 
-def _is_client(name: str, services: Services, programs: Mapping[str, tuple[str, tuple[str, ...]]]) -> bool:
+def _is_client(name: str, services: Services, programs: Programs) -> bool:
     """Return whether the service runs a usual client, or another program of a server's image against that server."""
     image, program = programs[name]
     if _listens(services[name]) or not program:

@@ -49,6 +49,11 @@ roach2: {image: cockroach, command: start --join=roach1}
 init-schema: {image: cockroach, command: "sql --host=roach1:26257 -e create"}
 rights: {image: cockroach, command: sql --host roach1 -e grant, depends_on: [init-schema]}
 """
+WORKER = """
+redis: {image: redis}
+seed: {image: redis, entrypoint: redis-cli -h redis ping}
+job-worker: {image: redis, entrypoint: redis-cli -h redis -r -1 ping, depends_on: [redis], restart: on-failure}
+"""
 AGENTS = """
 consul-bootstrap: {image: consul, command: agent -bootstrap}
 peer: {image: consul, command: agent -join consul-bootstrap, depends_on: [consul-bootstrap]}
@@ -109,11 +114,7 @@ def resolved(text):
         ("postgresql", SIBLINGS + "fill: {image: postgres, command: psql, depends_on: [grant-rights]}", SQL_JOBS),
         ("tcp", OWN_CLIENT, "nodes roach1 roach2, one-shot job init-schema rights"),
         ("tcp", AGENTS, "nodes consul-bootstrap peer"),
-        (
-            "redis",
-            "{r: {image: redis}, job-worker: {image: redis, command: run}}",
-            "nodes r, other service job-worker",
-        ),
+        ("redis", WORKER, "nodes redis, other service job-worker, one-shot job seed"),
         ("tcp", "{lock: {image: x}, job_queue: {image: y}}", "nodes lock, other service job_queue"),
         ("tcp", "{lock: {image: x}, schema-job: {image: y}}", "nodes lock, one-shot job schema-job"),
         ("tcp", "{lock: {image: x}, init-job-runner: {image: y}}", "nodes lock, one-shot job init-job-runner"),
