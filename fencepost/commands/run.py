@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import sys
-from dataclasses import asdict
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, NoReturn
 
 import typer
+from rich.console import Console
 
-from fencepost import audit_folder, run_or_test
+from fencepost import audit_folder, changed_calls, run_or_test
 from fencepost.commands import bug_ids
 from fencepost.commands.app import (
     EPILOG,
@@ -25,7 +27,9 @@ from fencepost.commands.app import (
 )
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.findings import bisecting
+from fencepost.locktest import runner as locktest
 from fencepost.report import bug_entry
+from fencepost.report.bug_entry import BugEntry
 from fencepost.run_folder import RunFolder
 from fencepost.runs import runner
 from fencepost.runs.provenance import tested_code
@@ -34,10 +38,9 @@ from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.replay_summary import Replay
 from fencepost.runs.results.stored_run import RunState, StoredRun
 from fencepost.runs.results.violation_rate import Repetition
-from fencepost.scenario import adapters, container_replay, release_artefacts
+from fencepost.scenario import Scenario, adapters, container_replay, release_artefacts
 from fencepost.store import index
 from fencepost.terminal_escaping import indented
-from nemesis import kinds
 
 app = typer.Typer()
 
@@ -103,7 +106,7 @@ def _warn(warning: str) -> None:
     print(indented(f"warning: {warning}"), file=sys.stderr)
 
 
-def _print_failures(outcomes: list[Outcome]) -> None:
+def _print_failures(outcomes: Sequence[Outcome]) -> None:
     """Print each distinct harness failure on stderr, because `--quiet` hides the summary that contains it."""
     for failure in dict.fromkeys(outcome.failure for outcome in outcomes if outcome.failure is not None):
         print(indented(f"Fencepost failed: {failure}"), file=sys.stderr)
@@ -152,84 +155,136 @@ def repro(
     Exit codes are those of `run`. With several runs the worst counts, so one violation gives 1. `git bisect` treats 2
     and 3 as bad and aborts on 254 and 255, so `--bisect` turns them into 125 (skip). It stops the bisection
     rather than test an image of another commit.
+
+    If a fix has removed the request that a test case targets, the cases of that call run instead and give the verdict.
     """
     console = make_console(as_json, quiet=quiet, verbose=verbose)
-    entry = None
-    if bug_ids.is_id(scenario):
-        entry, example = bug_ids.find(str(scenario), audit_folder.runs_of(folder))
-        if example is None:
-            raise UserError(f"{scenario} was found without faults: `fencepost try` on its adapter replays it")
-        scenario = example
+    entry, file = _example(scenario, folder)
     folder = audit_folder.store_for_replay(folder)
-    file = RunFolder(scenario).repro if RunFolder(scenario).repro.is_file() else scenario
     if build and not bisecting.build(build):
         if not bisect:
             raise UserError(f"--build: {build!r} failed")
-        print(f"{build!r} failed, so this commit is skipped", file=sys.stderr)
-        raise Finished(BISECT_SKIP)
+        _skip_commit(f"{build!r} failed, so this commit is skipped")
     plan = runner.load(file, place=place, network=network)
     if subject is not None:
         plan = release_artefacts.substituted(plan, release_artefacts.identify(subject)[1])
-    if bisect and adapters.uses_stored_code(plan):
-        print(f"{file} would test the code stored with it, not this commit; add `--subject .`", file=sys.stderr)
-        raise Finished(BISECT_SKIP)
-    if bisect and container_replay.uses_stored_project(plan):
-        print(f"{file} would test the Compose project stored with it: this commit has none", file=sys.stderr)
-        raise Finished(BISECT_SKIP)
     if bisect:
-        bisecting.expect_current_images(plan, _warn, built=bool(build))
+        _expect_this_commit(plan, file, built=bool(build))
     step = bisecting.Step(file, _warn) if bisect and times is None else None
-    times = step.times if step else times or 1
-    if entry is None and file == RunFolder(file.parent).repro:
-        entry = next(iter(bug_entry.read(file.parent)), None)
     # The details of each run matter less if it is known what to look for.
     replay = None if entry is None or verbose or plan.test is not None else Replay(entry, console)
-    details = console if replay is None else make_console(as_json, quiet=True)
-    if replay is not None:
-        replay.begin(plan, times)
-    outcomes: list[Outcome] = []
-    stopped = None
-    while len(outcomes) < times:
-        if times > 1:
-            details.rule(f"{len(outcomes) + 1} of {times}", style="dim")
-        try:
-            outcomes.append(run_or_test.run(plan, folder, details))
-        except UserError as problem:
-            if not outcomes:
-                raise
-            stopped = str(problem)  # for example a full store; the earlier runs still count
-            break
-        except KeyboardInterrupt:  # between two runs
-            if not outcomes:
-                raise
-            break
-        if replay is not None:
-            replay.ran(len(outcomes), outcomes[-1])
-        if outcomes[-1].signal is not None:
-            break
-        if step is not None:
-            step.add(outcomes[-1])
-            times = step.times
-    result = Repetition(times, tuple(outcomes), stopped)
-    if replay is not None:
-        replay.end(result)
-    elif times > 1:
-        console.print(f"rate        {result.describe()}", markup=False, highlight=False, soft_wrap=True)
+    result = _Repeater(plan, folder, console, replay, step).run(times or 1)
+    _print_result(result, plan, quiet=quiet, as_json=as_json)
+    raise Finished(_bisection_code(result, step) if bisect else result.exit)
+
+
+def _example(scenario: Path, store: Path) -> tuple[BugEntry | None, Path]:
+    """Return the entry of the bug to replay, if it has one, and the scenario file. Raises UserError."""
+    entry = None
+    if bug_ids.is_id(scenario):
+        entry, example = bug_ids.find(str(scenario), audit_folder.runs_of(store))
+        if example is None:
+            raise UserError(f"{scenario} was found without faults: `fencepost try` on its adapter replays it")
+        scenario = example
+    file = RunFolder(scenario).repro if RunFolder(scenario).repro.is_file() else scenario
+    if entry is None and file == RunFolder(file.parent).repro:
+        entry = next(iter(bug_entry.read(file.parent)), None)
+    return entry, file
+
+
+def _skip_commit(reason: str) -> NoReturn:
+    print(reason, file=sys.stderr)
+    raise Finished(BISECT_SKIP)
+
+
+def _expect_this_commit(plan: Scenario, file: Path, *, built: bool) -> None:
+    """End the command if the replay would test other code than the commit that is checked out."""
+    if adapters.uses_stored_code(plan):
+        _skip_commit(f"{file} would test the code stored with it, not this commit; add `--subject .`")
+    if container_replay.uses_stored_project(plan):
+        _skip_commit(f"{file} would test the Compose project stored with it: this commit has none")
+    bisecting.expect_current_images(plan, _warn, built=built)
+
+
+def _bisection_code(result: Repetition, step: bisecting.Step | None) -> int:
+    if step is not None and result.exit is Exit.VALID and not step.has_enough_evidence:
+        _skip_commit("too few runs had a fault that hit the leader, so this commit is skipped")
+    return result.exit if result.exit in (Exit.VALID, Exit.VIOLATED) else BISECT_SKIP
+
+
+def _print_result(result: Repetition, plan: Scenario, *, quiet: bool, as_json: bool) -> None:
     if as_json:
         print_json(result.to_dict())
     elif quiet:
         print(result.describe())
-        _print_failures(outcomes)
-        for warning in tested_code.differences(plan, outcomes[0].folder):
+        _print_failures(result.outcomes)
+        for warning in tested_code.differences(plan, result.outcomes[0].folder):
             _warn(warning)
-    if result.exit is Exit.COVERAGE and any(spec.fault in kinds.MESSAGE_FAULTS for spec in plan.nemesis):
+    was_replaced = result.outcomes[0].scenario.test is not None
+    if not was_replaced and changed_calls.request_is_gone(result.outcomes):
         print(_OTHER_REQUESTS, file=sys.stderr)
-    if step is not None and result.exit is Exit.VALID and not step.has_enough_evidence:
-        print("too few runs had a fault that hit the leader, so this commit is skipped", file=sys.stderr)
-        raise Finished(BISECT_SKIP)
-    if bisect and result.exit not in (Exit.VALID, Exit.VIOLATED):
-        raise Finished(BISECT_SKIP)
-    raise Finished(result.exit)
+
+
+@dataclass(frozen=True, slots=True)
+class _Repeater:
+    """Makes the runs of `repro` and prints them. With a `step`, the bisection decides on their number."""
+
+    plan: Scenario
+    store: Path
+    console: Console
+    replay: Replay | None
+    step: bisecting.Step | None
+
+    def run(self, times: int) -> Repetition:
+        call = changed_calls.call_of(self.plan)
+        result = self._repeat(self.step.times if self.step else times, is_replaceable=call is not None)
+        if call is not None and changed_calls.request_is_gone(result.outcomes):
+            return self._test(call)
+        if self.replay is not None:
+            self.replay.end(result)
+        elif result.times > 1:
+            self.console.print(f"rate        {result.describe()}", markup=False, highlight=False, soft_wrap=True)
+        return result
+
+    def _repeat(self, times: int, *, is_replaceable: bool) -> Repetition:
+        if self.replay is not None:
+            self.replay.begin(self.plan, times)
+        outcomes: list[Outcome] = []
+        while len(outcomes) < times:
+            try:
+                outcomes.append(self._once(len(outcomes) + 1, times, is_replaceable=is_replaceable))
+            except (UserError, KeyboardInterrupt) as problem:  # a full store, or Ctrl-C between two runs
+                if not outcomes:
+                    raise
+                return Repetition(times, tuple(outcomes), str(problem) if isinstance(problem, UserError) else None)
+            if outcomes[-1].signal is not None:
+                break
+            if self.step is not None:
+                self.step.add(outcomes[-1])
+                times = self.step.times
+        return Repetition(times, tuple(outcomes))
+
+    def _once(self, number: int, times: int, *, is_replaceable: bool) -> Outcome:
+        if self.replay is not None:
+            outcome = run_or_test.run(self.plan, self.store, make_console(False, quiet=True))
+            self.replay.ran(number, outcome)
+            return outcome
+        if times > 1:
+            self.console.rule(f"{number} of {times}", style="dim")
+        if not is_replaceable:
+            return run_or_test.run(self.plan, self.store, self.console)
+        outcome = run_or_test.run(self.plan, self.store, self.console, summary=False)
+        if changed_calls.request_is_gone([outcome]):
+            self.console.print("no verdict: the targeted request did not occur")
+        else:
+            self.console.print(tables.outcome_table(outcome), soft_wrap=True)
+        return outcome
+
+    def _test(self, call: changed_calls.ChangedCall) -> Repetition:
+        bug_entry.show([indented(call.announcement())], self.console)
+        test, outcome = locktest.run(call.test(), self.store, self.console)
+        bug_entry.show([indented(call.conclusion(test))], self.console)
+        return Repetition(1, (outcome,))
 
 
 @app.command(epilog=EPILOG)

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated
 
 import typer
+from rich.console import Console
 
 from cluster.quantities import parse_duration_ns
 from fencepost.commands.app import (
@@ -120,21 +122,20 @@ def suite(
     name = suites.title(scenarios)
     decided = {} if accepted is None else accepted_file.load(accepted)
     where = findings or folder / "findings"
-    drawn = int(datetime.now(UTC).strftime("%Y%m%d")) if seed is None else seed
     interrupted = Journal.resume(folder, name) if resume else None
-    planned = suites.collect(scenarios, drawn if interrupted is None else interrupted.seed, network=network)
+    drawn = _seed(seed, interrupted)
+    planned = suites.collect(scenarios, drawn, network=network)
     if newest:
         planned = latest_releases.with_newest(
             planned, lambda line: console.print(line, markup=False, highlight=False, soft_wrap=True)
         )
     expect_outside_audits(folder, where)
     journal = interrupted or Journal.begin(folder, name, drawn, _seconds(budget))
-    budget_s = journal.budget_s if budget is None else _seconds(budget)
     width = jobs or local_workers.default_width(planned)
     plan = Plan(
         planned,
         seed=journal.seed,
-        budget_s=budget_s,
+        budget_s=journal.budget_s if budget is None else _seconds(budget),
         shard=_shard(shard),
         red=findings_update.recently_failing(where),
         examples=findings_update.open_examples(where, decided),
@@ -161,17 +162,26 @@ def suite(
         found = replace(found, notes=(*found.notes, *plan.notes()))
     journal.end(result.exit)
     tables.show(result, found, console)
-    for warning in filter(None, (found.problem, *found.notes)):
-        console.print(f"warning     {escape_controls(warning)}", style="yellow", markup=False, soft_wrap=True)
+    _warn(filter(None, (found.problem, *found.notes)), console)
     for path, write in reports.writers(result, found):
         write_file(path, write)
     if on_new is not None:
-        for warning in findings_update.announce(on_new, found, where):
-            console.print(f"warning     {warning}", style="yellow", markup=False)
-    console.print(tables.headline(result, found.news(result)), soft_wrap=True)
+        _warn(findings_update.announce(on_new, found, where), console)
+    console.print(tables.last_line(result, found.news(result), journal.spent_s()), soft_wrap=True)
     if as_json:
         print_json(result.to_dict() | found.to_dict())
     raise Finished(result.exit)
+
+
+def _seed(given: int | None, interrupted: Journal | None) -> int:
+    if interrupted is not None:
+        return interrupted.seed
+    return int(datetime.now(UTC).strftime("%Y%m%d")) if given is None else given
+
+
+def _warn(warnings: Iterable[str], console: Console) -> None:
+    for warning in warnings:
+        console.print(f"warning     {escape_controls(warning)}", style="yellow", markup=False, soft_wrap=True)
 
 
 def _seconds(text: str | None) -> float | None:

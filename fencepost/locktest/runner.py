@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import importlib
 import math
+import textwrap
 import time
 from collections.abc import AsyncIterator
 from dataclasses import replace
@@ -19,6 +20,7 @@ from rich.text import Text
 from cluster import systems, venvs
 from cluster.libraries.fork_launcher import shared_launcher
 from cluster.systems.server import missing
+from fencepost import vocabulary
 from fencepost.atomic_files import unwritable, write_json, write_text
 from fencepost.console.progress import Status, shown
 from fencepost.diagnosis import client_traces
@@ -27,6 +29,7 @@ from fencepost.locktest import strategies
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.clusters import dask_batches, worker
 from fencepost.locktest.judging import confirmation
+from fencepost.locktest.judging.run_log import RunLog
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.planning.state import LockTestState
@@ -36,6 +39,7 @@ from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.running import case_directories, kept_data
 from fencepost.locktest.running.case_executor import logged
 from fencepost.locktest.strategies import Setting, Strategy
+from fencepost.report.bug_entry import WIDTH
 from fencepost.runs import event_loop, userns_fork
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable
 from fencepost.runs.provenance import code_copy
@@ -50,6 +54,7 @@ from fencepost.worker_pools import DaskPool
 
 #: A case has about 50 open files and sockets.
 OPEN_FILES = 16_384
+_SEEN, _CONFIRMING = "SEEN ", "; rerunning to confirm"
 
 
 def run(
@@ -167,6 +172,7 @@ class _Test:
         log = self._state.log
         printed = set[str | None]()
         known: object = set(), []
+        announced = set[str]()
         while True:
             await asyncio.sleep(terminal.LIVE_INTERVAL_S)
             if work.cancelling():
@@ -174,6 +180,8 @@ class _Test:
             elif forecast := self.progress.forecast():
                 console.print(Text(forecast))
             causes = confirmation.confirmed_causes(log)
+            announced |= {cause.claim for cause in causes}
+            _show_unconfirmed(log, announced, console)
             confirmed = causes, [check.name for check in log.basics if check.confirmed]
             if confirmed == known:
                 continue
@@ -240,6 +248,20 @@ class _Test:
         write_json(folder.results, outcome.to_dict())
         write_text(folder.repro, dump_repro(scenario))
         return done, outcome
+
+
+def _show_unconfirmed(log: RunLog, announced: set[str], console: Console) -> None:
+    """Print the first violation of each safety claim that is not `announced`, and add the claim there.
+
+    A confirmation may take minutes. One line for each claim is enough, because many cases show the same bug.
+    """
+    for run in log.runs:
+        for cause in run.causes:
+            if cause.safety and cause.claim not in announced:
+                announced.add(cause.claim)
+                what = vocabulary.plain(f"{vocabulary.bug(cause.claim)}: {run.attempt.case.title}")
+                what = textwrap.shorten(what, WIDTH - len(_SEEN + _CONFIRMING), placeholder=" ...")
+                console.print(Text.assemble((_SEEN, "bold yellow"), indented(what), _CONFIRMING), soft_wrap=True)
 
 
 @contextlib.asynccontextmanager

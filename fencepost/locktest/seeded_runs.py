@@ -15,6 +15,7 @@ from fencepost.locktest.sequences import generation, scripts
 from fencepost.locktest.sequences.model import traits_of
 from fencepost.scenario import Expectation, Scenario, adapters, fault_plan
 from fencepost.scenario.lock_test import ExploreSpec, LockTestSpec, SearchSpec
+from fencepost.scenario.reader import NAME_CHARACTERS_MAX
 from fencepost.scenario.workload import LIBRARY_PLACEHOLDER
 
 #: How many random cases stand for one seed of `fuzz --seeds`.
@@ -64,6 +65,12 @@ def draw(scenario: Scenario, seed: int) -> Scenario:
     subject = replace(subject, base=replace(base, workload=workload), cannot_try=subject.may_block)
     moves = generation.drawn(traits_of(subject), random.Random(f"{seed}/sequences"))
     return replace(scripts.case(subject, moves).scenario, name=base.name, network=base.network)
+
+
+def test_of_case(case: Scenario, spec: LockTestSpec) -> Scenario:
+    """Return a `fencepost test` of the code and the servers that one of its cases has."""
+    base = replace(without_expectations(case, 0), name=f"test-{case.name}"[:NAME_CHARACTERS_MAX], connects_to=None)
+    return _as_test(base, spec)
 
 
 def without_expectations(scenario: Scenario, seed: int) -> Scenario:

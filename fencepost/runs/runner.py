@@ -102,11 +102,12 @@ def run(
     *,
     stop_at_first: bool = False,
     accept_new_host_keys: bool = False,
+    summary: bool = True,
 ) -> Outcome:
     """Run a scenario, show its progress and store everything in a new run directory. Raises UserError.
 
     `stop_at_first` checks during the run and stops the workload at the first violation. `accept_new_host_keys` trusts
-    and records the keys of unknown SSH hosts.
+    and records the keys of unknown SSH hosts. Without `summary`, the caller prints the outcome.
     """
     if scenario.test is not None:
         raise UserError(f"{scenario.name} describes a whole `fencepost test`; use the repro.yaml of one of its cases")
@@ -119,7 +120,8 @@ def run(
         server_data.discard(first.folder.path)
         with _best_effort("the first attempt's directory could not be moved into the retry's"):
             shutil.move(first.folder.path, outcome.folder.path / "in-namespaces")
-    console.print(tables.outcome_table(outcome), soft_wrap=True)
+    if summary:
+        console.print(tables.outcome_table(outcome), soft_wrap=True)
     return outcome
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import json
 import logging
+import time
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -54,6 +55,11 @@ class Journal:
         #: Identifies the suite run, also after it is resumed.
         self.name = "" if path is None else "/".join(path.parent.parts[-2:])
         self.interrupted = False
+        self._began_s = time.monotonic() - (done[-1].at_s if done else 0.0)
+
+    def spent_s(self) -> float:
+        """Return the seconds for which the suite has run, including those before an interruption."""
+        return time.monotonic() - self._began_s
 
     @staticmethod
     def begin(folder: Path, name: str, seed: int, budget_s: float | None = None) -> Journal:

@@ -65,6 +65,11 @@ def caveats_of(entry: Entry) -> tuple[str, ...]:
     return caveats(document(RunFolder(folder).results) or entry.results)
 
 
+def is_test(entry: Entry) -> bool:
+    """Return whether the entry is a `fencepost test`, a search, or a failure of one."""
+    return (folder := _whole(entry)) is not None and (folder / result.FILE).is_file()
+
+
 def _whole(entry: Entry) -> Path | None:
     """Return the directory of the test that an entry is a failure of, or else its own."""
     if entry.folder is None or (failure := FailureRecord.of(entry)) is None:
@@ -96,11 +101,12 @@ def tests_of(entries: Iterable[Entry]) -> list[LockTestResult]:
 
 
 def combined(entries: Iterable[Entry]) -> LockTestResult | None:
-    """Return the tests behind the entries as one, whose summary speaks for all; None if there is no test.
+    """Return the tests behind the entries as one, whose summary speaks for all; None if there is no test."""
+    return combine(tests_of(entries))
 
-    A case counts once for a lock and its server, with its worst run. It is left out only if no test has run it.
-    """
-    tests = tests_of(entries)
+
+def combine(tests: Sequence[LockTestResult]) -> LockTestResult | None:
+    """Return the tests as one. A case counts once for a lock and its server, with its worst run."""
     if len(tests) < 2:
         return next(iter(tests), None)
     tests = [_with_unique_names(test) for test in tests]

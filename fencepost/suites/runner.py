@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -40,11 +39,7 @@ def run(
         plan.skip(done.number, done.place)
         if (test := lock_test_failures.whole_test(done.entry)) is not None:
             plan.tested(done.place, test, resumed=True)
-    before_s = journal.done[-1].at_s if journal.done else 0.0
-    began = time.monotonic()
-
-    def spent_s() -> float:
-        return before_s + time.monotonic() - began
+    spent_s = journal.spent_s
 
     def ended(job: Job, entry: Entry) -> None:
         plan.took(job, entry.seconds)

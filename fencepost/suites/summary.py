@@ -13,6 +13,7 @@ from cluster.plurals import counted
 from fencepost.exits import Exit, worst
 from fencepost.findings.lock_tests import FailureRecord
 from fencepost.findings.sightings import commit_of
+from fencepost.locktest.results.result import LockTestResult
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
@@ -68,24 +69,38 @@ class Summary:
     @property
     def headline(self) -> str:
         """One line on severity. It ends with the caveats of the suite's tests."""
-        unexpected = [entry for entry in self.entries if entry.status is Status.VIOLATION]
-        problems = self.problems or [*{claim for entry in unexpected for claim in violated(entry)}]
-        unsafe = any(map(severity.is_safety, problems))
-        real, test = [one for one in self.entries if not one.planted], lock_test_failures.combined(self.entries)
-        parts = severity.headline(problems, undecided=claims_with(real, Verdict.UNKNOWN)).split("; ")
-        if not unsafe and test is not None and test.suspicion:
-            parts[0], unsafe = test.suspicion, True
-        elif not unsafe and not any(claims_with(self.entries, Verdict.VALID, Verdict.INVALID)):
-            parts[0] = "no verdict on safety"
-        if expected := sum(entry.planted and entry.status is Status.PASSED for entry in self.entries):
-            parts[0] += f", apart from {counted(expected, 'run')} with an expected violation" * (not unsafe)
-        if self.gaps:
-            parts.insert(len(parts) if unsafe else 0, "incomplete")
+        test = lock_test_failures.combined(self.entries)
+        parts = self._severity(test)
         if test is not None:
             parts += [f"{counted(len(test.cases), 'case')} ran", *test.caveats, *["filtered with -k"] * bool(test.only)]
-        if known := sum(entry.known is not None for entry in self.entries):
-            parts.append(f"{counted(known, 'failure')} tolerated")
-        return "; ".join(dict.fromkeys(parts))
+        return "; ".join(dict.fromkeys([*parts, *self._tolerated()]))
+
+    @property
+    def severity(self) -> str:
+        """The headline without the count and the caveats of the suite's tests."""
+        return "; ".join([*self._severity(lock_test_failures.combined(self.entries)), *self._tolerated()])
+
+    def _severity(self, test: LockTestResult | None) -> list[str]:
+        problems = self.problems or self._violated_claims()
+        real = [one for one in self.entries if not one.planted]
+        worst, *others = severity.headline(problems, undecided=claims_with(real, Verdict.UNKNOWN)).split("; ")
+        incomplete = ["incomplete"] if self.gaps else []
+        if any(map(severity.is_safety, problems)):
+            return [worst, *others, *incomplete]
+        if test is not None and test.suspicion:
+            return [test.suspicion, *others, *incomplete]
+        if not any(claims_with(self.entries, Verdict.VALID, Verdict.INVALID)):
+            worst = "no verdict on safety"
+        if expected := sum(entry.planted and entry.status is Status.PASSED for entry in self.entries):
+            worst += f", apart from {counted(expected, 'run')} with an expected violation"
+        return [*incomplete, worst, *others]
+
+    def _violated_claims(self) -> list[str]:
+        return [*{claim for entry in self.entries if entry.status is Status.VIOLATION for claim in violated(entry)}]
+
+    def _tolerated(self) -> list[str]:
+        known = sum(entry.known is not None for entry in self.entries)
+        return [f"{counted(known, 'failure')} tolerated"] if known else []
 
     @property
     def subjects(self) -> list[str]:

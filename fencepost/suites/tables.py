@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from rich.console import Console, Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
+from cluster.plurals import counted
 from fencepost.exits import Exit
 from fencepost.findings.lock_tests import FailureRecord
 from fencepost.report import bug_entry
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.tables import row
-from fencepost.suites import leads
+from fencepost.suites import leads, lock_test_failures
 from fencepost.suites.findings_update import SuiteFindings
 from fencepost.suites.lock_test_failures import caveats_of
 from fencepost.suites.summary import Summary
@@ -32,6 +33,8 @@ _STATUS_STYLES = {
 #: The most message lines, and caveats, shown per entry.
 LINES_MAX = 4
 CAVEATS_MAX = 6
+#: A longer time is printed in minutes.
+MINUTES_FROM_S = 180
 
 
 def show(summary: Summary, found: SuiteFindings, console: Console) -> None:
@@ -40,7 +43,7 @@ def show(summary: Summary, found: SuiteFindings, console: Console) -> None:
     lines = [""]
     for lead in (one for one in found.leads if one.urgent):
         lines += [*lead.entry().lines("NEW  " if lead.finding in found.new else "KNOWN  "), ""]
-    for label, text in found.briefs():
+    for label, text in [*found.briefs(), ("Result", escape_controls(summary.severity))]:
         lines += bug_entry.wrapped(f"{label}: ", text)
     bug_entry.show(lines, console)
 
@@ -76,9 +79,46 @@ def runs_table(summary: Summary, entries: Sequence[Entry]) -> RenderableType:
 
 
 def headline(summary: Summary, news: str | None = None) -> Text:
-    style = {Exit.VALID: "bold", Exit.VIOLATED: "bold red"}.get(summary.exit, "bold yellow")
     line = "; ".join(filter(None, (summary.headline, news)))
-    return Text(escape_controls(f"{summary.verdict.upper()}: {line}"), style)
+    return _with_verdict(summary, escape_controls(line))
+
+
+def last_line(summary: Summary, news: str | None, seconds: float) -> Text:
+    """Return the verdict, the counts and the time in one terminal line. The lines above have the caveats."""
+    state = ", ".join(filter(None, (news, "incomplete" if summary.gaps else None)))
+    time = f"{seconds:.0f} s" if seconds < MINUTES_FROM_S else f"{seconds / 60:.0f} min"
+    counts = list(_counts(summary))
+    while True:
+        line = _with_verdict(summary, f"{state}. {_joined(counts)} in {time}")
+        if len(line) <= bug_entry.WIDTH or len(counts) == 1:
+            return line
+        counts.pop()
+
+
+def _counts(summary: Summary) -> Iterator[str]:
+    """Yield what the suite has run, the most important first."""
+    tests = lock_test_failures.tests_of(summary.entries)
+    cases = lock_test_failures.combine([test for test in tests if test.search is None])
+    if cases is not None:
+        left_out = sum(map(len, cases.left_out.values()))
+        total = counted(len(cases.cases) + left_out, "case")
+        yield f"{len(cases.cases)} of {total}" if left_out else total
+    if faults := sum(sum(test.search.faults.values()) for test in tests if test.search):
+        yield counted(faults, "random fault")
+    if sequences := sum(test.explored for test in tests):
+        yield counted(sequences, "random sequence")
+    runs = sum(entry.folder is not None and not lock_test_failures.is_test(entry) for entry in summary.entries)
+    if runs or not (cases or faults):
+        yield counted(runs, "scenario run")
+
+
+def _joined(parts: Sequence[str]) -> str:
+    return " and ".join(filter(None, (", ".join(parts[:-1]), parts[-1])))
+
+
+def _with_verdict(summary: Summary, line: str) -> Text:
+    style = {Exit.VALID: "bold", Exit.VIOLATED: "bold red"}.get(summary.exit, "bold yellow")
+    return Text(f"{summary.verdict.upper()}: {line}", style)
 
 
 def _caveats(entry: Entry) -> list[str]:

@@ -15,16 +15,18 @@ from fencepost.locktest.planning.agenda import Agenda
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.results.merged_outcome import merged
 from fencepost.locktest.results.result import CaseResult, LockTestResult, State
+from fencepost.locktest.results.search_figures import SearchFigures
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import suite_file
 from fencepost.scenario.lock_test import ExploreSpec, LockTestSpec
 from fencepost.scenario.reader import for_test
 from fencepost.store import layout
-from fencepost.suites import case_ledger, lock_test_failures, runner
+from fencepost.suites import case_ledger, lock_test_failures, runner, tables
 from fencepost.suites.case_ledger import CaseLedger
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Plan
+from fencepost.suites.summary import Summary
 from tests.fencepost.locktest import scripted_lock
 from tests.fencepost.typed import fencepost
 
@@ -152,3 +154,16 @@ def test_a_case_counts_once_for_each_lock(tmp_path):
     folders = (stored(test, tmp_path) for test in tests)
     whole = lock_test_failures.combined(Entry(Path(), "mine", Status.PASSED, results=one.to_dict()) for one in folders)
     assert (len(whole.cases), len(whole.left_out["kill"])) == (4, 1)
+
+
+def test_the_last_line_has_the_verdict_and_the_counts_in_100_columns(tmp_path):
+    figures = SearchFigures(0, 9, 1, 500, 3, 0, 0, 0, {"kill": 2310}, {})
+    untested = {f"fault number {number}": "no FUSE" for number in range(20)}
+    tests = result("ab", "cd", not_tested=untested), result("a", explored=123_456), result("p", search=figures)
+    ran = [Entry(Path(), "mine", Status.PASSED, results=stored(test, tmp_path).to_dict()) for test in tests]
+    line = tables.last_line(Summary("nightly", tuple(ran)), "nothing new", 3480).plain
+    assert line == "VALID: nothing new. 2 of 4 cases, 2,310 random faults and 123,456 random sequences in 58 min"
+    red = Summary("nightly", (*ran, Entry(Path(), "mine", Status.VIOLATION)), interrupted=True)
+    line = tables.last_line(red, "12 new bugs, 10 known, 11 fixed", 3480).plain
+    assert line.startswith("INVALID: 12 new bugs, 10 known, 11 fixed, incomplete. 2 of 4 cases")
+    assert len(line) <= 100
