@@ -220,8 +220,7 @@ def _print_result(result: Repetition, plan: Scenario, *, quiet: bool, as_json: b
         _print_failures(result.outcomes)
         for warning in tested_code.differences(plan, result.outcomes[0].folder):
             _warn(warning)
-    was_replaced = result.outcomes[0].scenario.test is not None
-    if not was_replaced and changed_calls.request_is_gone(result.outcomes):
+    if changed_calls.request_is_gone(result.outcomes):
         print(_OTHER_REQUESTS, file=sys.stderr)
 
 

@@ -6,17 +6,18 @@ from pathlib import Path
 
 from rich.console import Console
 
+from fencepost.findings import same_bug
 from fencepost.fuzzing.simulated.fuzz import Tally
 from fencepost.report import bug_entry
 
 
 def show_bugs(runs: list[str], store: Path, console: Console) -> None:
-    """Print the stored entries of the runs, each once. Without a known mistake, the faults tell entries apart."""
+    """Print the stored entries of the runs, each once."""
     bugs: dict[object, bug_entry.BugEntry] = {}
     for run in runs:
         for entry in bug_entry.read(Path(run)):
             replay = bug_entry.replay_command(entry.id or run, store)
-            bugs.setdefault((entry.fix or (entry.claim, entry.when), entry.where[:1]), entry.shown_with(replay=replay))
+            bugs.setdefault(same_bug.key_of_entry(entry), entry.shown_with(replay=replay))
     for number, entry in enumerate(bugs.values(), 1):
         bug_entry.show(["", *entry.lines(f"{number}. "), ""], console)
 

@@ -68,17 +68,8 @@ def _case(suite: str, entry: Entry, leads: Sequence[Lead]) -> TestCase:
     # A known violation is reported the way pytest reports an expected failure.
     element = Skipped if entry.known is not None else _ELEMENTS.get(entry.status)
     if element is not None:
-        message = entry.message if entry.known is None else f"known violation {entry.known}: {entry.message}"
-        if entry.status is Status.VIOLATION and (claims := violated(entry)):
-            message = f"{severity.headline(claims, undecided=claims_with([entry], Verdict.UNKNOWN))}; {message}"
-        result = element(message=xml_safe(message), type_=str(entry.status))
-        bugs = [lead.entry(elsewhere=True) for lead in leads]
-        if not bugs and entry.folder is not None:
-            bugs = bug_entry.read(entry.folder)
-        parts = [bug.text() for bug in bugs]
-        if failure is None:  # an entry may be that of another run, and says nothing of this one's doubts
-            parts.append(_findings(entry))
-        result.text = xml_safe("\n\n".join(parts).strip() or entry.message)
+        result = element(message=xml_safe(_message(entry)), type_=str(entry.status))
+        result.text = xml_safe(_details(entry, leads))
         case.result = [result]
     if entry.folder is not None:
         folder = RunFolder(entry.folder)
@@ -88,6 +79,23 @@ def _case(suite: str, entry: Entry, leads: Sequence[Lead]) -> TestCase:
     if caveats := caveats_of(entry):
         case.system_err = xml_safe("\n".join(f"caveat: {caveat}" for caveat in caveats))
     return case
+
+
+def _message(entry: Entry) -> str:
+    message = entry.message if entry.known is None else f"known violation {entry.known}: {entry.message}"
+    if entry.status is Status.VIOLATION and (claims := violated(entry)):
+        return f"{severity.headline(claims, undecided=claims_with([entry], Verdict.UNKNOWN))}; {message}"
+    return message
+
+
+def _details(entry: Entry, leads: Sequence[Lead]) -> str:
+    bugs = [lead.entry(elsewhere=True) for lead in leads]
+    if not bugs and entry.folder is not None:
+        bugs = bug_entry.read(entry.folder)
+    parts = [bug.text() for bug in bugs]
+    if FailureRecord.of(entry) is None:  # a bug's entry may be that of another run, which lacks this one's doubts
+        parts.append(_findings(entry))
+    return "\n\n".join(parts).strip() or entry.message
 
 
 def _word(text: str) -> str:

@@ -73,7 +73,7 @@ def test_a_fix_that_changes_the_requests_is_judged_by_the_whole_test(tmp_path):
     result = result_of(tmp_path, "mine:GetThenDelete", "-k", "release.")
     (tmp_path / "mine.py").write_text(f"{PLANTED}\n\nclass GetThenDelete(Correct):\n    pass\n")
     case = call(tmp_path, "repro", f"{result['folder']}/cases/{LATE_DELETE}/repro.yaml", "--bisect")
-    assert (case.returncode, "run `fencepost test`" in case.stderr) == (125, True)
+    assert (case.returncode, case.stdout.splitlines()[-1].startswith("VALID: fixed")) == (0, True), case.stdout
     assert call(tmp_path, "repro", f"{result['folder']}/repro.yaml", "--bisect").returncode == 0
 
 
