@@ -158,7 +158,7 @@ class RequestPlan:
         for run in self._unseen:
             explorer.observe(run)
         self._unseen = []
-        for run in explorer.advance(self._unfinished, len(self._unstarted)):
+        for run in explorer.advance(self._awaited(), len(self._unstarted)):
             self.jobs[run.name] = replace(self.jobs[run.name], shrinks=False)
             self.new.setdefault(run.name, run)
         for name in explorer.spent(unsettled):
@@ -167,6 +167,14 @@ class RequestPlan:
                     shutil.rmtree(run.attempt.outcome.folder.path, ignore_errors=True)
             state.log.forget(name)
             del self.jobs[name]
+
+    def _awaited(self) -> set[str]:
+        """Return the unfinished cases that the explorer waits for before it adds faults.
+
+        A suite that is too short for all cases would never get there, so it waits only for those whose turn it is.
+        """
+        oldest = min(job.recency for job in self.jobs.values())
+        return {name for name in self._unfinished if self.jobs[name].recency == oldest}
 
     def _plan_faults(self) -> None:
         """Plan the cases for which the traces so far suffice."""

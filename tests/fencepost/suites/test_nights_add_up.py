@@ -12,6 +12,7 @@ from fencepost import run_or_test
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.planning.agenda import Agenda
+from fencepost.locktest.planning.explorer import Explorer
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.results.merged_outcome import merged
 from fencepost.locktest.results.result import CaseResult, LockTestResult, State
@@ -110,6 +111,16 @@ def test_short_nights_together_run_every_case(tmp_path, monkeypatch):
     assert all(night.left_out for night in nights)
     assert set().union(*map(names, nights)) == names(whole)
     assert [set(night.untested) <= set(whole.untested) for night in nights] == [True] * 3
+
+
+def test_a_later_short_night_reaches_the_faults_that_follow_all_listed_cases(tmp_path, monkeypatch):
+    awaited = []
+    monkeypatch.setattr(Explorer, "advance", lambda _, unfinished, __: awaited.append(set(unfinished)) or [])
+    for night, reached in (("first", False), ("second", True)):
+        spec = LockTestSpec(only=ONLY, earlier=CaseLedger(tmp_path).earlier("test"))
+        test = scheduled(tmp_path / night, spec, monkeypatch, runs=20)
+        CaseLedger(tmp_path).add("test", test)
+        assert (bool(test.left_out), not awaited[-1]) == (True, reached)
 
 
 def test_a_search_runs_only_the_traces_again_and_then_draws(tmp_path, monkeypatch):
