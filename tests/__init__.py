@@ -13,6 +13,7 @@ What several suites use lies here at the top:
 conftest           what holds for all tests
 fast               the tests that need no servers, containers or browser, as pytest arguments
 slow_groups        the slow tests by area
+sampling           runs the first parameters of a test in `make test`, and the rest as slow tests
 changed_groups     runs the groups that changed files select; `test_changed_groups` tests it
 cpu_times          records the CPU seconds of each test; `test_cpu_times` tests it
 needs              the Debian packages that tests need; `install-needs` brings them

@@ -60,6 +60,7 @@ DEPENDENTS = {
     ".devcontainer/": ("emulated",),
     "README.md": ("tutorials",),
     "checker/": ("recordings",),
+    "checker/formats/": ("releases",),
     "cluster/faulty/": ("faults",),
     "cluster/fuse_disk/": ("cluster-cases",),
     "cluster/image/": ("server-images", "ssh"),

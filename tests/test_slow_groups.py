@@ -12,7 +12,8 @@ PACKAGES = ("checker", "cluster", "fencepost", "nemesis", "workloads")
 
 
 def test_every_file_with_slow_tests_has_a_group():
-    slow = [file for file in TESTS.glob("*/**/test_*.py") if re.search(r"mark\.slow\b", file.read_text("utf-8"))]
+    marks = re.compile(r"mark\.slow\b|first_quick\(|@sizes\(")
+    slow = [file for file in TESTS.glob("*/**/test_*.py") if marks.search(file.read_text("utf-8"))]
     assert slow
     assert [file for file in slow if group_of(file.relative_to(TESTS).as_posix()) is None] == []
 

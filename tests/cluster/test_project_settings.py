@@ -9,6 +9,7 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from cluster import venvs
+from tests.sampling import first_quick
 from tests.wheels import offline, wheel
 
 BACKEND = """
@@ -87,6 +88,7 @@ def test_sources_and_indexes_hold_for_runs_audits_and_replays(tmp_path, indexes,
     assert not any(path.startswith("/public/core") for path in asked)
 
 
+@pytest.mark.slow
 def test_a_workspace_member_inherits_the_sources(tmp_path, indexes):
     (tmp_path / "pyproject.toml").write_text(
         '[tool.uv.workspace]\nmembers = ["libs/*"]\n[tool.uv.sources]\ncore = {workspace = true}'
@@ -96,13 +98,14 @@ def test_a_workspace_member_inherits_the_sources(tmp_path, indexes):
     assert "/public/core/" not in indexes[1]
 
 
+@pytest.mark.slow
 def test_locked_versions_are_kept(tmp_path, indexes):
     lock = project(tmp_path / "lock", "mylock", requires=["core"], settings=PRIVATE.replace("URL", indexes[0]))
     (tmp_path / "lock/uv.lock").write_text('[[package]]\nname = "core"\nversion = "1"')
     assert core(venvs.build([lock], print)) == "old"
 
 
-@pytest.mark.parametrize("tool", ["poetry", "pdm"])
+@pytest.mark.parametrize("tool", first_quick(["poetry", "pdm"], 1))
 def test_the_index_of_another_tool_is_refused_until_uv_is_given_it(tmp_path, monkeypatch, indexes, tool):
     url, asked = indexes
     settings = f'[[tool.{tool}.source]]\nname = "own"\nurl = "{url}/private/"'

@@ -29,6 +29,7 @@ from tests.compatibility import interface
 from tests.compatibility.commands import ROOT, STORED, fencepost, python
 from tests.patience import PATIENCE_S, until
 from tests.ports import free_ports
+from tests.sampling import first_quick
 from tests.tinylock_runs import long_enough
 from workloads import kinds
 
@@ -47,7 +48,7 @@ FORMATS = (
 )
 
 
-@pytest.mark.parametrize("name", FORMATS)
+@pytest.mark.parametrize("name", first_quick(FORMATS, 2))
 def test_every_name_for_other_tools_histories_is_there(name: str) -> None:
     program = (
         f"from checker.formats import {name}; import checker.formats.export; assert not hasattr({name}, '__path__')"

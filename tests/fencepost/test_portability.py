@@ -111,6 +111,7 @@ def test_the_fixtures_load_in_a_project_with_our_package_names(python, tmp_path,
     assert "<lambda> is defined in a function" in python(1, "-m", "pytest")
 
 
+@pytest.mark.slow
 def test_tests_that_use_the_fixture_have_the_mark(python, tmp_path):
     (tmp_path / "test_own.py").write_text("def test_lock(fencepost_lock): pass\ndef test_other(): pass\n")
     assert "1 passed, 1 deselected" in python(0, "-m", "pytest", "-m", "not fencepost")

@@ -69,6 +69,7 @@ async def test_a_delay_takes_effect_on_the_links_of_its_target_and_ends(arena: A
     assert again.options == (("delay", (300, 320)),)
 
 
+@pytest.mark.slow
 async def test_two_delays_add_up_and_each_ends_for_itself(arena: Arena) -> None:
     cuts = (("n1", "n2"),)
     specs = [
@@ -99,6 +100,7 @@ async def test_links_without_connections_cannot_be_reset(arena: Arena) -> None:
     assert "no connection" in arena.event("f1", "skipped")["reason"]
 
 
+@pytest.mark.slow
 async def test_flapping_links_are_cut_on_and_off_and_whole_in_the_end(arena: Arena) -> None:
     nemesis = arena.nemesis([fault("flapping", ("n1",), shape="one", lasts=1600, down=(100, 100), up=(100, 100))])
     running = asyncio.create_task(nemesis.run())
@@ -222,6 +224,7 @@ class Clients:
         return self._frozen
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("target", "count"), [("one", 1), ("minority", 1), ("majority", 3), ("all", 4)])
 async def test_so_many_clients_freeze_and_thaw(arena: Arena, target: str, count: int) -> None:
     clients = Clients()

@@ -243,6 +243,7 @@ async def test_cancelling_heals_everything(arena: Arena) -> None:
     assert sorted(arena.ledger()) == [(f"f{n}", action) for n in (1, 2, 3) for action in ("healed", "inject")]
 
 
+@pytest.mark.slow
 async def test_cancelling_in_the_middle_of_an_injection_leaves_nothing(arena: Arena) -> None:
     nemesis = arena.nemesis([fault("kill", "all", lasts=5000), fault("pause", "all", lasts=5000)])
     running = asyncio.create_task(nemesis.run())
@@ -254,6 +255,7 @@ async def test_cancelling_in_the_middle_of_an_injection_leaves_nothing(arena: Ar
     assert arena.actions("f1") == FULL
 
 
+@pytest.mark.slow
 async def test_an_error_in_one_fault_heals_all(arena: Arena, monkeypatch: pytest.MonkeyPatch) -> None:
     async def broken(node: str) -> None:
         raise RuntimeError(f"a bug, at {node}")

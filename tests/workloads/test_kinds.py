@@ -94,6 +94,7 @@ def test_a_holder_releases_its_own_token_after_its_hold() -> None:
     assert len(granted) <= 10
 
 
+@pytest.mark.slow
 def test_a_share_of_the_holders_outlives_its_lease_and_half_of_them_forget() -> None:
     spec = WorkloadSpec("mutex", 10, 40, 200.0, 1000, (5, 50), overrun=0.2)
     history = run(spec, 6, 120 * S)

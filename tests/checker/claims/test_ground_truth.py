@@ -20,18 +20,31 @@ def check(run, events=None):
     return checker.check(events or run.events, CLAIMS, run.options)
 
 
-@sizes(1000, 20_000)
-def test_a_correct_lock_is_never_invalid_and_rarely_unknown(histories):
+def verdicts_of_correct_locks(histories):
+    """Return how often each verdict and each exemption occurs. None of the verdicts may be invalid."""
     verdicts, exempted = Counter(), Counter()
     for seed in range(histories):
         results = check(Simulation(seed))
         assert not results.violated, f"seed {seed}: {results.claims[results.violated[0]].findings[0].message}"
         verdicts[results.verdict] += 1
         exempted.update(results.claims["mutual-exclusion"].exempted)
-    assert verdicts[Verdict.UNKNOWN] < 0.02 * histories
+    return verdicts, exempted
+
+
+def test_a_correct_lock_is_never_invalid():
+    verdicts, exempted = verdicts_of_correct_locks(300)
+    assert verdicts[Verdict.VALID] > 0.9 * verdicts.total()
     assert {"server restart", "failover", "loss of a server", "closed connection", "holder paused or cut off"} <= set(
         exempted
     )
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("histories", [1000, 20_000])  # a smaller sample cannot measure 2%
+def test_a_correct_lock_is_rarely_unknown(histories):
+    verdicts, _ = verdicts_of_correct_locks(histories)
+    assert verdicts[Verdict.UNKNOWN] < 0.02 * histories
 
 
 @sizes(160, 8000)

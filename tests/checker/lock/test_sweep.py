@@ -167,6 +167,7 @@ def test_every_explanation_is_a_contradiction(seed: int) -> None:
         assert [step["says"] for step in steps].count("not-before") <= 1
 
 
+@pytest.mark.slow
 def test_a_long_valid_history_of_one_key_does_not_overflow_the_stack() -> None:
     lines = [f"1 acquire a\n1 ok {token}\n1 release a {token}\n1 ok" for token in range(1, 30_000)]
     assert sweep.decide(History.of(script.events("\n".join(lines))).by_key["a"]) is None

@@ -263,6 +263,7 @@ def test_a_big_search_runs_in_a_process_and_succeeds() -> None:
 class TestSeveralKeys:
     """What one key takes is nothing to the others."""
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("place", [0, 5])
     def test_a_hard_key_hides_no_violation(self, place: int) -> None:
         """It has more orders than can be tried, and would take all of the budget."""
@@ -275,6 +276,7 @@ class TestSeveralKeys:
         assert [finding.key for finding in result.findings] == ["wrong"]
         assert result.numbers["unknown"] == 5
 
+    @pytest.mark.slow
     def test_what_was_decided_stays_when_the_time_is_over(self) -> None:
         keys = {"hard": mutex_puzzle(300), "easy": wrong_in_the_end(10)}
         calls = [replace(call, key=key) for key, of_key in keys.items() for call in of_key if call.start < 40_000]

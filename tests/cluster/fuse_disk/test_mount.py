@@ -29,6 +29,7 @@ from tests.cluster.fuse_disk.disk import Disk
 from tests.needed import needs, needs_program
 from tests.patience import PATIENCE_S, eventually
 from tests.ports import free_ports
+from tests.sampling import first_quick
 
 pytestmark = needs(fuse_mount.unsupported())
 
@@ -224,15 +225,18 @@ async def test_a_node_sees_no_hidden_file_and_its_calls_are_its_own(disk: Disk) 
 
 @pytest.mark.parametrize(
     ("call", "keeps", "left"),
-    [
-        ("create", Keeps.WRITES, {"old": "was there"}),
-        ("sync *.tmp", Keeps.NOTHING, {"old": "was there"}),
-        ("sync *.tmp", Keeps.NAMES, {"old": "was there", "12.tmp": ""}),
-        ("sync *.tmp", Keeps.WRITES, {"old": "was there", "12.tmp": "new"}),
-        ("rename N.tmp", Keeps.NAMES, {"old": "was there", "12.tmp": "new"}),
-        ("sync ./", Keeps.NOTHING, {"old": "was there", "12.tmp": "new"}),
-        ("sync ./", Keeps.NAMES, {"old": "new"}),
-    ],
+    first_quick(
+        [
+            ("create", Keeps.WRITES, {"old": "was there"}),
+            ("sync *.tmp", Keeps.NOTHING, {"old": "was there"}),
+            ("sync *.tmp", Keeps.NAMES, {"old": "was there", "12.tmp": ""}),
+            ("sync *.tmp", Keeps.WRITES, {"old": "was there", "12.tmp": "new"}),
+            ("rename N.tmp", Keeps.NAMES, {"old": "was there", "12.tmp": "new"}),
+            ("sync ./", Keeps.NOTHING, {"old": "was there", "12.tmp": "new"}),
+            ("sync ./", Keeps.NAMES, {"old": "new"}),
+        ],
+        2,
+    ),
 )
 async def test_nothing_is_stored_or_confirmed_after_the_trapped_call(disk: Disk, call, keeps, left) -> None:
     await disk.mount.watch(Trap(call))
@@ -384,6 +388,7 @@ async def test_it_can_be_killed_as_the_last_process_of_its_mount_namespace(tmp_p
     assert (disk.data / "old").read_text() == "was there"
 
 
+@pytest.mark.slow
 @needs_program("etcd")
 async def test_etcd_waits_for_a_stalled_disk_and_goes_on(disk: Disk) -> None:
     clients, peers = (f"http://127.0.0.1:{port}" for port in free_ports(2))

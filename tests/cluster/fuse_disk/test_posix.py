@@ -151,6 +151,7 @@ async def test_seeded_calls_have_the_results_of_a_real_directory(tmp_path, volum
         await disk.mount.end()
 
 
+@pytest.mark.slow
 async def test_a_power_cut_undoes_any_calls_that_follow_it(tmp_path):
     async with mounted(tmp_path) as disk:
         for seed in SEEDS:

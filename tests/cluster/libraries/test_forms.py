@@ -14,6 +14,7 @@ from cluster.libraries.clients import LibraryClients
 from cluster.libraries.fork_launcher import shared_launcher
 from tests.cluster.libraries.connected import HERE, SERVERS, connect, ended
 from tests.patience import PATIENCE_S, eventually
+from tests.sampling import first_quick
 
 
 @pytest.fixture
@@ -72,7 +73,7 @@ async def test_only_the_call_that_creates_an_instance_reports_that_time(start, t
         assert SETUP_MS not in (second.value or {})
 
 
-@pytest.mark.parametrize("name", ["Sync", "section", "Async", "ReturnsAsync"])
+@pytest.mark.parametrize("name", first_quick(["Sync", "section", "Async", "ReturnsAsync"], 1))
 @pytest.mark.parametrize("serial", [False, True])
 async def test_context_managers(start, log, name, serial):
     clients, client = await start(name, serial=serial)
@@ -128,6 +129,7 @@ async def test_a_cancelled_call_leaves_its_task_usable(start, log):
     assert (await client.acquire("k", 1000, 0)).type == "ok"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "released"), [("Blocking", "info"), ("Resigns", "ok"), ("AsyncElection", "info")])
 async def test_elections(start, name, released):
     clients, client = await start(name)
@@ -185,6 +187,7 @@ async def test_forked_clients_have_their_own_adapter_module_and_end_with_the_lau
     await eventually(lambda: all(map(ended, [server, *processes])), "no process is left")
 
 
+@pytest.mark.slow
 async def test_an_import_that_starts_a_thread_or_fails_is_not_forked(start, tmp_path):
     source = (HERE / "adapter_forms.py").read_text()
     (tmp_path / "threaded.py").write_text(source + "threading.Thread(target=time.sleep, args=(3600,)).start()")

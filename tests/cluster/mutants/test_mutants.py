@@ -18,6 +18,7 @@ from tests.cluster.node.random_runs import SAFETY, run
 from tests.cluster.node.scripted import Script, followers
 from tests.cluster.node.scripted import cluster as elected
 from tests.cluster.node.simulated import SimulatedCluster
+from tests.sampling import first_quick
 
 
 def violated(net: SimulatedCluster) -> set[str]:
@@ -27,15 +28,18 @@ def violated(net: SimulatedCluster) -> set[str]:
 
 @pytest.mark.parametrize(
     ("mutant", "claims"),
-    [
-        ("every-node-grants", {"linearizable", "mutual-exclusion", "fencing"}),
-        ("expire-ignores-token", {"mutual-exclusion"}),
-        ("grant-before-commit", {"linearizable", "fencing"}),
-        ("reads-without-quorum", {"linearizable"}),
-        ("release-ignores-token", {"linearizable", "mutual-exclusion"}),
-        ("release-on-applied-state", {"linearizable"}),
-        ("token-from-wall-clock", {"fencing"}),
-    ],
+    first_quick(
+        [
+            ("every-node-grants", {"linearizable", "mutual-exclusion", "fencing"}),
+            ("expire-ignores-token", {"mutual-exclusion"}),
+            ("grant-before-commit", {"linearizable", "fencing"}),
+            ("reads-without-quorum", {"linearizable"}),
+            ("release-ignores-token", {"linearizable", "mutual-exclusion"}),
+            ("release-on-applied-state", {"linearizable"}),
+            ("token-from-wall-clock", {"fencing"}),
+        ],
+        2,
+    ),
 )
 def test_random_runs_find_it(mutant: str, claims: set[str]) -> None:
     found = set()

@@ -80,6 +80,7 @@ def test_a_dump_names_each_result_and_token(tmp_path: Path) -> None:
     assert (missing.returncode, "specify a node's data directory" in missing.stderr) == (255, True)
 
 
+@pytest.mark.slow
 async def test_an_admin_port_that_is_taken_is_named(tmp_path: Path) -> None:
     with closing(RealCluster(tmp_path, 1)) as made:
         await made.serving("n1")
@@ -146,6 +147,7 @@ async def test_members_and_leadership_from_the_command_line(three: RealCluster) 
     assert wrong.returncode == 254
 
 
+@pytest.mark.slow
 async def test_a_leader_that_stops_hands_over_first(three: RealCluster) -> None:
     """That it takes no election timeout shows in `test_membership`, where time is virtual."""
     await three.serving("n1")
@@ -265,6 +267,7 @@ class FewFiles(RealCluster):
         return ["prlimit", f"--nofile={files}:{files}", *super().argv(node)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("secret", [None, b"correct horse battery staple"])
 async def test_who_comes_at_the_limit_knows_that_nothing_was_served(tmp_path: Path, secret: bytes | None) -> None:
     (tmp_path / "secret").write_bytes(secret or b"")

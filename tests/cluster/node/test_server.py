@@ -20,6 +20,7 @@ from cluster.node.protocol import Acquire, Hello, Ping, Pong, versioned_cluster_
 from cluster.node.wire import FrameReader, frame
 from tests.cluster.node.real import RealCluster, lockd
 from tests.patience import HOUR_MS, PATIENCE_S
+from tests.sampling import first_quick
 
 
 @pytest.fixture
@@ -74,6 +75,7 @@ async def test_a_leader_that_is_left_alone_hands_over_to_nobody(tmp_path: Path) 
         assert await asyncio.to_thread(made.processes[leader].wait, PATIENCE_S) == 0
 
 
+@pytest.mark.slow
 async def test_sigterm_stops_a_node_cleanly(one: tuple[RealCluster, Client], tmp_path: Path) -> None:
     cluster, client = one
     assert (await client.acquire("a", HOUR_MS)).token == 1
@@ -89,15 +91,18 @@ async def test_sigterm_stops_a_node_cleanly(one: tuple[RealCluster, Client], tmp
 
 @pytest.mark.parametrize(
     "garbage",
-    [
-        b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n",
-        (1 << 30).to_bytes(4, "big") + bytes(1000),
-        (5).to_bytes(4, "big") + b"\xc1\xc1\xc1\xc1\xc1",
-        (2).to_bytes(4, "big") + b"\x91\xa0",
-        frame(Append(99, 0, 0, (), 5, 1)),
-        frame(Hello("n9", "another")),
-        random.Random(1).randbytes(5000),
-    ],
+    first_quick(
+        [
+            b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n",
+            (1 << 30).to_bytes(4, "big") + bytes(1000),
+            (5).to_bytes(4, "big") + b"\xc1\xc1\xc1\xc1\xc1",
+            (2).to_bytes(4, "big") + b"\x91\xa0",
+            frame(Append(99, 0, 0, (), 5, 1)),
+            frame(Hello("n9", "another")),
+            random.Random(1).randbytes(5000),
+        ],
+        2,
+    ),
     ids=["http", "gigabyte", "no-msgpack", "no-message", "no-hello", "stranger", "noise"],
 )
 async def test_garbage_is_answered_with_an_error_and_the_node_lives(

@@ -172,6 +172,7 @@ async def test_a_system_may_wrap_a_lockd_for_each_call(tmp_path: Path, place: Lo
     assert one == other
 
 
+@pytest.mark.slow
 async def test_a_mutant_runs_in_place_of_the_true_node(tmp_path: Path) -> None:
     place = LocalPlace(Lockd(mutant="every-node-grants"), NODES, tmp_path)
     await place.start()

@@ -89,6 +89,7 @@ def test_it_runs_as_a_module_and_says_so(folder: Path) -> None:
     assert again.split()[1:4] == command[:3]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("words", "expected"), [("fencepost ru", "run runs"), ("fencepost run --pl", "--place")])
 def test_shells_complete_commands_and_options(words: str, expected: str) -> None:
     asked = {"_FENCEPOST_COMPLETE": "complete_bash", "COMP_WORDS": words, "COMP_CWORD": str(words.count(" "))}
@@ -116,6 +117,7 @@ def test_who_asked_for_json_gets_it_also_for_a_mistake(tmp_path: Path, words: li
     assert document["error"]
 
 
+@pytest.mark.slow
 def test_lockd_answers_in_json_also_without_a_node(tmp_path: Path) -> None:
     with socket.socket() as deaf:
         deaf.bind(("127.0.0.1", 0))

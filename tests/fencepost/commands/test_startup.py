@@ -81,6 +81,7 @@ def test_a_package_in_the_place_of_ours_is_named_in_one_line(tmp_path: Path, scr
     assert result.stderr.count("\n") == 1
 
 
+@pytest.mark.slow
 def test_a_locale_that_knows_few_letters_ends_no_run(tmp_path: Path) -> None:
     (tmp_path / "s.yaml").write_text(TINY.replace("name: x", "name: Pr\u00fcfung"), encoding="utf-8")
     ascii_only = {"LC_ALL": "C", "PYTHONCOERCECLOCALE": "0", "PYTHONUTF8": "0"}

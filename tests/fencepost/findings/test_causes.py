@@ -14,6 +14,7 @@ from tests.compatibility import commands
 from tests.fencepost.suites.made_up_runs import Story, night
 from tests.fencepost.typed import fencepost
 from tests.needed import needs_program
+from tests.sampling import first_quick
 
 BUGS = {
     "without a fault": lambda: Story().overlap(1),
@@ -43,7 +44,7 @@ def store_old(store, signature):
     storage.save(store / "findings", finding)
 
 
-@pytest.mark.parametrize("first", BUGS)
+@pytest.mark.parametrize("first", first_quick(BUGS, 3))
 def test_a_known_bug_hides_no_other_bug(first, tmp_path):
     runs = {name: story().run(tmp_path) for name, story in BUGS.items()}
     for second, run in runs.items():

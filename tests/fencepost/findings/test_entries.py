@@ -82,6 +82,7 @@ def test_an_unnoticed_loss_is_one_bug_at_the_holder_s_check(tmp_path):
     assert found == [("client clocks", "acquire", 1), ("no local deadline", "valid", 2)]
 
 
+@pytest.mark.slow
 def test_an_ignored_timeout_is_one_bug_wherever_the_fault_was_injected(tmp_path):
     (bug,) = (one for one in replay.replayed("soft-state-files", tmp_path).failures if one.claim == "timely")
     assert {part.trigger.call for part in bug.parts} >= {"acquire", "release"}

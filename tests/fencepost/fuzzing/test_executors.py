@@ -111,6 +111,7 @@ def test_a_worker_with_other_code_of_the_same_release_is_refused(scheduler: str,
         worker_pools.named(scheduler).open()
 
 
+@pytest.mark.slow
 def test_a_scheduler_without_workers_is_named(scheduler: str, monkeypatch: pytest.MonkeyPatch) -> None:
     from distributed import Client
 

@@ -96,6 +96,7 @@ def test_the_first_violation_ends_it_and_keep_going_collects() -> None:
     assert len(fuzzed(broken, range(3), keep_going=True).found) == 3
 
 
+@pytest.mark.slow
 def test_a_violation_that_is_expected_is_no_finding() -> None:
     restored = shipped("backup-restore")
     tally = fuzzed(restored, range(1))

@@ -27,12 +27,13 @@ workload:
 SLOW = {"java": "javac", "php": "php", "node": "node", "rust": "cargo"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "language",
     [
         "sh",
-        pytest.param("go", marks=[pytest.mark.slow, needs_program("go")]),
-        *(pytest.param(name, marks=[pytest.mark.slow, needs_program(tool)]) for name, tool in SLOW.items()),
+        pytest.param("go", marks=needs_program("go")),
+        *(pytest.param(name, marks=needs_program(tool)) for name, tool in SLOW.items()),
     ],
 )
 def test_each_template_passes_try(tmp_path, language):

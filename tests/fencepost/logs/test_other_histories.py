@@ -13,6 +13,7 @@ import pytest
 from checker.formats import input_decoding
 from tests.docs.markdown import DOCS, blocks
 from tests.needed import needs_program
+from tests.sampling import first_quick
 
 
 @pytest.mark.parametrize(
@@ -144,6 +145,7 @@ def test_a_compressed_history_is_read_without_proc(check, monkeypatch, tmp_path)
     assert check("h.gz", {"h.gz": gzip.compress((DOCS / "examples" / "history.jsonl").read_bytes())})[0] == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "pack",
     [
@@ -192,7 +194,7 @@ def lin_kv(seed):
     return "".join(lines)
 
 
-@pytest.mark.parametrize("seed", [*range(5), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(5, 23))])
+@pytest.mark.parametrize("seed", first_quick(range(23), 5))
 def test_the_advice_for_lin_kv_gives_right_verdicts(check, seed):
     (advice,) = re.findall(r"--model \S+", check("h", {"h": lin_kv(seed)})[1])
     assert check(f"h {advice}")[0] == 0

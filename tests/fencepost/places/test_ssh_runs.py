@@ -13,6 +13,7 @@ import yaml
 
 from cluster.places.ssh import cleanup_records
 from tests import ssh_hosts
+from tests.fencepost import typed
 from tests.fencepost.remote_runs import LASTING, actions, faults_shown
 from tests.fencepost.started import ROOT, finish, history_has, start
 from tests.patience import until
@@ -201,6 +202,6 @@ def test_unknown_hosts_are_refused_before_the_run_and_taken_with_the_flag(
 
 def test_a_run_without_hosts_is_refused_with_what_would_do(tmp_path: Path) -> None:
     (tmp_path / "s.yaml").write_text(LASTING)
-    code, _, stderr = finish(start("run", "s.yaml", "--place", "ssh", cwd=tmp_path))
-    assert code == 254
-    assert "s.yaml: hosts: found nothing; expected the path of a hosts file for the place ssh" in stderr
+    done = typed.fencepost("run", "s.yaml", "--place", "ssh", cwd=tmp_path)
+    assert done.returncode == 254
+    assert "s.yaml: hosts: found nothing; expected the path of a hosts file for the place ssh" in done.stderr

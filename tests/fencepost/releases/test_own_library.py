@@ -60,6 +60,7 @@ def test_another_locks_bug_is_new_and_junit_names_the_known_one(broken, finding,
     assert f"known violation {finding.name}" in ElementTree.parse(tmp_path / "j.xml").find(".//skipped").get("message")
 
 
+@pytest.mark.slow
 def test_a_finding_from_before_subjects_keeps_its_id(broken, finding):
     [new] = storage.load(finding.parent)
     old = replace(new, signature=replace(new.signature, library=""))

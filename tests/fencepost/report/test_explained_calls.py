@@ -14,6 +14,7 @@ from fencepost.report import explanation_text, operation_diagram
 from fencepost.report.call_pairing import pair
 from tests.checker import generate
 from tests.fencepost.report.renewing import S, Script, explained, two_holders
+from tests.sampling import first_quick
 
 
 def steps_alone(events, told):
@@ -105,14 +106,17 @@ def renewing(rng):
 
 @pytest.mark.parametrize(
     ("make", "options", "claims"),
-    [
-        (renewing, Options(), {"mutual-exclusion"}),
-        (renewing, Options(0.1), {"mutual-exclusion"}),
-        (renewing, Options(promises=Promises(permits=2)), {"permits"}),
-        (generate.waiting, Options(), {"mutual-exclusion"}),
-        (generate.timed, Options(), {"mutual-exclusion", "linearizable", "fencing", "leases"}),
-        (generate.damaged, Options(), {"linearizable", "fencing"}),
-    ],
+    first_quick(
+        [
+            (renewing, Options(), {"mutual-exclusion"}),
+            (renewing, Options(0.1), {"mutual-exclusion"}),
+            (renewing, Options(promises=Promises(permits=2)), {"permits"}),
+            (generate.waiting, Options(), {"mutual-exclusion"}),
+            (generate.timed, Options(), {"mutual-exclusion", "linearizable", "fencing", "leases"}),
+            (generate.damaged, Options(), {"linearizable", "fencing"}),
+        ],
+        2,
+    ),
 )
 def test_the_steps_alone_still_violate_the_claim(make, options, claims):
     seen = set()

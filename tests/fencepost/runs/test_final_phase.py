@@ -71,6 +71,7 @@ def test_a_nested_release_must_not_free_the_lock(lock, verdict):
     assert run(steps, library=f"file_locks:{lock}")[0]["verdict"] == verdict
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("lock", "kind"),
     [

@@ -21,6 +21,7 @@ from tests.fencepost import everyones_lock, stored_verdicts
 from tests.fencepost.suites.made_up_runs import Story
 from tests.fencepost.typed import fencepost, written
 from tests.needed import needs_program
+from tests.sampling import first_quick
 
 
 @pytest.fixture(scope="module")
@@ -38,7 +39,7 @@ def project(original, tmp_path):
     return shutil.copytree(original, tmp_path / "project", symlinks=True)
 
 
-@pytest.mark.parametrize("recorded", [True, False], ids=["with run.json", "of an earlier version"])
+@pytest.mark.parametrize("recorded", first_quick([True, False], 1), ids=["with run.json", "of an earlier version"])
 @pytest.mark.parametrize("adapter", ["ends", "unknown promise", "not python", "deleted"])
 def test_the_adapter_does_not_change_a_stored_verdict(project, adapter, recorded):
     run = RunFolder(project / "store/latest")

@@ -20,6 +20,7 @@ from fencepost.commands.shrink import shrink
 from fencepost.exits import Finished
 from fencepost.runs import event_loop_stalls, runner, time_budgets
 from fencepost.runs.results.outcome import Outcome
+from tests.sampling import first_quick
 
 SCENARIO = """
 name: unruly
@@ -54,8 +55,8 @@ def run(folder: Path, system: str, place: str = "sim", time_limit: str = "8s", f
 
 @pytest.mark.parametrize(
     ("manner", "call"),
-    [*((manner, call) for call in ASYNCHRONOUS for manner in ("clings", "raises")),
-     ("hangs", "acquire"), ("mistakes", "status"), ("leaves", "connect")],
+    first_quick([*((manner, call) for call in ASYNCHRONOUS for manner in ("clings", "raises")),
+     ("hangs", "acquire"), ("mistakes", "status"), ("leaves", "connect")], 6),
 )  # fmt: skip
 def test_a_run_ends_whatever_a_call_does(tmp_path: Path, manner: str, call: str) -> None:
     outcome = run(tmp_path, f"{manner}_in_{call}")
@@ -69,7 +70,7 @@ def test_a_run_ends_whatever_a_call_does(tmp_path: Path, manner: str, call: str)
         assert events[-1].time / 1e9 < time_budgets.budget_s(outcome.scenario)
 
 
-@pytest.mark.parametrize("manner", ["clings", "raises"])
+@pytest.mark.parametrize("manner", first_quick(["clings", "raises"], 1))
 @pytest.mark.parametrize(
     ("call", "fault"),
     [
@@ -97,6 +98,7 @@ def test_no_call_of_a_system_is_forgotten() -> None:
     assert {name for name in asked if hasattr(limited, name)} == asked & vars(type(limited)).keys()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("manner", ["raises", "blocks"])
 @pytest.mark.parametrize(("call", "place"), [("version", "sim"), ("launch", "local")])
 def test_a_call_outside_of_the_loop_has_a_limit_as_well(
@@ -108,6 +110,7 @@ def test_a_call_outside_of_the_loop_has_a_limit_as_well(
     assert call in outcome.failure
 
 
+@pytest.mark.slow
 def test_shrinking_ends_whatever_a_call_does(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(logging, "disable", lambda _: None)  # for all that follows
     path, smallest = write(tmp_path, "broken_clings_in_inspect", time_limit="3s"), tmp_path / "min.yaml"

@@ -130,6 +130,7 @@ def test_busy_processes_survive_thousands_of_changes(child: Child) -> None:
     assert child.ahead_s()[0] == about(0)
 
 
+@pytest.mark.slow
 def test_many_busy_processes_survive_being_patched() -> None:
     for _ in range(8):
         child = Child()

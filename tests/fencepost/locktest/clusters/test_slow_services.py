@@ -12,6 +12,7 @@ from fencepost.locktest.lock_under_test import subject_of
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.fencepost.locktest.replay import replayed
+from tests.sampling import first_quick
 
 
 def faults_of(result):
@@ -36,13 +37,17 @@ def test_patroni_with_synchronous_replication_keeps_that_grant(tmp_path):
     assert [result.guarantees[row]["mutual-exclusion"] for row in ("failover", "node isolated")] == ["held"] * 2
 
 
-@pytest.mark.parametrize(("adapter", "votes"), [("patroni/patroni_lease.py", False), ("pysyncobj/raft_lock.py", True)])
+@pytest.mark.parametrize(
+    ("adapter", "votes"), first_quick([("patroni/patroni_lease.py", False), ("pysyncobj/raft_lock.py", True)], 1)
+)
 def test_nodes_whose_leader_another_tier_elects_form_no_majority(adapter, votes):
     lock = subject_of(for_test(str(Path(__file__).parents[1] / "deployments" / adapter), LockTestSpec()))
     assert Plan(lock, cluster_of(lock)).by_majority is votes
 
 
-@pytest.mark.parametrize(("adapter", "waits"), [("patroni/patroni_lease.py", True), ("pysyncobj/raft_lock.py", False)])
+@pytest.mark.parametrize(
+    ("adapter", "waits"), first_quick([("patroni/patroni_lease.py", True), ("pysyncobj/raft_lock.py", False)], 1)
+)
 def test_behind_a_balancer_a_new_caller_asks_once_a_killed_node_may_be_back(adapter, waits):
     lock = subject_of(for_test(str(Path(__file__).parents[1] / "deployments" / adapter), LockTestSpec()))
     plan = Plan(lock, cluster_of(lock))
@@ -83,6 +88,7 @@ def test_a_restart_that_excuses_lost_locks_comes_with_the_lease_that_would_not(t
     assert any("--lease" in note for note in result.notes)
 
 
+@pytest.mark.slow
 def test_a_lease_that_may_be_fixed_does_not_make_two_holders_a_pass(tmp_path):
     result = replayed("pysyncobj", tmp_path, only=("cluster.disk-stall",))
     assert (result.failures, result.verdict) == ([], "unknown")

@@ -20,6 +20,7 @@ from fencepost.locktest.results.merged_outcome import merged
 from fencepost.locktest.results.result import State
 from fencepost.locktest.results.verdict import decide
 from tests.fencepost.locktest import replay
+from tests.sampling import first_quick
 
 KINDS = ("overlap", "crash", "doubt", "missed fault", "harness failure")
 #: Correct and broken libraries, one with waivers, and a cluster.
@@ -132,7 +133,7 @@ def check(name, kind, draw, folder):
 
 
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.parametrize("name", [*SAMPLE[:2], *(pytest.param(one, marks=pytest.mark.slow) for one in SAMPLE[2:])])
+@pytest.mark.parametrize("name", first_quick(SAMPLE, 2))
 def test_a_sample(name, kind, tmp_path):
     check(name, kind, random.Random(name + kind), tmp_path)
 

@@ -1,5 +1,7 @@
 """Each known bug is found in its recording, and the correct locks beside them hold."""
 
+import functools
+
 import pytest
 
 from bench.request_faults import BROKEN
@@ -50,40 +52,46 @@ CORRECT = {
 }
 
 
+@pytest.fixture(scope="module")
+def result_of(tmp_path_factory):
+    """Return a function that replays a recording, once for all tests that ask for it."""
+    return functools.cache(lambda name: replayed(name, tmp_path_factory.mktemp("replay")))
+
+
 @pytest.mark.parametrize("name", [name for name in BROKEN if name in LOCKS])
-def test_a_planted_bug_is_found_at_its_request(name, tmp_path):
-    result = replayed(name, tmp_path)
+def test_a_planted_bug_is_found_at_its_request(name, result_of):
+    result = result_of(name)
     *others, failure = result.failures
     assert (result.exit_code, BROKEN[name] in failure.request) == (1, True), failure
     assert len(others) <= (name == "LostWakeup")  # it has two bugs
 
 
 @pytest.mark.parametrize("name", BUGS)
-def test_a_subtle_bug_is_found(name, tmp_path):
-    result = replayed(name, tmp_path)
+def test_a_subtle_bug_is_found(name, result_of):
+    result = result_of(name)
     assert result.exit_code == 1, result.summary
     assert BUGS[name] & {failure.claim for failure in result.failures}, result.failures
 
 
 @pytest.mark.parametrize("name", CORRECT)
-def test_a_correct_lock_holds(name, tmp_path):
-    result = replayed(name, tmp_path)
+def test_a_correct_lock_holds(name, result_of):
+    result = result_of(name)
     assert (result.exit_code, {case.state for case in result.cases if CORRECT[name] in case.name}) == (0, {"held"})
 
 
-def test_a_deadlock_without_faults_is_not_filed_under_a_lost_request(tmp_path):
-    entries = {failure.cases for failure in replayed("kazoo_649", tmp_path).failures}
+def test_a_deadlock_without_faults_is_not_filed_under_a_lost_request(result_of):
+    entries = {failure.cases for failure in result_of("kazoo_649").failures}
     assert entries == {("contend-waiting",), ("refused.delete.drop-request",)}
 
 
-def test_a_deadlock_of_two_waiters_shows_in_the_one_order_that_has_it(tmp_path):
-    result = replayed("kazoo_649-queue", tmp_path)
+def test_a_deadlock_of_two_waiters_shows_in_the_one_order_that_has_it(result_of):
+    result = result_of("kazoo_649-queue")
     assert [failure.cases for failure in result.failures] == [("sequence.0acq-0qrw",)]
     assert {"sequence.0acq-0qww", "sequence.0acq-0qwr"} <= {case.name for case in result.cases if case.state == "held"}
 
 
-def test_two_threads_with_one_session_are_prominent(tmp_path):
-    assert [case.name for case in replayed("shared-session", tmp_path).cases if case.overlap] == [
+def test_two_threads_with_one_session_are_prominent(result_of):
+    assert [case.name for case in result_of("shared-session").cases if case.overlap] == [
         "threads",
         "threads-renewal",
     ]
@@ -99,33 +107,33 @@ def test_two_threads_with_one_session_are_prominent(tmp_path):
         ("soft-state-file", "timely", "write KEY.state in acquire", "_poll_until_acquired", None),
     ],
 )
-def test_a_race_is_named_with_its_request_and_line(name, claim, request_, function, mistake, tmp_path):
-    (one,) = (one for one in replayed(name, tmp_path).failures if one.request)
+def test_a_race_is_named_with_its_request_and_line(name, claim, request_, function, mistake, result_of):
+    (one,) = (one for one in result_of(name).failures if one.request)
     found = one.claim, one.request, one.source.frames[0].function, one.mistake and one.mistake.name
     assert found == (claim, request_, function, mistake)
 
 
-def test_a_late_renewal_is_seen_to_cut_and_to_stretch_a_lease(tmp_path):
-    broken = {one.name.rpartition(".")[2] for one in replayed("GetThenExpire", tmp_path).cases if one.state == "broken"}
+def test_a_late_renewal_is_seen_to_cut_and_to_stretch_a_lease(result_of):
+    broken = {one.name.rpartition(".")[2] for one in result_of("GetThenExpire").cases if one.state == "broken"}
     assert broken == {"longer-lease", "shorter-lease"}
 
 
-def test_only_a_leftover_from_another_host_blocks_filelock(tmp_path):
-    states = {one.name: one.state for one in replayed("soft-state-file", tmp_path).cases}
+def test_only_a_leftover_from_another_host_blocks_filelock(result_of):
+    states = {one.name: one.state for one in result_of("soft-state-file").cases}
     assert [states[f"acquire.write-KEY-state.{fault}"] for fault in ("kill", "kill-elsewhere")] == ["held", "broken"]
 
 
-def test_a_lock_with_one_lease_per_client_is_not_blamed_for_ignoring_another(tmp_path):
-    result = replayed("PerClientLease", tmp_path)
+def test_a_lock_with_one_lease_per_client_is_not_blamed_for_ignoring_another(result_of):
+    result = result_of("PerClientLease")
     assert (result.failures, [one.state for one in result.cases if "-lease" in one.name]) == ([], ["not promised"])
 
 
-def test_a_sleep_in_the_event_loop_is_noted_with_its_line(tmp_path):
-    assert [note for note in replayed("aioredis_1016", tmp_path).notes if "time.sleep at aioredis/lock.py:" in note]
+def test_a_sleep_in_the_event_loop_is_noted_with_its_line(result_of):
+    assert [note for note in result_of("aioredis_1016").notes if "time.sleep at aioredis/lock.py:" in note]
 
 
-def test_only_a_gateways_page_ends_a_campaign_that_parses_errors(tmp_path):
-    result = replayed("k8s-error-page", tmp_path)
+def test_only_a_gateways_page_ends_a_campaign_that_parses_errors(result_of):
+    result = result_of("k8s-error-page")
     states = {case.name.rpartition(".")[2]: case.state for case in result.cases if ".error-" in case.name}
     assert states == {"error-reply": "held", "error-page": "broken"}
     (failure,) = result.failures

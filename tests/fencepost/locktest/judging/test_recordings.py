@@ -84,6 +84,7 @@ def test_two_leaders_fail_although_no_question_met_them(tmp_path):
     assert "holder-cut-off" in result.failures[0].cases
 
 
+@pytest.mark.slow
 def test_a_race_is_one_entry(tmp_path):
     (failure,) = replayed("GetThenDelete", tmp_path).failures
     assert (failure.claim, failure.request, failure.also) == ("mutual-exclusion", "DEL in release", ())

@@ -48,6 +48,7 @@ def test_an_unlimited_wait_that_gives_up_has_not_held(tmp_path):
     assert (states["wait-unlimited"], states["wait-unlimited-long"]) == ("held", "not exercised")
 
 
+@pytest.mark.slow
 def test_a_short_lease_is_not_blamed_on_the_faults_that_outlast_it(tmp_path):
     (failure,) = replayed("whole-seconds", tmp_path).failures
     assert (failure.claim, failure.request) == ("mutual-exclusion", None)

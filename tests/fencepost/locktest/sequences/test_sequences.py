@@ -22,6 +22,7 @@ from fencepost.scenario.lock_test import ExploreSpec, LockTestSpec
 from fencepost.scenario.reader import for_test, override
 from fencepost.scenario.rules.validation import rule_violations
 from tests.fencepost.locktest import scripted_lock
+from tests.sampling import first_quick
 
 PID_FILES = Path(__file__).parents[1] / "subtle_locks" / "pid_files.py"
 SAFE_FOR = ("threads", "fork", "nesting", "handover")
@@ -55,7 +56,9 @@ def test_an_action_is_generated_only_if_it_is_promised_and_is_a_known_limit_othe
 
 @pytest.mark.parametrize(
     "name",
-    ["redis-py", "redis-py:WithoutTimeout", "redis-asyncio", "kazoo-semaphore", "kazoo-read-write", "kubernetes"],
+    first_quick(
+        ["redis-py", "redis-py:WithoutTimeout", "redis-asyncio", "kazoo-semaphore", "kazoo-read-write", "kubernetes"], 2
+    ),
 )
 def test_every_sequence_is_a_valid_scenario(name):
     lock = lock_of(name)
