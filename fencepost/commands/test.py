@@ -73,7 +73,9 @@ def run_test(
     ] = False,
     jobs: Annotated[
         int | None,
-        typer.Option("--jobs", "-j", min=1, help="Concurrent cases. Default: 20 per core, or 5 without forking."),
+        typer.Option(
+            "--jobs", "-j", min=1, help="The most cases, and the most clusters, at once. Default: as CPU allows."
+        ),
     ] = None,
     engine: Annotated[
         str | None,

@@ -36,7 +36,7 @@ from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.results import bug_entries, html_report, result, terminal
 from fencepost.locktest.results.merged_outcome import merged
 from fencepost.locktest.results.result import LockTestResult, State
-from fencepost.locktest.running import case_directories, kept_data
+from fencepost.locktest.running import case_directories, fixed_addresses, kept_data
 from fencepost.locktest.running.case_executor import logged
 from fencepost.locktest.strategies import Setting, Strategy
 from fencepost.report.bug_entry import WIDTH
@@ -126,6 +126,8 @@ def _prepare(base: Scenario, console: Console) -> str | None:
         with terminable(), shown(status := Status("preparing the code under test"), console):
             adapters.environment(base, partial(status.say, console))
             container_fields.prepare(base, partial(status.say, console))
+            if base.nodes > 1 and fixed_addresses.are_used(base):
+                console.print(Text(fixed_addresses.NOTICE))
     except KeyboardInterrupt as interrupt:
         return str(interrupt) or "SIGINT"
     return None

@@ -24,11 +24,10 @@ from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.results.result import LockTestResult
 from fencepost.locktest.running import case_directories
 from fencepost.locktest.running.activity import CountingExecutor
-from fencepost.locktest.running.case_executor import started
+from fencepost.locktest.running.case_executor import shared_scenario, started
 from fencepost.locktest.sequences import shrinking
 from fencepost.run_folder import RunFolder
 from fencepost.runs.service_under_test import Service
-from fencepost.runs.time_budgets import first_grant_budget_s
 from fencepost.scenario import Scenario
 from fencepost.worker_pools import DaskPool
 
@@ -112,13 +111,8 @@ class ScriptedCases:
         return self._server.serving if self._server else None
 
     async def run(self) -> None:
-        base = self.subject.base
-        # The server starts with one client, so an adapter that cannot start fails once instead of in every case.
-        workload = replace(base.workload, lease_ms=self.subject.spec.lease_ms)
-        if first_grant_budget_s(base):  # only a client can tell whether its node is ready
-            workload = replace(workload, clients=base.nodes)
         async with contextlib.AsyncExitStack() as stack:
-            starting = started(replace(base, workload=workload), self._setting.folder)
+            starting = started(shared_scenario(self.subject), self._setting.folder)
             self._server = await stack.enter_async_context(starting)
             self._executor = self._setting.executor(self.subject, self._server)
             if self.subject.may_block and await self._executor.blocks():

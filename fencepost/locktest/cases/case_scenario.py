@@ -188,6 +188,8 @@ class Case:
     inherited: tuple[tuple[Symptom, Cause], ...] = ()
     #: Returns the cause of a violation of a claim on a key, for a case whose keys differ in their use.
     cause_of: Callable[[str, str | None], Cause] | None = None
+    #: Returns a more exact title for one run, for a case that tries several targets.
+    title_of: Callable[[Evidence], str] | None = None
     #: Whether it is a generated sequence of actions, or has a fault at a request that another case revealed.
     generated: bool = False
 

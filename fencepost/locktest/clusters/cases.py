@@ -6,9 +6,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 
+from checker import Verdict
 from checker.claims import availability, fencing
 from checker.claims.catalog import EXCLUSION
 from checker.claims.unexpected_exceptions import CLAIM as ERRORS
+from checker.faults.fault_scope import nanoseconds
 from checker.promises import EVERYTHING, Quorum
 from cluster import systems
 from cluster.container_spec import Role
@@ -320,7 +322,12 @@ class Plan:
             script.add_round(fault, aim, placements)
         state = "locks are in use" if placement is None else placement.state.title
         name = f"{PREFIX}.{fault.name}.{'all' if placement is None else placement.state.name}.alone"
-        return self._case(planned, fault, f"{state}, and {fault.title.format(who)}", script, script.scenario(name))
+        case = self._case(planned, fault, f"{state}, and {fault.title.format(who)}", script, script.scenario(name))
+        if len(aims) == 1:
+            return case
+        return replace(
+            case, title_of=lambda evidence: f"{state}, and {fault.title.format(_struck(script, evidence) or who)}"
+        )
 
     def orders(self, node: str, roles: Roles, fresh: Roles) -> list[list[str]]:
         """Return two orders in which to repeat a fault that hit `node`, on a cluster that starts with `fresh` roles.
@@ -365,6 +372,23 @@ def _cause(fault: ClusterFault, script: ClusterScript, circumstance: str, claim:
     return Cause(
         claim, origin, faultless=fault is faults.NONE and not gone, fault=fault.name, circumstance=circumstance
     )
+
+
+def _struck(script: ClusterScript, evidence: Evidence) -> str | None:
+    """Return the target of the round in which the first violation showed, by its role if known; None if none showed."""
+    findings = (finding for claim in evidence.results.claims.values() for finding in claim.findings)
+    violations = (one for one in findings if one.verdict is Verdict.INVALID and one.operations)
+    shown_s = min((max(call.invoked_s for call in one.operations) for one in violations), default=-1)
+    shown_ns = nanoseconds(shown_s)
+    targets = {id: round.aim.node for round in script.rounds for id in round.fault_ids}
+    earlier = [fault for fault in evidence.timeline.logged if fault.id in targets and fault.start_ns <= shown_ns]
+    if not earlier:
+        return None
+    fault = max(earlier, key=lambda one: one.start_ns)
+    leaders = [one.node for one in evidence.timeline.leaders if nanoseconds(one.time_s) <= fault.start_ns]
+    if not leaders:
+        return targets[fault.id]
+    return "the leader" if leaders[-1] == targets[fault.id] else "a follower"
 
 
 def _still_lagging(evidence: Evidence) -> str | None:

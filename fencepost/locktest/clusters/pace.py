@@ -5,8 +5,8 @@ promoted in a minute. A case that is too short for its service passes without a 
 
 1. A fault that must cause a failover waits for it for up to `GIVE_UP_S`. That costs a fast service nothing, and
    measures a slow one. After two such waits without a failover, it waits only briefly.
-2. Leases are fixed when a case begins, so they come from the slowest failover so far. A case whose leases ended before
-   its failover is not exercised, and is repeated with the new measurement.
+2. Leases are fixed when a case begins, so they come from the failovers so far, with a margin, and before the first from
+   the time of a start. A case whose leases ended before its failover is not exercised, and is repeated.
 3. A one-way cut stops some correct services for as long as it lasts. It waits only as long as a failover may take.
 4. A node that is only cut off from its peers can still answer, through a load balancer or a redirect. Without a
    `leader` probe, nothing tells such a reply from a failover, so the fault lasts as long as a failover has taken.
@@ -80,6 +80,7 @@ class Pace:
     partitioned: bool = False
     #: How often each fault has waited for `GIVE_UP_S` without a failover.
     given_up: Counter[ClusterFault] = field(default_factory=Counter)
+    _first_s: float = 0
     #: The seconds that each case took, apart from its failover.
     _cases_s: list[float] = field(default_factory=list)
 
@@ -92,6 +93,7 @@ class Pace:
         if math.isfinite(failover.seconds):
             if failover.interrupted:
                 self.failover_s = max(self.failover_s or 0, failover.seconds)
+                self._first_s = self._first_s or failover.seconds
                 self.partitioned |= fault.fails_over and not fault.silences
         elif failover.lasted_s >= GIVE_UP_S:
             self.given_up[fault] += 1
@@ -113,11 +115,21 @@ class Pace:
         measured_s = self.failover_s or 0
         return self.partitioned * math.ceil(max(self.recovery_s, measured_s + min(measured_s, RECOVERY_S)))
 
+    @property
+    def _allowed_s(self) -> float:
+        """The longest failover that a case allows for."""
+        if self.failover_s is None:
+            # A start includes an election, so a service that starts slowly tends to fail over slowly.
+            return min(max(FAILOVER_S, self.boot_s), RECOVERY_S)
+        # The first failover follows a kill. The clients of a silent node must also wait for their own timeouts.
+        after_first_s = self._first_s + min(2 * self._first_s, RECOVERY_S)
+        return max(FAILOVER_S_MIN, after_first_s, self.failover_s + min(self.failover_s, RECOVERY_S))
+
     def timing(self, fault: ClusterFault, *, spares_leader: bool = False, blind: bool = False) -> Timing:
         """Return the durations of a case of `fault`. A `blind` case has no way to see which node leads."""
         measured_s = self.failover_s
         deposes = fault.deposes and not spares_leader
-        failover_s = FAILOVER_S if measured_s is None else max(FAILOVER_S_MIN, measured_s + min(measured_s, RECOVERY_S))
+        failover_s = self._allowed_s
         failover_s = failover_s if deposes else min(failover_s, FAILOVER_S)
         restart_s = (self.recovery_s if deposes or fault.restarts else RECOVERY_S) / 2
         if fault.restarts and fault.for_s:

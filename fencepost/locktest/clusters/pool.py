@@ -94,5 +94,10 @@ class Pool:
     async def discard(self, *clusters: Cluster) -> None:
         await asyncio.gather(*(self._stacks.pop(one).aclose() for one in clusters))
 
+    async def discard_idle(self, spared: Cluster | None = None) -> None:
+        surplus = [cluster for cluster in self.idle if cluster is not spared]
+        self.idle = [cluster for cluster in self.idle if cluster is spared]
+        await self.discard(*surplus)
+
     async def close(self) -> None:
         await self.discard(*self._stacks)

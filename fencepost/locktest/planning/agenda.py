@@ -27,6 +27,8 @@ class Agenda:
     waiting_for: str = ""
     #: The seconds that the open cases need, whatever the time limit; None until there is a sound estimate.
     needed_s: float | None = None
+    #: The seconds that the open cases need which come first on a replicated service; 0 if none is open.
+    required_s: float = 0
     #: The open cases that are not expected to fit into the time limit.
     beyond_limit: list[Case] = field(default_factory=list)
     _listed: set[str] = field(default_factory=set)

@@ -3,7 +3,9 @@
 - A violation or an unclear result may mean that a cluster's state is damaged, so that cluster gets no further case.
 - If the leader is unknown, each node gets one turn. A leader moves away from a fault, so a cluster's next target is the
   node that it has gone longest without losing. The result names the faults that seem to have missed the leader.
-- If a further cluster does not start, as with fixed addresses, the test goes on with fewer.
+- On a user's own service, the `REQUIRED` faults come first. No other fault takes a leader away while the first failover
+  is being measured, since its leases would be a guess.
+- If a further cluster does not start, the test goes on with fewer.
 - Before the first case that swaps one majority for another, `quorum_probe` measures whether the service can serve then.
 """
 
@@ -34,10 +36,22 @@ from fencepost.locktest.judging.run_log import Run
 from fencepost.locktest.planning.next_cases import Done, Job, Value
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.results.result import State
+from fencepost.locktest.running import fixed_addresses
 from fencepost.locktest.running.case_executor import Executor
 from fencepost.scenario import fault_plan
 from nemesis.faults.clients import client_name
 from nemesis.spec import FaultSpec
+
+#: The faults that come first on a user's own service, each at its most important target.
+REQUIRED = (
+    faults.NONE,
+    faults.KILLED,
+    faults.ISOLATE,
+    faults.SPLIT,
+    faults.STOPPED,
+    faults.RESTART_ALL,
+    faults.FORWARD,
+)
 
 
 class _Cost(NamedTuple):
@@ -50,6 +64,8 @@ class _Cost(NamedTuple):
     untimely_disk: bool = False
     #: -1 if the job looks for the leader and will probably hit it, 1 if it will probably not.
     misses_leader: int = 0
+    #: Of the required faults, the failovers come first: a test without them is incomplete.
+    dispensable: bool = False
     anywhere: bool = False
     other_disk: bool = False
 
@@ -73,7 +89,11 @@ class ClusterPlan:
         self._refusal: str | None = None
         #: How many clusters would start beside the shared server, which may have their addresses, and without it.
         self.limits = {True: math.inf, False: math.inf}
+        if fixed_addresses.are_used(plan.base) and executor.load.dask is None:
+            self.limits = {True: 0, False: 1}
         self._beside_server = True
+        #: The running cases that take a possible leader away.
+        self._deposing: set[str] = set()
         self._shaping: set[ClusterFault] = set()
         self._probing = False
         self._add(filter(plan.selects, plan.planned()))
@@ -127,14 +147,12 @@ class ClusterPlan:
         pace = self._pace
         roles = self._plan.roles
         odds = 1 if planned.target in (None, *roles[:1]) else 0 if roles else 1 / 2
-        value = Value.USUAL
+        required = self._is_required(planned)
+        value = Value.REQUIRED if required else Value.USUAL
         outdated = False
         measures = fault is faults.KILLED and planned.target == (roles or self._plan.nodes)[0]
         if planned.name in self._latest:
-            built, attempt, failover = self._latest[planned.name]
-            timing = self._plan.timing(fault, pace, follows=built.script.rounds[0].aim.follows)
-            outdated = attempt.unmet is not None and timing.failover_s > built.script.timing.failover_s
-            outdated |= failover is not None and pace.was_too_short(failover, timing) and fault not in pace.given_up
+            outdated = self._is_outdated(planned)
         elif measures or fault is faults.NONE or planned.name in self._plan.subject.spec.first:
             value = Value.URGENT
         value = Value.URGENT if measures and outdated else value
@@ -142,7 +160,34 @@ class ClusterPlan:
         kind = fault.name.partition(".")[0] if fault.outage else fault.name
         seconds = pace.expected_s(fault, odds)
         recency = self._plan.subject.spec.recency(planned.name)
-        return Job(planned.name, case, kind, seconds, value, on_cluster=True, outdated=outdated, recency=recency)
+        return Job(
+            planned.name,
+            case,
+            kind,
+            seconds,
+            value,
+            on_cluster=True,
+            outdated=outdated,
+            required=required,
+            recency=recency,
+        )
+
+    def _is_outdated(self, planned: Planned) -> bool:
+        """Return whether the latest run of a case was too short for the failovers that have been measured since."""
+        pace = self._pace
+        built, attempt, failover = self._latest[planned.name]
+        timing = self._plan.timing(planned.fault, pace, follows=built.script.rounds[0].aim.follows)
+        if attempt.unmet is not None and timing.failover_s > built.script.timing.failover_s:
+            return True
+        return failover is not None and pace.was_too_short(failover, timing) and planned.fault not in pace.given_up
+
+    def _is_required(self, planned: Planned) -> bool:
+        plan = self._plan
+        if plan.base.deployment is None or planned.fault not in REQUIRED:
+            return False
+        if planned.fault.deposes and not plan.roles:  # any node may lead, so each has its turn until the fault has hit
+            return planned.fault.name not in self._hit
+        return planned.target in (None, (plan.roles or plan.nodes)[0])
 
     def admit(self, waiting: Sequence[Job], running: int, *, beside_server: bool) -> Job | None:
         """Return which of the most valuable jobs is the cheapest to start now; None if there is no room for it."""
@@ -157,11 +202,21 @@ class ClusterPlan:
             job = self._with_likeliest_leader(job, waiting, cluster)
         elif not pool.idle and sum(one.seconds for one in waiting) < pool.boot_s * running:
             return None  # the running clusters would finish the work before another has started
-        booting = 0 if cluster else pool.booting + 1
-        return job if self._executor.load.has_room_for_cluster(running, booting, quiet=job.quiet) else None
+        return job if self._executor.load.has_room_for_cluster(running, pool.booting, boots=cluster is None) else None
 
     def _can_start(self, job: Job) -> bool:
-        return job.name in self._cases and not (self._probing and self._needs_probe(job))
+        if job.name not in self._cases or (self._probing and self._needs_probe(job)):
+            return False
+        return not (self._cases[job.name][0].fault.deposes and self._awaits_first_failover())
+
+    def _awaits_first_failover(self) -> bool:
+        """Return whether a running case may be about to measure the first failover of a user's own service."""
+        plan = self._plan
+        if plan.base.deployment is None or not self._deposing or self._pace.failover_s is not None:
+            return False
+        # A service without a leader never fails over, which shows once each node has been lost.
+        losses = sum(failover is not None for *_, failover in self._latest.values())
+        return losses < (1 if plan.roles else len(plan.nodes))
 
     @property
     def _measured(self) -> bool:
@@ -175,14 +230,22 @@ class ClusterPlan:
         unsized = fault.deposes and not (measured or fault.min_s or job.value is Value.URGENT)
         # Few clusters can shape links. Left to the end, those cases would wait for a new one while the rest idle.
         anywhere = not (measured and fault in self._shaping)
+        dispensable = job.value is Value.REQUIRED and not fault.fails_over
         if (cluster := self.pool.find(fault)) is None:
-            untimely = fault.on_disk != measured  # faulty disks would distort the first measurements
-            return _Cost(unsized, boots=True, other_clock=fault.shifts_clock, untimely_disk=untimely, anywhere=anywhere)
+            return _Cost(
+                unsized,
+                boots=True,
+                other_clock=fault.shifts_clock,
+                untimely_disk=fault.on_disk != measured,  # faulty disks would distort the first measurements
+                dispensable=dispensable,
+                anywhere=anywhere,
+            )
         return _Cost(
             unsized,
             boots=False,
             other_clock=fault.shifts_clock != cluster.skewed,
             misses_leader=self._misses_leader(job, cluster),
+            dispensable=dispensable,
             anywhere=anywhere,
             other_disk=fault.on_disk != cluster.on_disk,
         )
@@ -190,8 +253,8 @@ class ClusterPlan:
     def _misses_leader(self, job: Job, cluster: Cluster) -> int:
         """Return the value of `_Cost.misses_leader`."""
         planned = self._cases[job.name][0]
-        has_missed = planned.fault.deposes and job.value is Value.USUAL and planned.fault.name not in self._hit
-        if self._plan.roles or not has_missed:
+        seeks_leader = planned.fault.deposes and planned.fault.name not in self._hit
+        if self._plan.roles or not seeks_leader or job.value not in (Value.REQUIRED, Value.USUAL):
             return 0
         likely = cluster.lost_at(planned.target) == min(map(cluster.lost_at, self._plan.nodes))
         return -1 if likely else 1
@@ -205,11 +268,26 @@ class ClusterPlan:
 
     async def run(self, job: Job) -> Done | None:
         """Return the finished job; None if it has yet to run. Raises PlaceError if no cluster starts at all."""
+        if self._cases[job.name][0].fault.deposes:
+            self._deposing.add(job.name)
+        try:
+            return await self._run(job)
+        finally:
+            self._deposing.discard(job.name)
+
+    async def clear(self, spared_for: Job | None = None) -> None:
+        """Stop the idle clusters, except one that can run this job. Even an idle cluster uses CPU and addresses."""
+        entry = None if spared_for is None else self._cases.get(spared_for.name)
+        await self.pool.discard_idle(None if entry is None else self.pool.find(entry[0].fault))
+
+    async def _run(self, job: Job) -> Done | None:
         pool = self.pool
         state = self._state
         planned = self._cases[job.name][0]
         if job.confirms is not None:
             attempt = await self._executor.run(job.case, pool.record_alone)
+            if job.case.title_of is not None:
+                attempt = replace(attempt, case=replace(job.case, title=job.case.title_of(attempt.evidence)))
             return Done(job, state.log.add(attempt, confirms=job.confirms), job.case)
         if self._needs_probe(job):
             await self._probe_quorum(planned.fault)
@@ -290,7 +368,7 @@ class ClusterPlan:
             await pool.discard(*[pool.idle.pop() for _ in pool.idle[1:]])
         elif fault.on_disk and pool.boot_s and not self._disks.work:
             self._skip_disks(f"the cluster did not start on the faulty disk: {problem}")
-            self.limits[beside_server] = math.inf
+            self.limits[beside_server] = math.inf  # the disks may have caused the earlier refusals too
         else:
             hopeless = has_failed_before or not pool.boot_s
             if hopeless and not fault.upgrades:
@@ -328,7 +406,7 @@ class ClusterPlan:
 
     async def close(self) -> None:
         self._state.agenda.reserved = 0
-        if math.isfinite(limit := self.limits[False]):
+        if self._refusal is not None and math.isfinite(limit := self.limits[False]):
             self._state.omissions.note(f"no more than {counted(int(limit), 'cluster')} would start: {self._refusal}")
         self._state.omissions.note(*self._pace.notes(self._plan.subject))
         seen = (built.script.rounds[0].fault for built, _, failover in self._latest.values() if failover)

@@ -6,11 +6,15 @@ per second so far, which is about the number of its cases that run in parallel.
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Collection, Sequence
 
 from fencepost.locktest.planning.agenda import Agenda
 from fencepost.locktest.planning.next_cases import Job, Value
+
+#: The rate that is assumed for the request cases of a replicated service, until they have run for RATE_KNOWN_S.
+REQUESTS_PER_CORE, RATE_KNOWN_S = 1.5, 30
 
 
 class Forecast:
@@ -18,23 +22,51 @@ class Forecast:
         self._agenda = agenda
         #: When the first run of each case began.
         self._began_s: dict[str, float] = {}
+        #: Whether the request cases wait, or have waited, for required faults.
+        self._were_held = False
 
     def begin(self, job: Job) -> None:
         self._began_s.setdefault(job.name, time.monotonic())
+        self._were_held |= job.required
 
     def update(self, planned: Sequence[Job], waiting: Sequence[Job], running: Collection[Job]) -> None:
         """Write the estimates to the agenda."""
         agenda = self._agenda
         agenda.needed_s = None
+        agenda.required_s = 0
         agenda.beyond_limit = []
         ends_s = [0.0]
-        for on_cluster in sorted({job.on_cluster for job in (*waiting, *running)}):
+        # The cluster cases come first, because the request cases wait for the required ones.
+        for on_cluster in sorted({job.on_cluster for job in (*waiting, *running)}, reverse=True):
             begun = [job for job in planned if job.on_cluster is on_cluster and job.name in self._began_s]
             if not self._is_measured(begun):
                 return
-            ends_s += map(self._left_s, begun)
-            ends_s += self._ends_s([job for job in waiting if job.on_cluster is on_cluster], self._rate(begun))
+            queue = [job for job in waiting if job.on_cluster is on_cluster]
+            if on_cluster:
+                ends = self._cluster_ends(begun, queue, sum(job.on_cluster for job in running))
+                agenda.required_s = max((end_s for job, end_s in ends if job.required), default=0)
+            else:
+                ends = self._request_ends(begun, queue)
+            ends_s += (end_s for _, end_s in ends)
         agenda.needed_s = max(ends_s)
+
+    def _cluster_ends(self, begun: Sequence[Job], queue: Sequence[Job], clusters: int) -> list[tuple[Job, float]]:
+        ends = [(job, self._left_s(job)) for job in begun]
+        rate = max(self._rate(begun), clusters)
+        return ends + self._ends(queue, rate, start_s=sum(left_s for _, left_s in ends) / rate)
+
+    def _request_ends(self, begun: Sequence[Job], queue: Sequence[Job]) -> list[tuple[Job, float]]:
+        ends = [(job, self._left_s(job)) for job in begun]
+        return ends + self._ends(queue, self._request_rate(begun), start_s=self._agenda.required_s)
+
+    def _request_rate(self, begun: Sequence[Job]) -> float:
+        if not self._were_held:
+            return self._rate(begun)
+        # The traces ran long before the other cases, and at another rate.
+        later = [job for job in begun if job.value is not Value.URGENT]
+        if later and time.monotonic() - min(self._began_s[job.name] for job in later) > RATE_KNOWN_S:
+            return self._rate(later)
+        return REQUESTS_PER_CORE * len(os.sched_getaffinity(0))
 
     def _is_measured(self, begun: Sequence[Job]) -> bool:
         """Return whether a case has ended, and none still runs on whose result the plan or its durations depend."""
@@ -52,14 +84,14 @@ class Forecast:
         elapsed_s = time.monotonic() - min(self._began_s[job.name] for job in begun)
         return max(1, done_s / elapsed_s)
 
-    def _ends_s(self, waiting: Sequence[Job], rate: float) -> list[float]:
-        """Return in how many seconds each job ends, and list those in the agenda that end after its deadline."""
+    def _ends(self, queue: Sequence[Job], rate: float, start_s: float) -> list[tuple[Job, float]]:
+        """Return each job with the seconds until its end, and list those in the agenda that end after its deadline."""
         agenda = self._agenda
-        ends_s = []
-        start_s = 0.0
-        for job in waiting:
-            ends_s.append(start_s + job.seconds)
-            if ends_s[-1] > agenda.spare_s and job.name in agenda.open:
+        ends = []
+        for job in queue:
+            end_s = start_s + job.seconds
+            ends.append((job, end_s))
+            if end_s > agenda.spare_s and job.name in agenda.open:
                 agenda.beyond_limit.append(job.case)
             start_s += job.seconds / rate
-        return ends_s
+        return ends

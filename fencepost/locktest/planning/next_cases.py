@@ -1,8 +1,9 @@
 """Chooses what a test runs next, from its planned cases and its runs so far. It starts nothing, and keeps no state.
 
 1. Every planned case runs once. Only the time limit leaves one out.
-2. A violation is rerun alone until it recurs, in its shortest case first. A case without a clear result is repeated
-   once, and once more if it lacked CPU or turned out too short for the service.
+2. A violation is rerun on a server of its own until it recurs, in its shortest case first. A case without a clear
+   result is repeated once, and once more if it turned out too short for the service. If it lacked CPU, it runs again
+   while nothing else does.
 3. Each rerun asks a *question*: whether a cause recurs, or whether a kind of fault can give a result. A question is
    dropped once `RERUNS_MAX` reruns have left it open. That is the only budget.
 4. The order is by `Value`, and then each kind of fault has a case before any has two. Among equals the longest goes
@@ -20,6 +21,7 @@ from enum import IntEnum, auto
 from functools import cache, partial
 from typing import NamedTuple
 
+from checker import Finding
 from checker.faults.exemptions import STARVATION
 from fencepost.locktest.cases.case_scenario import Case, Cause
 from fencepost.locktest.judging import confirmation, doubts
@@ -35,9 +37,13 @@ STARVED = "starved"
 class Value(IntEnum):
     #: Other cases wait for its result.
     URGENT = auto()
+    #: A node fault that a test of a replicated service must not go without.
+    REQUIRED = auto()
     NEW_FAULT = auto()
     RERUN = auto()
     USUAL = auto()
+    #: It needs the machine to itself.
+    QUIET = auto()
     LAST = auto()
 
 
@@ -54,10 +60,12 @@ class Job:
     on_cluster: bool = False
     #: Whether the service has proved slower than the latest run allowed for.
     outdated: bool = False
+    #: Whether it is one of the node faults that run before all other cases.
+    required: bool = False
     #: None for a first run.
     question: Hashable = None
     confirms: Cause | None = None
-    #: Whether it must wait until few other cases run.
+    #: Whether no other job may run beside it.
     quiet: bool = False
     #: Whether its violations are to be confirmed in a shorter case instead.
     shrinks: bool = False
@@ -78,6 +86,15 @@ class Done(NamedTuple):
     run: Run
     repeat: Case
     confirmations: Sequence[Sequence[tuple[Cause, Case]]] = ()
+
+    @property
+    def lacked_cpu(self) -> bool:
+        """Whether the run's clients or servers were starved."""
+        return self.run.attempt.starved or any(map(_is_of_starvation, self.run.attempt.doubts))
+
+
+def _is_of_starvation(doubt: Finding) -> bool:
+    return doubt.data.get("kind") == STARVATION
 
 
 def next_cases(
@@ -112,7 +129,7 @@ def _longest_first(job: Job) -> float:
 
 def _value(job: Job, *, first_of_kind: bool, limited: bool) -> Value:
     if job.quiet:
-        return Value.LAST
+        return Value.QUIET
     if job.confirms and not limited:
         # The confirmations of one cause run in series, so a late start would delay the end of the test.
         return Value.URGENT
@@ -123,9 +140,7 @@ def _value(job: Job, *, first_of_kind: bool, limited: bool) -> Value:
 
 def _wanted(planned: Sequence[Job], done: Sequence[Done], running: Collection[Job], log: RunLog) -> list[Job]:
     """Return the next run of each planned case that needs one, and whose question has reruns left."""
-    history: dict[str, list[Done]] = {}
-    for one in done:
-        history.setdefault(one.job.name, []).append(one)
+    history = _by_case(done)
     spent = _spent(done, running, log)
     busy = {job.name for job in running}
     is_repeated = cache(partial(confirmation.is_repeated, log))
@@ -142,6 +157,13 @@ def _wanted(planned: Sequence[Job], done: Sequence[Done], running: Collection[Jo
         if chosen.question and not chosen.confirms:
             spent[chosen.question] += 1
     return wanted
+
+
+def _by_case(done: Sequence[Done]) -> dict[str, list[Done]]:
+    by_case: dict[str, list[Done]] = {}
+    for one in done:
+        by_case.setdefault(one.job.name, []).append(one)
+    return by_case
 
 
 def _spent(done: Sequence[Done], running: Collection[Job], log: RunLog) -> Counter[Hashable]:
@@ -225,13 +247,30 @@ def _repeats(job: Job, history: _History, log: RunLog, *, is_random: bool) -> It
 
 
 def _clarifications(job: Job, history: _History, log: RunLog) -> Iterator[Job]:
-    """Yield the repeat of a case with a gap or a doubt. Only a lack of CPU justifies a second one."""
+    """Yield the repeats of a case with a gap or a doubt. Only a lack of CPU justifies a second one."""
+    attempt = history.attempt
+    lacked_cpu = _lacked_cpu(history, log)
     was_repeated = any(not repeat.outdated for repeat in history.repeats)
-    if not was_repeated or _lacked_cpu(history, log):
-        yield replace(job, question=(job.kind, history.attempt.state, was_repeated), quiet=was_repeated)
+    # A cluster case costs too much to try it under the same load again.
+    if not was_repeated and not (lacked_cpu and job.on_cluster):
+        yield replace(job, question=(job.kind, attempt.state))
+    if lacked_cpu:
+        seconds = max(job.seconds, attempt.seconds)
+        yield replace(job, question=(job.kind, attempt.state, STARVED), quiet=True, seconds=seconds)
 
 
 def _lacked_cpu(history: _History, log: RunLog) -> bool:
-    """Return whether starvation of the clients or the servers may explain a case's doubts."""
-    open_doubts = doubts.unsettled(log, history.own[0].run) + history.attempt.doubts
-    return any(history.starved or doubt.data.get("kind") == STARVATION for doubt in open_doubts)
+    """Return whether starvation of the clients or the servers may explain a result that would block the verdict."""
+    attempt = history.attempt
+    open_doubts = doubts.unsettled(log, history.own[0].run) + attempt.doubts
+    if any(map(_is_of_starvation, open_doubts)):
+        return True
+    blocking_gap = attempt.unexplained or (attempt.case.essential and attempt.gap is not None)
+    return history.starved and (bool(open_doubts) or blocking_gap)
+
+
+def undecided_for_lack_of_cpu(done: Sequence[Done], log: RunLog) -> list[Job]:
+    """Return the latest job of each case that starvation has left without a result."""
+    histories = map(_History, _by_case(done).values())
+    undecided = (one for one in histories if confirmation.wants_repeat(log, one.last.run.name))
+    return [history.last.job for history in undecided if _lacked_cpu(history, log)]

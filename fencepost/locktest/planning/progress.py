@@ -81,7 +81,7 @@ class CaseProgress(Status):
         if alike and (limited or not cut):
             return None
         self._announced = agenda.total, whole_s, bool(cut)
-        text = f"The whole test {'now takes' if total else 'takes'} {about(whole_s)}."
+        text = self._required_faults() + f"The whole test {'now takes' if total else 'takes'} {about(whole_s)}."
         if total and total != agenda.total:
             text += f" The number of cases changed by {agenda.total - total:+}."
         if cut:
@@ -89,6 +89,14 @@ class CaseProgress(Status):
         if lost := self._rows_left_out(cut):
             text += f" No time for: {', '.join(lost)}."
         return text
+
+    def _required_faults(self) -> str:
+        """Return a sentence on the node faults that come first, with a space after it; empty if they have run."""
+        agenda = self._state.agenda
+        if not agenda.required_s:
+            return ""
+        text = f"The node faults that a verdict requires take {about(self.elapsed_s + agenda.required_s)} in all"
+        return text + (", which is more than --for allows. " if agenda.required_s > agenda.spare_s else ". ")
 
     def _rows_left_out(self, cut: Mapping[str, str]) -> list[str]:
         """Return the kinds of fault of which no case will run. `cut` has the row of each case that is left out."""

@@ -1,15 +1,20 @@
 """Runs a test's cases. `next_cases` chooses them from the two plans, and `Load` says when there is room for one.
 
-It adds every run to the `RunLog`, and judges none. If the basic checks contradict a promise, the cases start over under
-the observed behaviour, because their scripts and their verdicts both depend on the promises. Of the earlier runs, those
-remain that are suspect under that behaviour too.
+1. On a user's own replicated service, the traces and the required node faults run before all other cases.
+2. If no cluster can run beside the shared server, as with fixed addresses, the two take turns: the server makes way for
+   the required faults, returns for the request cases, and then leaves the rest of the time to the clusters.
+3. A `quiet` job runs alone, once no better job is left or `time_limit` admits no other.
+
+The scheduler adds every run to the `RunLog`, and judges none. If the basic checks contradict a promise, the cases start
+over under the observed behaviour, because their scripts and their verdicts both depend on the promises. Of the earlier
+runs, those remain that are suspect under that behaviour too.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from checker.claims import mutual_exclusion
@@ -25,10 +30,12 @@ from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
 from fencepost.locktest.planning import machine_gaps
 from fencepost.locktest.planning.cluster_plan import ClusterPlan
 from fencepost.locktest.planning.forecast import Forecast
-from fencepost.locktest.planning.next_cases import STARVED, Done, Job, next_cases
+from fencepost.locktest.planning.next_cases import STARVED, Done, Job, Value, next_cases, undecided_for_lack_of_cpu
 from fencepost.locktest.planning.request_plan import RequestPlan
 from fencepost.locktest.planning.state import LockTestState
+from fencepost.locktest.planning.time_limit import TimeLeft
 from fencepost.locktest.running.case_executor import Executor, logged
+from fencepost.locktest.running.shared_server import ServerState, SharedServer, Stop
 from fencepost.runs.results.outcome import Outcome
 
 
@@ -47,27 +54,41 @@ class Scheduler:
         plan = None if base is None else Plan(subject, base)
         if subject.spec.explore is None:
             machine_gaps.record(subject, plan, state.omissions)
-        self._clusters = plan and ClusterPlan(plan, executor, state)
+        self._clusters = None if plan is None else ClusterPlan(plan, executor, state)
         # A local server's namespaces end with it, and would take the processes of other clusters along.
         self._overlap = jobs != 1 and (subject.base.deployment is not None or not needs_namespaces(subject.base))
         #: The time that is kept for the cluster cases if they have to run after the others.
-        self._reserved_s = self._agenda.spare_s / 2 if subject.spec.budget_ns else 0
+        self._reserved_s = self._half_of_the_time_s()
+        #: Whether a run has lacked CPU.
+        self._starved = False
         self._forecast = Forecast(state.agenda)
         #: Whether the basic checks have yet to start.
         self._unchecked = any(map(subject.spec.selects, ("try", BASIC_CHECKS))) and not state.log.basics
         self._done: list[Done] = []
         self._running: dict[asyncio.Task[None], Job] = {}
         self._basics: asyncio.Task[None] | None = None
-        self._server_runs = True
+        self._server = SharedServer(executor, None)
 
-    async def run(self, stop_server: Callable[[], Awaitable[object]] | None = None) -> None:
-        """Run all cases. `stop_server` is called once no case needs the shared server any more."""
+    def _half_of_the_time_s(self) -> float:
+        return self._agenda.spare_s / 2 if self._subject.spec.budget_ns else 0
+
+    async def run(self, stop_server: Stop | None = None) -> None:
+        """Run all cases. `stop_server` is called once the shared server is no longer needed, or is in the way."""
+        server = SharedServer(self._executor, stop_server)
+        try:
+            await self._run_all(server)
+        finally:
+            await server.stop()
+
+    async def _run_all(self, server: SharedServer) -> None:
         subject = self._subject
         state = self._state
+        self._server = server
         try:
             async with asyncio.TaskGroup() as group:
-                await self._dispatch(group, stop_server)
+                await self._dispatch(group)
         finally:
+            self._note_lack_of_cpu()
             if self._clusters:
                 await self._clusters.close()
         if (observed := self._observed()) is not subject:
@@ -83,7 +104,22 @@ class Scheduler:
         state.omissions.start_over()
         self._agenda.clear()
         async with contextlib.nullcontext() if observed.forks else shared_launcher(fork=False):
-            await Scheduler(observed, self._executor, state, self._jobs).run(stop_server)
+            if not server.runs:
+                await server.resume()
+            await Scheduler(observed, self._executor, state, self._jobs)._run_all(server)
+
+    def _note_lack_of_cpu(self) -> None:
+        """Tell the user whether the test's own load may be why cases have no result."""
+        jobs = undecided_for_lack_of_cpu(self._done, self._state.log)
+        if crowded := ", ".join(job.name for job in jobs if not job.quiet):
+            self._state.omissions.note(
+                f"these cases lacked CPU beside the test's other cases, and did not get to run alone: {crowded};"
+                " allow more time, or use fewer --jobs"
+            )
+        if alone := ", ".join(job.name for job in jobs if job.quiet):
+            self._state.omissions.note(
+                f"these cases lacked CPU even when they ran alone: {alone}; stop other programs, or use more cores"
+            )
 
     def _observed(self) -> LockUnderTest:
         subject = self._subject
@@ -94,7 +130,7 @@ class Scheduler:
         checks = (one for one in claims if not missing(one, promises))
         return replace(subject, promises=promises, base=replace(subject.base, checks=tuple(checks)))
 
-    async def _dispatch(self, group: asyncio.TaskGroup, stop_server: Callable[[], Awaitable[object]] | None) -> None:
+    async def _dispatch(self, group: asyncio.TaskGroup) -> None:
         while True:
             waiting = self._choose()
             contradicted = self._observed() is not self._subject
@@ -107,10 +143,8 @@ class Scheduler:
             if self._basics_are_due():
                 self._unchecked = False
                 self._basics = group.create_task(self._check_basics())
-            if self._server_runs and not starts_over and not self._needs_server(waiting):
-                self._server_runs = False
-                if stop_server is not None:
-                    await stop_server()
+            if not starts_over and await self._switch_server(self._in_time(waiting)):
+                continue
             if not await self._run_until_one_ends(group, waiting):
                 return
 
@@ -123,8 +157,37 @@ class Scheduler:
         may_expire = self._state.omissions.unusable and self._subject.promises.lease != "ends"
         return bool(may_expire) and any(cause.safety for cause in confirmation.by_cause(self._state.log))
 
-    def _needs_server(self, waiting: Sequence[Job]) -> bool:
-        return self._basics is not None or not all(job.on_cluster for job in (*waiting, *self._running.values()))
+    async def _switch_server(self, waiting: Sequence[Job]) -> bool:
+        """Stop the shared server if no case needs it now, or resume it if one does. Return whether that was done."""
+        server = self._server
+        due = self._due(waiting)
+        if server.runs:
+            if self._basics is not None or _has_requests(self._running.values()):
+                return False
+            if _has_requests(waiting if self._can_overlap() else due):
+                return False
+            await server.stop(resumes=_has_requests(waiting))
+            return True
+        if server.state is ServerState.SUSPENDED and _has_requests(due) and not self._running:
+            assert self._clusters is not None
+            self._agenda.waiting_for = "the servers to start"
+            await self._clusters.clear()
+            await server.resume()
+            self._reserved_s = self._half_of_the_time_s()
+            return True
+        return False
+
+    def _can_overlap(self) -> bool:
+        """Return whether a cluster can run beside the shared server."""
+        return self._overlap and self._clusters is not None and self._clusters.limits[True] > 0
+
+    def _due(self, waiting: Sequence[Job]) -> Sequence[Job]:
+        """Return the jobs that need not wait for a required fault to start."""
+        elsewhere = self._load.dask is not None and self._can_overlap()
+        can_go_first = self._can_overlap() or self._server.can_stop
+        if elsewhere or not can_go_first or not any(job.required and not job.quiet for job in waiting):
+            return waiting
+        return [job for job in waiting if job.value <= Value.REQUIRED]
 
     async def _run_until_one_ends(self, group: asyncio.TaskGroup, waiting: list[Job]) -> bool:
         """Start waiting jobs as room appears, until a task ends. Return False if there is nothing to wait for."""
@@ -147,12 +210,12 @@ class Scheduler:
         return "" if self._running else "the basic checks"
 
     def _choose(self) -> list[Job]:
-        """Return the jobs that wait, and that can finish in time."""
+        """Return the jobs that wait, the best first."""
         planned, waiting = self._plan()
         # A run that was too short showed too little, so its case is left out unless the repeat fits.
         self._agenda.open |= {job.name: job.case for job in waiting if job.outdated and not job.confirms}
         self._forecast.update(planned, waiting, self._running.values())
-        return self._in_time(waiting)
+        return waiting
 
     def _plan(self) -> tuple[list[Job], list[Job]]:
         """Let the plans react to the runs so far. Return all planned jobs, and those that are worth starting."""
@@ -171,41 +234,66 @@ class Scheduler:
 
     def _in_time(self, waiting: Sequence[Job]) -> list[Job]:
         spare_s = self._agenda.spare_s
-        requests_s = spare_s if self._server_runs else 0
-        clusters_follow = self._clusters and not (self._overlap and self._clusters.limits[True])
-        if clusters_follow and any(job.on_cluster for job in waiting):
-            requests_s -= self._reserved_s
-        return [job for job in waiting if (job.seconds < spare_s if job.on_cluster else requests_s > 0)]
+        boot_s = self._clusters.pool.boot_s if self._clusters else 0
+        if self._server.state is ServerState.STOPPED:
+            requests_s = 0.0
+        elif self._server.state is ServerState.SUSPENDED:
+            requests_s = spare_s - 2 * boot_s  # a new server must have time to be of use
+        elif not self._can_overlap() and any(job.on_cluster for job in waiting):
+            requests_s = spare_s - self._reserved_s
+        else:
+            requests_s = spare_s
+        return TimeLeft(spare_s, requests_s, boot_s, self._starved).fitting(waiting)
+
+    def _startable(self, waiting: Sequence[Job]) -> list[Job]:
+        """Return the jobs that may start now if the machine has room."""
+        running = self._running.values()
+        if any(job.quiet for job in running):
+            return []
+        jobs = self._placeable(self._due(self._in_time(waiting)))
+        if jobs and jobs[0].quiet:
+            return [] if running or self._basics else jobs[:1]
+        return [job for job in jobs if not job.quiet]
+
+    def _placeable(self, jobs: Sequence[Job]) -> list[Job]:
+        """Return the jobs that can run while the shared server is in its present state."""
+        if self._server.runs:
+            return [job for job in jobs if self._can_overlap() or not job.on_cluster]
+        if _has_requests(jobs):
+            return []  # the server resumes when the running clusters are done
+        return list(jobs)
 
     def _start(self, group: asyncio.TaskGroup, waiting: list[Job]) -> None:
         """Start the best of the waiting jobs for which there is room, and remove them from the list."""
         running = self._running.values()
+        jobs = self._startable(waiting)
 
         def is_free(job: Job) -> bool:
             return job.confirms is None or all(one.question != job.question for one in running)
 
         def start(job: Job) -> None:
-            waiting[:] = [one for one in waiting if one is not job]
+            waiting[:] = [one for one in waiting if one.name != job.name]
             self._forecast.begin(job)
             self._running[group.create_task(self._run(job))] = job
 
         clusters = sum(job.on_cluster for job in running)
-        if self._clusters and (self._overlap or not self._server_runs):
-            ready = [job for job in waiting if job.on_cluster and is_free(job)]
-            if (chosen := self._clusters.admit(ready, clusters, beside_server=self._server_runs)) is not None:
+        if self._clusters:
+            ready = [job for job in jobs if job.on_cluster and is_free(job)]
+            if (chosen := self._clusters.admit(ready, clusters, beside_server=self._server.runs)) is not None:
                 start(chosen)
                 clusters += 1
-        for job in [one for one in waiting if not one.on_cluster]:
-            if not self._load.has_room(len(running) - clusters, clusters, quiet=job.quiet):
-                if not job.quiet:
-                    return
-            elif is_free(job):
+        for job in (one for one in jobs if not one.on_cluster):
+            if not self._load.has_room(len(running) - clusters, clusters):
+                return
+            if is_free(job):
                 self._load.starting.add(job.case.name)
                 start(job)
 
     async def _run(self, job: Job) -> None:
         self._state.log.begin(job.case.name, job.confirms)
         try:
+            if job.quiet and self._clusters:
+                await self._clusters.clear(spared_for=job)
             done = await (self._clusters if job.on_cluster and self._clusters else self._requests).run(job)
         except Exception as problem:
             outcome = Outcome(job.case.scenario, self._executor.folder, None, logged(problem, job.name))
@@ -214,6 +302,7 @@ class Scheduler:
             self._load.starting.discard(job.case.name)
         if done is not None:
             self._done.append(done)
+            self._starved |= done.lacked_cpu
             if job.name in self._agenda.open or not job.case.generated:
                 self._agenda.close(job.name)
             if not job.on_cluster and job.confirms is None:
@@ -242,3 +331,7 @@ class Scheduler:
             async with shared_launcher(fork=False, trace=True):
                 case = basic_check_cases.case(self._subject, check.name, check.answer)
                 self._state.log.add_repeated_check(check.answer.tried, await self._executor.run(case))
+
+
+def _has_requests(jobs: Iterable[Job]) -> bool:
+    return not all(job.on_cluster for job in jobs)

@@ -25,7 +25,7 @@ from fencepost.locktest.judging import lock_coverage
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.lock_under_test import LockUnderTest, needs_namespaces
 from fencepost.locktest.results.coverage import FileCoverage
-from fencepost.locktest.running import case_directories
+from fencepost.locktest.running import case_directories, fixed_addresses
 from fencepost.locktest.running.load import Load
 from fencepost.locktest.running.servers_used import ServersUsed
 from fencepost.run_folder import RunFolder
@@ -37,7 +37,7 @@ from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.record import Rules
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.service_under_test import Service
-from fencepost.runs.time_budgets import PhaseError
+from fencepost.runs.time_budgets import PhaseError, first_grant_budget_s
 from fencepost.scenario import Scenario
 from fencepost.store.layout import folder_name
 from nemesis.faults.clients import client_name
@@ -64,7 +64,7 @@ class Executor:
         self._running: dict[Path, tuple[Case, Scenario]] = {}
         # Dozens of threads would keep the interpreter from the event loop, which runs the proxies.
         self._judging = asyncio.Lock()
-        self.load = Load(jobs, forks=subject.forks)
+        self.load = _load_of(subject, jobs)
         #: What the cases are judged by.
         self.promises = subject.promises
         #: The lines of the lock's own code that the finished cases have run.
@@ -98,6 +98,17 @@ class Executor:
         del self._running[folder.path]
         self.lines |= attempt.lines
         return attempt
+
+    @contextlib.asynccontextmanager
+    async def new_server(self) -> AsyncIterator[None]:
+        """Replace the shared server, which has been stopped. Raises PhaseError, PlaceError."""
+        folder = RunFolder(self.folder.path / "clusters" / f"shared-{next(self._numbers)}")
+        folder.path.mkdir(parents=True)
+        async with started(shared_scenario(self._subject), folder) as server:
+            self._server = server
+            if self._owner is not None:
+                self._owner = server
+            yield
 
     def coverage(self) -> list[FileCoverage]:
         """Return how much of the lock's own code has run. Call it when all clients have ended."""
@@ -206,6 +217,26 @@ class Executor:
         place = self._server.place
         servers = tuple(str(place.address(node)) for node in place.nodes)
         return replace(scenario, place="existing", servers=servers, network=None, server_version=None)
+
+
+def shared_scenario(subject: LockUnderTest) -> Scenario:
+    """Return the scenario that starts the shared server."""
+    base = subject.base
+    # The server starts with one client, so an adapter that cannot start fails once instead of in every case.
+    workload = replace(base.workload, lease_ms=subject.spec.lease_ms)
+    if first_grant_budget_s(base):  # only a client can tell whether its node is ready
+        workload = replace(workload, clients=base.nodes)
+    return replace(base, workload=workload)
+
+
+def _load_of(subject: LockUnderTest, jobs: int | None) -> Load:
+    if subject.spec.search is not None:
+        load = Load(jobs, forks=subject.forks, clusters_min=jobs or 1)  # here `--jobs` is the number of clusters
+    else:
+        load = Load(jobs, forks=subject.forks, light=subject.base.deployment is None)
+    if fixed_addresses.are_used(subject.base):
+        load.clusters_max = 1
+    return load
 
 
 def logged(problem: Exception, case: str) -> str:

@@ -1,7 +1,13 @@
-"""Decides whether the machine has room for another case, so that the cases of a test do not starve one another.
+"""Decides whether the machine has room for another case or cluster, so that a test or a search does not starve itself.
 
-Cases mostly wait, and need the CPU when they start. So only a few start at once, and more are added while nothing lacks
-CPU. Other programs may keep the machine busy for good, so a minimum runs anyway. Clusters get their part of it first.
+The measure is the idle time of the cores. It counts containers, health checks and other programs, which no count of our
+own processes would.
+
+1. Clusters come first. `ClusterRoom` raises their number while the idle cores would carry another one, and lowers it
+   when no core is idle.
+2. Request cases get what the clusters leave. They mostly wait, and need the CPU when they start. So only a few start at
+   once, and more are added while nothing lacks CPU.
+3. Other programs may keep the machine busy indefinitely, so a minimum of each runs anyway.
 """
 
 from __future__ import annotations
@@ -29,23 +35,92 @@ OWN_CORES = 0.5
 CASES_PER_CORE, UNFORKED_CASES_PER_CORE, CASES_MAX = 32, 8, 96
 #: Restarting nodes need far more CPU than the average, and each cluster takes a Docker network.
 CLUSTERS_PER_CORE, CLUSTERS_MAX = 3, 12
-#: What must be spare for another cluster.
-CLUSTER_CORES, CLUSTER_BYTES = 0.5, 2 << 30
-#: A search adds a cluster once half of the machine has been idle for this long.
-IDLE_S = 20
+#: The memory that must be free for another cluster.
+CLUSTER_BYTES = 2 << 30
+#: The cores that a cluster is taken to need until that is measured, and at most: other programs may use the rest.
+CLUSTER_CORES_MAX = 2
+#: The share of the cores that must stay idle for work to be added, since elections and restarts come in bursts.
+HEADROOM = 0.2
+#: With a smaller idle share, the machine is saturated.
+SATURATED = 0.05
+#: For how long idle time is measured. A cluster needs longer than a case, because it is idle during each election.
+CASE_WINDOW_S, CLUSTER_WINDOW_S = 1, 15
+#: After a saturation no cluster is added for this long, since each wrong guess costs a start.
+BACKOFF_S = 120
 #: The files with a control group's memory limit and its use, in version 2 and version 1.
 _CGROUP_MEMORY = (("memory.max", "memory.current"), ("memory/memory.limit_in_bytes", "memory/memory.usage_in_bytes"))
 
 
-class Load:
-    """`jobs` is the user's limit on the cases, and on the clusters, that run at once."""
+class IdleMeter:
+    """Measures the mean number of idle cores in consecutive windows."""
 
-    def __init__(self, jobs: int | None = None, *, forks: bool = True) -> None:
+    def __init__(self, window_s: float) -> None:
+        self._window_s = window_s
+        #: When the current window began, and the cores' total idle seconds then.
+        self._start: tuple[float, float] | None = None
+
+    def restart(self) -> None:
+        self._start = None
+
+    def read(self, now_s: float) -> float | None:
+        """Return the idle cores of the window that has just ended; None while it lasts."""
+        start = self._start
+        if start is not None and now_s - start[0] < self._window_s:
+            return None
+        self._start = now_s, _idle_s()
+        return None if start is None else (self._start[1] - start[1]) / (now_s - start[0])
+
+
+class ClusterRoom:
+    """Keeps `limit`, the number of clusters that the CPU carries. It is never below `least`."""
+
+    def __init__(self, cores: int, least: int) -> None:
+        self._cores = cores
+        self._least = least
+        self.limit = max(least, cores // CLUSTER_CORES_MAX)
+        self._meter = IdleMeter(CLUSTER_WINDOW_S)
+        self._saturated_s = -math.inf
+
+    def measure(self, now_s: float, running: int, *, booting: bool) -> None:
+        """Adjust the limit to the CPU that the `running` clusters leave."""
+        if booting:  # a start shows nothing about the load of a cluster at work
+            self._meter.restart()
+            return
+        if (idle := self._meter.read(now_s)) is None:
+            return
+        if idle < SATURATED * self._cores:
+            if running > self._least:
+                self.limit = min(self.limit, running - 1)
+                self._saturated_s = now_s
+        elif running >= self.limit and now_s - self._saturated_s > BACKOFF_S:
+            self.limit = max(self.limit, running + self._further(running, idle))
+
+    def _further(self, running: int, idle: float) -> int:
+        """Return how many more clusters fit if each needs as much as a running one. Their number at most doubles."""
+        spare = idle - HEADROOM * self._cores
+        each = min(CLUSTER_CORES_MAX, (self._cores - idle) / running)
+        if spare >= each * running:
+            return running
+        return max(0, math.floor(spare / each))
+
+
+class Load:
+    """`jobs` is the user's limit on the cases, and on the clusters, that run at once.
+
+    A `light` test is that of a library on a shipped server. Its cluster cases are few and short, and run beside request
+    cases that would hide their load, so it has a cluster per core. `clusters_min` clusters run whatever they need.
+    """
+
+    def __init__(
+        self, jobs: int | None = None, *, forks: bool = True, light: bool = False, clusters_min: int = 1
+    ) -> None:
         self._cores = cores = len(os.sched_getaffinity(0))
         usual = min(CASES_MAX, cores * (CASES_PER_CORE if forks else UNFORKED_CASES_PER_CORE))
         self._cases_max = jobs or usual
         self._share = usual // 4
-        self._clusters_max = min(jobs or CLUSTERS_MAX, CLUSTERS_MAX, cores * CLUSTERS_PER_CORE)
+        self._light = light
+        self.clusters_max = min(jobs or CLUSTERS_MAX, CLUSTERS_MAX, cores * CLUSTERS_PER_CORE)
+        self._room = ClusterRoom(cores, cores if light else clusters_min)
         #: If set, each thread of its workers has room for one cluster.
         self.dask: DaskPool | None = None
         #: How many cases run even on a busy machine.
@@ -53,10 +128,10 @@ class Load:
         self._calm = True
         self._starved_s = -math.inf
         self._rested = True
-        self._jobs = jobs
-        self._busy_s = math.inf
+        self._meter = IdleMeter(CASE_WINDOW_S)
         self._idle_cores = 0.0
-        self._sample = (-math.inf, 0.0)
+        #: When the machine was last measured, on the event loop's clock.
+        self._now_s = 0.0
         #: The names of the cases whose clients have not started yet.
         self.starting: set[str] = set()
         self._entrance = asyncio.Lock()
@@ -73,51 +148,52 @@ class Load:
         await asyncio.wait(tasks, timeout=TICK_S, return_when=asyncio.FIRST_COMPLETED)
         self._calm = time() - before_s < 2 * TICK_S and time() - self._starved_s > CALM_S
         self._rested = process_time() - used_s < (time() - before_s) * OWN_CORES
-        if (elapsed_s := time() - self._sample[0]) > 2 * CALM_S:
-            idle_s = _idle_s()
-            self._idle_cores = (idle_s - self._sample[1]) / elapsed_s
-            self._sample = (time(), idle_s)
+        self._now_s = time()
+        if (idle := self._meter.read(self._now_s)) is not None:
+            self._idle_cores = idle
 
-    def has_room(self, cases: int, clusters: int, *, quiet: bool = False) -> bool:
-        """Return whether a case without a cluster of its own may join those that run."""
-        clusters *= self.dask is None
-        # The events of cluster cases are not seen here, so only idle time shows that they have enough CPU.
-        spare = self._calm and self._rested and (not clusters or self._idle_cores >= CLUSTER_CORES / 2)
-        most = self._cores + 1 if quiet else math.inf if spare else self._minimum // (1 + clusters)
+    def has_room(self, cases: int, clusters: int) -> bool:
+        """Return whether a case without a cluster of its own may join the `cases` and `clusters` that run."""
+        if self.dask is not None:
+            clusters = 0  # they run on other machines
+        has_idle_cpu = self._idle_cores >= HEADROOM * self._cores
         # More starts than cores only slow down the running cases, unless starts wait for something else than the CPU.
-        may_start = len(self.starting) < max(2, self._cores) * (1 + (self._calm and self._idle_cores >= CLUSTER_CORES))
-        return may_start and cases < min(self._cases_max, max(self._cores, most))
+        starts_max = max(2, self._cores) * (2 if self._calm and has_idle_cpu else 1)
+        if len(self.starting) >= starts_max or cases >= self._cases_max:
+            return False
+        # The events of the cases show a lack of CPU only in their own clients and in a shipped server.
+        sees_all = self._light and not clusters
+        if self._calm and self._rested and (sees_all or has_idle_cpu):
+            return True
+        if clusters and not self._light:
+            return cases == 0
+        return cases < max(self._cores, self._minimum // (1 + clusters))
 
-    def has_room_for_cluster(self, running: int, booting: int, *, quiet: bool = False) -> bool:
-        """Return whether a cluster case may join the `running` ones. `booting` includes its own cluster, if new."""
+    def has_room_for_cluster(self, running: int, booting: int, *, boots: bool) -> bool:
+        """Return whether work on a cluster may join that on the `running` ones, of which `booting` are still starting.
+
+        With `boots`, it needs a new cluster.
+        """
         if self.dask is not None:
             return running < self.dask.latest_threads
         if not running:
             return True
-        # Boots that starve one another may never finish.
-        if running >= self._clusters_max or booting > (self._cores if self._calm else 1):
+        self._room.measure(self._now_s, running, booting=booting > 0)
+        if running >= min(self.clusters_max, self._room.limit):
             return False
-        if running > self._cores - (quiet or not self._calm):
-            if self._idle_cores < CLUSTER_CORES:
-                return False
-            self._idle_cores = 0  # one measurement admits one case
-        return not booting or _free_bytes() >= booting * CLUSTER_BYTES
+        if not boots:
+            return True
+        # Boots that starve one another may never finish.
+        boots_max = self._cores if self._calm else 1
+        return booting < boots_max and _free_bytes() >= (booting + 1) * CLUSTER_BYTES
 
     def has_room_for_search(self, running: int, booting: int) -> bool:
-        """Return whether another cluster may join those of a search. `booting` includes it.
+        """Return whether another cluster may join those of a search. `booting` includes it."""
+        return self.has_room_for_cluster(running, booting - 1, boots=True)
 
-        A busy cluster takes a core. It is idle in each election, so only a long idle time shows that there is room.
-        """
-        if self.dask is not None or not running:
-            return self.has_room_for_cluster(running, booting)
-        if running >= self._clusters_max or _free_bytes() < booting * CLUSTER_BYTES:
-            return False
-        if running < (self._jobs or self._cores):
-            return True
-        time_s = asyncio.get_running_loop().time()
-        if booting > 1 or self._idle_cores < self._cores / 2:
-            self._busy_s = time_s
-        return time_s - self._busy_s > IDLE_S
+    def has_too_many(self, running: int) -> bool:
+        """Return whether the `running` clusters have saturated the machine, so that one of them should end."""
+        return self.dask is None and running > self._room.limit
 
     @contextlib.contextmanager
     def watching(self, name: str) -> Iterator[Callable[[Event], None]]:

@@ -52,7 +52,7 @@ def whole_test(tmp_path, monkeypatch):
         for module, name in ((strategies, "started"), (runner, "shared_launcher"), (request_plan, "shared_launcher")):
             monkeypatch.setattr(module, name, nothing)
         monkeypatch.setattr(strategies.case_directories, "record_subject", lambda *_: None)
-        monkeypatch.setattr(strategies, "Executor", lambda *_: Hanging(tmp_path, histories, ()))
+        monkeypatch.setattr(strategies, "CountingExecutor", lambda *_: Hanging(tmp_path, histories, ()))
         monkeypatch.setattr(runner.terminal, "LIVE_INTERVAL_S", 0.001)
         setting = strategies.Setting(RunFolder(tmp_path), time.monotonic(), jobs=500)
         strategy = strategies.ScriptedCases(subject(("release.", "combined.")), setting)

@@ -14,6 +14,7 @@ def started():
     agenda = SimpleNamespace(
         open=cases, total=307, done=47, complete=True, waiting_for="", needed_s=None, spare_s=math.inf, beyond_limit=[]
     )
+    agenda.required_s = 0
     now = [0.0]
     return CaseProgress(LockTestState(agenda=agenda), lambda: now[0]), agenda, now
 
@@ -34,6 +35,14 @@ def test_the_first_estimate_names_the_whole_duration_and_the_faults_that_will_no
     assert [word in forecast for word in ("60 min", "partition", "failover", "reply lost")] == [True, True, True, False]
     assert "left" not in progress.line()  # the limit is no estimate
     assert progress.forecast() is None
+
+
+def test_the_required_faults_get_their_own_estimate_and_a_warning_if_they_do_not_fit():
+    for spare_s, warns in ((300, False), (100, True)):
+        progress, agenda, now = started()
+        now[0], agenda.required_s, agenda.needed_s, agenda.spare_s = 120, 180, 780, spare_s
+        forecast = progress.forecast()
+        assert [word in forecast for word in (" 5 min", " 15 min", "--for")] == [True, True, warns]
 
 
 def test_a_changed_total_duration_or_cut_is_announced():

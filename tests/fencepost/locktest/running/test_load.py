@@ -20,8 +20,8 @@ TIMEOUT = Event(1, 0, 0, "invoke", "acquire"), Event(2, 3 * 10**9, 0, "info", "a
 def measured(monkeypatch):
     """Return a function that returns the `Load` of two cores after some seconds, and a case with these events."""
 
-    async def measure(events):
-        gate, forever = load.Load(), asyncio.create_task(asyncio.Event().wait())
+    async def measure(events, light):
+        gate, forever = load.Load(light=light), asyncio.create_task(asyncio.Event().wait())
         for _ in range(100):
             await gate.wait([forever])
         with gate.watching("case") as observe:
@@ -29,13 +29,13 @@ def measured(monkeypatch):
         await gate.wait([forever])
         return gate
 
-    def run(*events, idle=0, free_gb=16, own=0):
+    def run(*events, idle=0, free_gb=16, own=0, light=True):
         monkeypatch.setattr(load, "process_time", lambda: own * asyncio.get_running_loop().time())
         monkeypatch.setattr(os, "sched_getaffinity", lambda _: {0, 1})
         monkeypatch.setattr(load, "_idle_s", lambda: idle * asyncio.get_running_loop().time())
         monkeypatch.setattr(load, "_free_bytes", lambda: free_gb << 30)
         with asyncio.Runner(loop_factory=places.loop_factory("sim")) as runner:
-            return runner.run(measure(events))
+            return runner.run(measure(events, light))
 
     return run
 
@@ -47,7 +47,7 @@ def most(has_room, *arguments, **options):
 def test_a_busy_machine_runs_fewer_cases_and_gives_clusters_their_share_first(measured):
     calm, busy = measured().has_room, measured(STARVED).has_room
     assert most(measured(idle=1).has_room, 3) == most(calm, 0) > most(calm, 3)
-    assert most(calm, 0) > most(busy, 0) > most(busy, 2) > most(calm, 0, quiet=True) > 0
+    assert most(calm, 0) > most(busy, 0) > most(busy, 2) > 0
 
 
 def test_a_harness_that_is_busy_relaying_adds_no_cases_beyond_the_minimum(measured):
@@ -62,13 +62,60 @@ def test_a_server_whose_calls_time_out_without_a_fault_gets_fewer_cases(measured
     assert usual == faulted > overwhelmed
 
 
-@pytest.mark.parametrize(("idle", "free_gb", "clusters"), [(0, 16, 3), (1.5, 16, 4), (1.5, 1, 1)])
-def test_clusters_are_added_one_by_one_while_cores_and_memory_are_spare(measured, idle, free_gb, clusters):
-    assert most(measured(idle=idle, free_gb=free_gb).has_room_for_cluster, 1) == clusters
+def test_on_a_users_own_service_request_cases_get_only_the_cpu_that_is_left(measured):
+    idle, saturated = (measured(idle=cores, light=False).has_room for cores in (1, 0.1))
+    assert most(idle, 2) == most(idle, 0) > most(saturated, 0) > most(saturated, 2) == 1
 
 
-def test_a_busy_machine_boots_one_cluster_at_a_time(measured):
-    assert [one.has_room_for_cluster(1, 2) for one in (measured(), measured(STARVED))] == [True, False]
+def searched(monkeypatch, cluster_cores, *, cores=2, other_cores=lambda _: 0, **options):
+    """Return how many clusters run in each second of ten minutes, if each takes `cluster_cores` after a boot of 5 s."""
+    started, counts, idle_s = [], [], [0.0]
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _: set(range(cores)))
+    monkeypatch.setattr(load, "_idle_s", lambda: idle_s[0])
+    monkeypatch.setattr(load, "_free_bytes", lambda: 64 << 30)
+
+    async def search():
+        gate, forever = load.Load(**options), asyncio.create_task(asyncio.Event().wait())
+        for second in range(600):
+            await asyncio.sleep(1 - load.TICK_S)
+            idle_s[0] += max(0, cores - cluster_cores * len(started) - other_cores(second))
+            await gate.wait([forever])
+            if gate.has_room_for_search(len(started), 1 + sum(second - began < 5 for began in started)):
+                started.append(second)
+            elif gate.has_too_many(len(started)):
+                started.pop()
+            counts.append(len(started))
+
+    with asyncio.Runner(loop_factory=places.loop_factory("sim")) as runner:
+        runner.run(search())
+    return counts
+
+
+@pytest.mark.parametrize(
+    ("cores", "cluster_cores", "clusters"), [(2, 1.6, 1), (2, 3, 1), (2, 0.7, 2), (2, 0.5, 3), (2, 0, 6), (16, 1, 12)]
+)
+def test_clusters_are_added_while_the_idle_cores_carry_them(monkeypatch, cores, cluster_cores, clusters):
+    counts = searched(monkeypatch, cluster_cores, cores=cores)
+    assert counts[-1] == max(counts) == clusters
+
+
+def test_another_program_costs_only_the_cores_that_it_uses(monkeypatch):
+    assert searched(monkeypatch, 1, cores=16, other_cores=lambda _: 10)[-1] in (2, 3, 4, 5)
+
+
+def test_clusters_give_way_while_the_machine_is_saturated_and_return_later(monkeypatch):
+    counts = searched(monkeypatch, 0.5, other_cores=lambda second: 2 * (100 < second < 200))
+    assert (counts[100], counts[200], counts[-1]) == (3, 1, 3)
+
+
+def test_a_search_has_the_clusters_that_its_user_asked_for(monkeypatch):
+    assert set(searched(monkeypatch, 3, jobs=3, clusters_min=3)[10:]) == {3}
+
+
+def test_a_cluster_needs_free_memory_and_a_busy_machine_boots_one_at_a_time(measured):
+    for events, free_gb, boots in (((), 16, True), ((STARVED,), 16, False), ((), 1, False)):
+        gate = measured(*events, free_gb=free_gb)
+        assert [gate.has_room_for_cluster(1, 1, boots=new) for new in (True, False)] == [boots, True]
 
 
 async def test_an_exclusive_user_has_the_shared_server_to_itself():

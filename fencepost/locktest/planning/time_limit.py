@@ -1,0 +1,57 @@
+"""Decides which of the waiting jobs may still start under a test's time limit.
+
+A run that lacked CPU has no result until it has been repeated alone, so the end of the time is kept for such repeats:
+
+1. No first run starts that would take the time of the repeats that are already waiting.
+2. Once any run has lacked CPU, a first run starts only if its own repeat would fit as well.
+3. When no job is left that passes those rules, one that fits without a repeat runs alone.
+
+Reruns, and the jobs on which the verdict or other cases depend, only have to fit themselves.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from fencepost.locktest.planning.next_cases import STARVED, Job, Value
+
+
+@dataclass(frozen=True, slots=True)
+class TimeLeft:
+    #: The seconds that are left for cluster cases, and for the others.
+    clusters_s: float
+    requests_s: float
+    #: How long a cluster takes to start. A repeat may need a new one.
+    boot_s: float
+    #: Whether a run of this test has lacked CPU.
+    starved: bool
+
+    def fitting(self, waiting: Sequence[Job]) -> list[Job]:
+        """Return the jobs that may start, in their order."""
+        possible = [job for job in waiting if self._fits(job)]
+        kept_s = sum(self._repeat_s(job) for job in possible if job.quiet)
+        safe = [job for job in possible if _is_needed(job) or self._leaves_time(job, kept_s)]
+        return safe or [replace(job, quiet=True) for job in possible[:1]]
+
+    def _left_s(self, job: Job) -> float:
+        return self.clusters_s if job.on_cluster else self.requests_s
+
+    def _fits(self, job: Job) -> bool:
+        if job.on_cluster and not job.quiet:
+            return job.seconds < self.clusters_s
+        # The estimate is rough, and the job costs nothing that another could use.
+        return self._left_s(job) > 0
+
+    def _repeat_s(self, job: Job) -> float:
+        return job.seconds + (self.boot_s if job.on_cluster else 0)
+
+    def _leaves_time(self, job: Job, kept_s: float) -> bool:
+        if self.starved:
+            kept_s += self._repeat_s(job)
+        return not kept_s or job.seconds + kept_s < self._left_s(job)
+
+
+def _is_needed(job: Job) -> bool:
+    is_rerun = job.question not in (None, STARVED)
+    return is_rerun or job.value <= Value.REQUIRED or job.value is Value.RERUN

@@ -1,0 +1,225 @@
+"""The schedule of a test of a user's own replicated service, in virtual time. Histories are constructed."""
+
+import asyncio
+import contextlib
+import itertools
+import json
+import math
+import shutil
+from collections import Counter
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from types import SimpleNamespace
+from unittest import mock
+
+import pytest
+import yaml
+
+from cluster import places
+from fencepost.exits import Exit
+from fencepost.locktest.clusters import faults, lock_states, pool, worker
+from fencepost.locktest.clusters.cases import Plan, Planned, cluster_of
+from fencepost.locktest.clusters.pace import Failover, Pace
+from fencepost.locktest.judging.tolerance import Tolerance
+from fencepost.locktest.lock_under_test import subject_of
+from fencepost.locktest.planning import agenda, cluster_plan, forecast
+from fencepost.locktest.planning.state import LockTestState
+from fencepost.locktest.running import case_executor, fixed_addresses
+from fencepost.run_folder import RunFolder
+from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
+from fencepost.scenario.reader import for_test
+from tests.fencepost.locktest.scripted_lock import FINE, SLOW, TWO_HOLDERS, attempt, schedule
+
+PROJECT = Path(__file__).parents[1] / "deployments" / "pysyncobj"
+BOOT_S, FAILOVER_S, CLUSTER_CASE_S, REQUEST_CASE_S = 28, 12, 40, 8
+FAILOVERS = [f"cluster.{fault}.leader" for fault in ("kill", "isolate", "pause", "split")]
+REQUIRED = {*FAILOVERS, "cluster.no-fault", "cluster.restart-all", "cluster.clock-forward.leader"}
+REQUESTS = "acquire.SET."
+SELECTED = (*REQUIRED, REQUESTS, "cluster.kill.follower", "cluster.long-split", "cluster.slow")
+#: A late answer, which the starvation of a node may explain.
+STARVED = SLOW.replace("0 info gave up", 'nemesis busy {"ms": 19000, "node": "n1"}\n0 fail held')
+
+
+@pytest.fixture(scope="module")
+def lock():
+    return subject_of(for_test(str(PROJECT / "raft_lock.py"), LockTestSpec(only=SELECTED)))
+
+
+@dataclass
+class Span:
+    name: str
+    start_s: float
+    end_s: float = math.inf
+
+
+@dataclass
+class World:
+    """Stands in for the executor and the clusters. A case in `fragile` is starved unless nothing runs beside it."""
+
+    folder: RunFolder
+    fragile: tuple = ()
+    state: LockTestState = field(default_factory=LockTestState)
+    runs: list = field(default_factory=list)
+    #: The lifetimes of the shared servers and the clusters.
+    sets: list = field(default_factory=lambda: [Span("server", 0)])
+    #: The agenda's estimates for the required faults and the whole test, each with when it was seen.
+    estimates: list = field(default_factory=list)
+
+    def beside(self, span, others):
+        return [one for one in others if one is not span and one.start_s < span.end_s and span.start_s < one.end_s]
+
+    def of(self, prefix):
+        return [span for span in self.runs if span.name.startswith(prefix)]
+
+    async def run(self, case, _record=None):
+        self.runs.append(span := Span(case.name, now()))
+        if (needed_s := self.state.agenda.needed_s) is not None:
+            self.estimates.append((now(), self.state.agenda.required_s, needed_s))
+        seconds = CLUSTER_CASE_S if case.name.startswith("cluster.") else REQUEST_CASE_S
+        await asyncio.sleep(seconds)
+        span.end_s = now()
+        starved = case.name in self.fragile and self.beside(span, self.runs)
+        path = self.folder.path / str(self.runs.index(span))
+        return replace(attempt(case, STARVED if starved else FINE, path), seconds=seconds)
+
+    @contextlib.asynccontextmanager
+    async def _set(self, name):
+        self.sets.append(span := Span(name, now()))
+        try:
+            yield
+        finally:
+            span.end_s = now()
+
+    @contextlib.asynccontextmanager
+    async def new_server(self):
+        async with self._set("server"):
+            await asyncio.sleep(BOOT_S)
+            yield
+
+    async def stop_server(self):
+        self.sets[0].end_s = min(self.sets[0].end_s, now())
+
+    @contextlib.asynccontextmanager
+    async def cluster(self, *_):
+        roles = mock.AsyncMock(return_value={"lock1": "leader", "lock2": "follower", "lock3": "follower"})
+        async with self._set("cluster"):
+            yield SimpleNamespace(start=lambda *_: asyncio.sleep(BOOT_S), roles=roles, record=None)
+
+
+def now():
+    return asyncio.get_running_loop().time()
+
+
+@pytest.fixture
+def tested(lock, tmp_path, monkeypatch):
+    """Return a function that runs the test with room for `jobs` cases, and returns its `World` and exit code."""
+    for module in (agenda, forecast, pool):
+        monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=now))
+    monkeypatch.setattr("fencepost.locktest.running.load.TICK_S", 1)
+    monkeypatch.setattr(Plan, "no_disks", None)
+    failover = Failover(True, FAILOVER_S, FAILOVER_S + 4)
+    monkeypatch.setattr(cluster_plan.failovers, "observe", lambda round, _: failover if round.fault.deposes else None)
+
+    def run(limit_s=math.inf, *, jobs=3, fixed=False, fragile=()):
+        world = World(RunFolder(tmp_path), fragile)
+        monkeypatch.setattr(worker, "started", world.cluster)
+        monkeypatch.setattr(fixed_addresses, "are_used", lambda _: fixed)
+        limited = replace(lock, spec=replace(lock.spec, budget_ns=None if math.isinf(limit_s) else limit_s * 10**9))
+
+        async def test():
+            world.state.agenda.deadline_s = now() + limit_s
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(min(limit_s, 10_000)):
+                    await schedule(limited, world, world.state, jobs, stop_server=world.stop_server)
+
+        with asyncio.Runner(loop_factory=places.loop_factory("sim")) as runner:
+            runner.run(test())
+        return world, world.state.summarize(lock, tmp_path, "", 0, [], Tolerance()).exit_code
+
+    return run
+
+
+def test_the_required_faults_come_first_and_are_sized_by_the_first_failover(tested):
+    world, code = tested()
+    starts_s = {span.name: span.start_s for span in world.runs}
+    others = (*world.of(REQUESTS), *(span for span in world.of("cluster.") if span.name not in REQUIRED))
+    # A case is recorded when its cluster has started.
+    assert max(starts_s[name] for name in REQUIRED) - BOOT_S <= min(span.start_s for span in others)
+    (kill,) = world.of(FAILOVERS[0])
+    assert all(kill.end_s <= starts_s[name] for name in FAILOVERS[1:])
+    assert (code, world.state.agenda.open, max(Counter(span.name for span in world.runs).values())) == (0, {}, 1)
+
+    seen_s, required_s, needed_s = world.estimates[0]
+    last_s = max(span.end_s for span in world.runs if span.name in REQUIRED)
+    assert (seen_s, required_s < needed_s) == (pytest.approx(kill.end_s, abs=2), True)
+    assert required_s == pytest.approx(last_s - seen_s, rel=0.5)
+
+
+@pytest.mark.parametrize(("limit_s", "code"), [(240, Exit.VALID), (120, Exit.COVERAGE)])
+def test_a_time_limit_gives_a_verdict_if_the_failovers_fit(tested, limit_s, code):
+    world, exit_code = tested(limit_s, jobs=2)
+    assert (exit_code, bool(world.state.agenda.open)) == (code, True)
+
+
+@pytest.mark.parametrize("limit_s", [math.inf, 300])
+@pytest.mark.parametrize("case", ["cluster.no-fault", "acquire.SET.kill"])
+def test_a_case_that_lacked_cpu_runs_again_alone_and_in_time(tested, case, limit_s):
+    world, code = tested(limit_s, fragile=(case,))
+    first, *_, last = (span for span in world.runs if span.name == case)
+    assert (bool(world.beside(first, world.runs)), world.beside(last, world.runs), code) == (True, [], Exit.VALID)
+    assert len(world.beside(last, world.sets)) == 1, "idle clusters use CPU too"
+
+
+def test_without_time_for_that_the_result_names_the_tests_own_load(tested):
+    world, code = tested(100, fragile=("cluster.no-fault",))
+    assert code != Exit.VALID
+    assert any("cluster.no-fault" in note and "--jobs" in note for note in world.state.omissions.notes)
+
+
+@pytest.mark.parametrize("limit_s", [math.inf, 600])
+def test_with_fixed_addresses_one_set_runs_at_a_time_and_gets_the_required_faults_first(tested, limit_s):
+    world, code = tested(limit_s, fixed=True)
+    assert not any(world.beside(span, world.sets) for span in world.sets)
+    assert max(world.of(name)[0].end_s for name in REQUIRED) < world.of(REQUESTS)[0].start_s
+    assert (code, bool(world.of("cluster.kill.follower"))) == (Exit.VALID, True)
+    assert math.isfinite(limit_s) or not world.state.agenda.open
+
+
+def test_fixed_addresses_are_recognized_and_limit_a_search_to_one_cluster(lock, tmp_path):
+    shutil.copytree(PROJECT, tmp_path, dirs_exist_ok=True)
+    project = yaml.safe_load((PROJECT / "compose.yaml").read_text())
+    project["networks"] = {"default": {"ipam": {"config": [{"subnet": "172.29.7.0/24"}]}}}
+    project["services"]["lock1"]["networks"] = {"default": {"ipv4_address": "172.29.7.11"}}
+    (tmp_path / "compose.yaml").write_text(yaml.safe_dump(project))
+    fixed = subject_of(for_test(str(tmp_path / "raft_lock.py"), LockTestSpec()))
+    searches = (replace(one, spec=replace(one.spec, search=SearchSpec())) for one in (lock, fixed))
+    loads = (case_executor._load_of(search, jobs=2) for search in searches)
+    assert [load.has_room_for_cluster(1, 0, boots=False) for load in loads] == [True, False]
+
+
+@pytest.mark.parametrize("killed_s", [None, 10])
+def test_the_first_lease_of_a_slow_service_outlasts_a_split(lock, killed_s):
+    """MongoDB starts in 28 s, and its clients are served 10 s after a kill, but up to 23 s after a split."""
+    pace = Pace(boot_s=28)
+    if killed_s:
+        pace.saw(faults.KILLED, 30, Failover(True, killed_s, killed_s + 4))
+    built = Plan(lock, cluster_of(lock)).shared(Planned(faults.SPLIT, "leader"), {"lock1": "leader"}, pace)
+    assert lock_states.GRANTED.lease_s(built.script) > 23 > Pace(boot_s=3).timing(faults.SPLIT).failover_s
+
+
+@pytest.mark.parametrize(
+    ("leaders", "rounds", "who"),
+    [
+        (["lock1"], 1, "the leader"),
+        (["lock1"], 2, "a follower"),
+        (["lock3", "lock2"], 2, "the leader"),
+        ([], 2, "lock2"),
+    ],
+)
+def test_a_confirming_run_names_the_target_under_which_it_failed(lock, tmp_path, leaders, rounds, who):
+    case = Plan(lock, cluster_of(lock)).alone(Planned(faults.SPLIT, "leader"), None, {})
+    lines = [f"nemesis leader {json.dumps({'node': node, 'term': term})}" for term, node in enumerate(leaders, 1)]
+    for id, action in itertools.product(("fault", "fault-2", "fault-3"), ("inject", "injected", "heal", "healed")):
+        lines.append(f"nemesis partition {json.dumps({'fault': id, 'action': action, 'evidence': 'seen'})}")
+    lines.insert(len(leaders) + 4 * rounds, TWO_HOLDERS)
+    assert faults.SPLIT.title.format(who) in case.title_of(attempt(case, "\n".join(lines), tmp_path / "run").evidence)
