@@ -354,12 +354,16 @@ class Plan:
         yield requirements.granted(held[0].id("own"), "the holder")
         yield from round.requirements()
         if round.fault.fails_over:
-            unreachable = round.fault.silences or round.fault.row == faults.CLIENTS_SPLIT
-            failed_over = partial(failovers.unmet, round, _is_sharded(self.base) and role == PRIMARY and unreachable)
-            yield failed_over if self.must_fail_over(round.fault) else requirements.if_offered(failed_over)
-            if self.resilient:
-                yield partial(failovers.majority_served, round)
+            yield from self._failover_requirements(round, role)
         yield held[0].excludes(lock_states.ASK_AFTER, "after the fault, the competing client")
+
+    def _failover_requirements(self, round: Round, role: str | None) -> Iterator[Requirement]:
+        unreachable = round.fault.silences or round.fault.row == faults.CLIENTS_SPLIT
+        loses_a_shard = _is_sharded(self.base) and role == PRIMARY and unreachable
+        failed_over = partial(failovers.unmet, round, loses_a_shard)
+        yield failed_over if self.must_fail_over(round.fault) else requirements.if_offered(failed_over)
+        if self.resilient:
+            yield partial(failovers.majority_served, round)
 
 
 def _cause(fault: ClusterFault, script: ClusterScript, circumstance: str, claim: str, key: str | None) -> Cause:
@@ -376,10 +380,7 @@ def _cause(fault: ClusterFault, script: ClusterScript, circumstance: str, claim:
 
 def _struck(script: ClusterScript, evidence: Evidence) -> str | None:
     """Return the target of the round in which the first violation showed, by its role if known; None if none showed."""
-    findings = (finding for claim in evidence.results.claims.values() for finding in claim.findings)
-    violations = (one for one in findings if one.verdict is Verdict.INVALID and one.operations)
-    shown_s = min((max(call.invoked_s for call in one.operations) for one in violations), default=-1)
-    shown_ns = nanoseconds(shown_s)
+    shown_ns = _first_violation_ns(evidence)
     targets = {id: round.aim.node for round in script.rounds for id in round.fault_ids}
     earlier = [fault for fault in evidence.timeline.logged if fault.id in targets and fault.start_ns <= shown_ns]
     if not earlier:
@@ -389,6 +390,13 @@ def _struck(script: ClusterScript, evidence: Evidence) -> str | None:
     if not leaders:
         return targets[fault.id]
     return "the leader" if leaders[-1] == targets[fault.id] else "a follower"
+
+
+def _first_violation_ns(evidence: Evidence) -> int:
+    """Return when the call began that completed the run's first violation; negative if no violation cites a call."""
+    findings = (finding for claim in evidence.results.claims.values() for finding in claim.findings)
+    violations = (one for one in findings if one.verdict is Verdict.INVALID and one.operations)
+    return nanoseconds(min((max(call.invoked_s for call in one.operations) for one in violations), default=-1))
 
 
 def _still_lagging(evidence: Evidence) -> str | None:

@@ -204,26 +204,33 @@ STATES = (
 )
 #: The states that are still there when a long fault ends.
 LASTING = (HELD, RENEWED, CONTENDED)
+_BASIC = (HELD, GRANTED)
+_OF_SINGLE_CASES = (RACED, HEALED, LATEST, CHECKED, MISSED)
 
 
 def placements(subject: LockUnderTest, *, short: bool = False, sharded: bool = False) -> list[Placement]:
-    """Return the keys of a case: every state that the lock can have, with its holder on either side of the fault.
+    """Return the keys of a case: every state that the lock can have, with its holder on either side of the fault."""
+    threads = "thread" in subject.adapter.usages()
+    states = _affordable_states(subject, short=short, threads=threads)
+    found = [Placement(state, inside=state is not GONE) for state in states]
+    if not threads:
+        return found
+    basic = [state for state in states if state in _BASIC]
+    found += [Placement(state, inside=False) for state in (basic if short else states) if not state.symmetric]
+    if sharded and subject.promises.permits == 1:
+        found += [Placement(state, inside=True) for state in basic] * (SHARDED_COPIES - 1)
+    return found
+
+
+def _affordable_states(subject: LockUnderTest, *, short: bool, threads: bool) -> list[LockState]:
+    """Return the states that every fault gets.
 
     Without threads each key takes three processes, and a semaphore's takes a caller per permit, so those get fewer.
     So does a `short` test.
     """
-    states = [
-        state for state in STATES if state.applies(subject) and state not in (RACED, HEALED, LATEST, CHECKED, MISSED)
-    ]
-    threads = "thread" in subject.adapter.usages()
+    states = [state for state in STATES if state.applies(subject) and state not in _OF_SINGLE_CASES]
     if subject.promises.permits > 1 or (short and not threads):
-        states = [state for state in states if state in (HELD, GRANTED)]
-    elif not threads:
-        states = [state for state in states if state not in (LATE, RELEASED, WAITED_FOR)]
-    found = [Placement(state, inside=state is not GONE) for state in states]
-    if threads:
-        both_sides = [state for state in states if not state.symmetric and (not short or state in (HELD, GRANTED))]
-        found += [Placement(state, inside=False) for state in both_sides]
-    if threads and sharded and subject.promises.permits == 1:
-        found += [Placement(state, inside=True) for state in states if state in (HELD, GRANTED)] * (SHARDED_COPIES - 1)
-    return found
+        return [state for state in states if state in _BASIC]
+    if not threads:
+        return [state for state in states if state not in (LATE, RELEASED, WAITED_FOR)]
+    return states

@@ -275,30 +275,13 @@ class Round:
         return (*self.healed, *(id for id in last.values() if id is not None))
 
     def write(self, placements: Sequence[Placement], delay_s: float) -> None:
-        script = self.script
         fault = self.fault
         self.keys = [Key(self, one, placements[:place].count(one)) for place, one in enumerate(placements, 1)]
         spare = Key(self, None, 1)
         self.warm = tuple(key.warm_up(self._previous) for key in (*self.keys, spare))
-        early = []
-        for name, specs, until in (
-            ("lag", fault.before, tuple(self.fault_ids[-1:])),
-            ("cut", fault.throughout, self._endings),
-        ):
-            for spec in specs(self.aim):
-                lasts_ns = to_ns(script.recovery_s + script.fault_s)
-                early.append(id := name + self.suffix)
-                script.faults.append(replace(spec, id=id, after=self.warm, until=until, for_ns=lasts_ns, at_ns=0))
-                self.warm = (id,)
+        early = self._add_early_faults()
         if fault.restarts:
-            timer = Key(self, None, 1) if early else None
-            until = () if timer is None else (timer.turns("timer", timer.rival, self.warm, at_s=LAG_S) + STARTED,)
-            writers = [spare, *(key for key in self.keys if key.placement and key.placement.inside)][:WRITERS]
-            turns = math.ceil(SNAPSHOT_TURNS / len(writers))
-            self.warm = tuple(
-                key.turns("writes", key.rival, self.warm, turns, retry_s=script.recovery_s, until=until)
-                for key in writers
-            )
+            self._write_for_snapshot(spare, lagging=bool(early))
         begin = f"begin{self.suffix}"
         # A leader that has lost its majority may step down sooner than a partition can be verified.
         opening = self.fault_ids[:1] if self.sequential else self.fault_ids[-1:]
@@ -317,7 +300,40 @@ class Round:
         prepared = tuple(self.prepared) or self.warm
         if not self.fault_ids:
             spare.turns("begin", spare.rival, prepared)
-        last = self._outlast(spare)
+        self._recover(spare, self._outlast(spare), healed)
+        self._strike(prepared, delay_s)
+
+    def _add_early_faults(self) -> list[str]:
+        """Add the faults that are in effect while the locks are set up, and return their ids."""
+        script = self.script
+        fault = self.fault
+        early = []
+        for name, specs, until in (
+            ("lag", fault.before, tuple(self.fault_ids[-1:])),
+            ("cut", fault.throughout, self._endings),
+        ):
+            for spec in specs(self.aim):
+                lasts_ns = to_ns(script.recovery_s + script.fault_s)
+                early.append(id := name + self.suffix)
+                script.faults.append(replace(spec, id=id, after=self.warm, until=until, for_ns=lasts_ns, at_ns=0))
+                self.warm = (id,)
+        return early
+
+    def _write_for_snapshot(self, spare: Key, *, lagging: bool) -> None:
+        """Add enough writes for the nodes to take a snapshot before they restart."""
+        script = self.script
+        timer = Key(self, None, 1) if lagging else None
+        until = () if timer is None else (timer.turns("timer", timer.rival, self.warm, at_s=LAG_S) + STARTED,)
+        writers = [spare, *(key for key in self.keys if key.placement and key.placement.inside)][:WRITERS]
+        turns = math.ceil(SNAPSHOT_TURNS / len(writers))
+        self.warm = tuple(
+            key.turns("writes", key.rival, self.warm, turns, retry_s=script.recovery_s, until=until) for key in writers
+        )
+
+    def _recover(self, spare: Key, last: str, healed: tuple[str, ...]) -> None:
+        """Add the spare key's steps from the `last` one of the fault until the cluster serves again."""
+        script = self.script
+        fault = self.fault
         inside = self.lane(0)
         overdue_s = script.timing.failover_s + script.expiry_s
         spare.turns("overdue", inside, (self.settled,), at_s=overdue_s, until=(self.over,))
@@ -331,7 +347,6 @@ class Round:
             healed = self.healed
             inside = self._lane_at(self.aim.sides().dropped[0])
         spare.served_by("recovered", inside, (*healed, last))
-        self._strike(prepared, delay_s)
 
     def _depend_on_target(self, spare: Key, lane: Lane, after: tuple[str, ...]) -> str:
         """Add the steps in which only the target has the latest write, and return the last. `lane` is on the target."""
