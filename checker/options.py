@@ -69,6 +69,8 @@ class Options:
     round_trips: Mapping[int, Sequence[tuple[int, int]]] = field(default_factory=dict)
     #: Whether the system replaces a lost primary; None if that is not known. A recorded leader shows that it does.
     fails_over: bool | None = None
+    #: Whether `recovery` includes the rules of `checker.claims.outages`.
+    across_keys: bool = False
 
     def __post_init__(self) -> None:
         if self.promises is not None and self.promises.tokens == "all-keys":

@@ -89,6 +89,8 @@ class Ready(msgspec.Struct, frozen=True):
     index: int
     seconds: float | None
     error: str | None
+    #: The nodes that were not ready, if the history names them.
+    missing: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -210,7 +212,8 @@ class TimelineBuilder:
         elif event.f == "ready":
             seconds, error = value.get("seconds"), value.get("error")
             seconds = float(seconds) if isinstance(seconds, int | float) else None
-            self._ready.append(Ready(event.index, seconds, None if error is None else str(error)))
+            missing = _names(value.get("missing"))
+            self._ready.append(Ready(event.index, seconds, None if error is None else str(error), missing))
         elif event.f == BUSY and (ms := _whole(value.get("ms")) or 0) > 0:
             start = max(0, event.time - ms * 1_000_000)
             stalls = self._starved if isinstance(value.get("node"), str) else self._busy

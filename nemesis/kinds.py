@@ -127,6 +127,8 @@ STARVE = "starve"
 RANDOM = "random"
 #: The `pace` of a random fault that `nemesis.walk` runs.
 CLUSTER_PACE = "cluster"
+#: Its values of `steps`, which `nemesis.walk.gaits` defines.
+MIXED, SINGLE, LEADERS, RELAYS, FAILOVERS = STEPS = "mixed", "single", "leaders", "relays", "failovers"
 
 DROPS = (DROP_REQUEST, DROP_REPLY)
 HOLDS = (HOLD_REQUEST, HOLD_REPLY)
@@ -495,6 +497,12 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                     choices=("timer", CLUSTER_PACE),
                     about="with `cluster`, faults of the named `kinds` follow one another for the time `for`, each as "
                     "soon as the nodes serve again. This is how `fuzz` searches a cluster, and allows `command`",
+                ),
+                "steps": Parameter(
+                    Form.CHOICE,
+                    choices=STEPS,
+                    about="with `pace: cluster`: faults of `single` nodes, mostly of `leaders`, `relays` from node to "
+                    "node, whole `failovers` only, or by default all of these `mixed`",
                 ),
             },
             about="The seed selects about half of the kinds that the place supports, and their severity. Link faults "

@@ -21,6 +21,7 @@ from checker.claims import (
     lost_updates,
     mutual_exclusion,
     node_exits,
+    outages,
     progress,
     reacquire_after_heal,
     read_write,
@@ -62,9 +63,12 @@ def _mutual_exclusion(case: Case) -> ClaimResult:
 
 def _recovery(case: Case) -> ClaimResult:
     options = case.options
-    result = recovery.check(
-        case.timeline, seconds_max=options.recovery_s_max, leader_changes_max=options.leader_changes_max
-    )
+    if options.across_keys:
+        result = case.time.judge(partial(outages.check, case.history, case.narrator, options=options))
+    else:
+        result = recovery.check(
+            case.timeline, seconds_max=options.recovery_s_max, leader_changes_max=options.leader_changes_max
+        )
     # One defect should violate one claim: `available` applies the same rules, and `ghosts` reports stuck keys.
     if "available" in case.wanted:
         return result

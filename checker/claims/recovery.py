@@ -7,14 +7,27 @@ an interrupted run, the claim is `unknown`.
 
 from __future__ import annotations
 
-from checker.timeline import Timeline
+from collections.abc import Set
+
+from checker.timeline import Ready, Timeline
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "recovery"
 
 
-def check(timeline: Timeline, *, seconds_max: float, leader_changes_max: int | None = None) -> ClaimResult:
-    result = _served(timeline, seconds_max)
+def check(
+    timeline: Timeline,
+    *,
+    seconds_max: float,
+    leader_changes_max: int | None = None,
+    accounted_for: Set[str] | None = None,
+) -> ClaimResult:
+    """Return the result of the probes.
+
+    `accounted_for` is given if the calls of clients decide how long recovery took. A probe then counts only if it
+    missed a node that is not among these, since a container's health check may lag far behind its service.
+    """
+    result = _served(timeline, seconds_max, accounted_for)
     if leader_changes_max is None:
         return result
     changes = len(timeline.leader_changes())
@@ -30,12 +43,18 @@ def _too_many_changes(changes: int, changes_max: int) -> Finding:
     return Finding(CLAIM, Verdict.INVALID, message, data=data)
 
 
-def _served(timeline: Timeline, seconds_max: float) -> ClaimResult:
+def _misses_another(ready: Ready, nodes: Set[str]) -> bool:
+    return ready.error is not None and not (ready.missing and nodes >= set(ready.missing))
+
+
+def _served(timeline: Timeline, seconds_max: float, accounted_for: Set[str] | None) -> ClaimResult:
     if not timeline.ready:
         message = "the history does not say whether the cluster was ready again after healing"
         return ClaimResult(Verdict.UNKNOWN, (Finding(CLAIM, Verdict.UNKNOWN, message, data={"kind": "no-probe"}),))
     findings = []
     for ready in timeline.ready:
+        if accounted_for is not None and not _misses_another(ready, accounted_for):
+            continue
         if ready.error is not None or ready.seconds is None:
             message = (
                 f"the cluster did not serve again after healing [{ready.index}]: {ready.error or 'no time recorded'}"

@@ -9,6 +9,9 @@ handover again.
 The fresh client shows that the faults left nothing that shuts newcomers out. The cases of a test mostly have a newcomer
 already: a client that first connected after the last fault, and gets its first grant here. If every call of the phase
 has succeeded, they start no other, which saves a quarter of their processes.
+
+The workload `steady` uses thousands of keys, so only one goes from client to client. The keys that an earlier run has
+abandoned are demanded too, until they must have expired.
 """
 
 from __future__ import annotations
@@ -24,7 +27,7 @@ from checker.bounds import FAILURES_MIN
 from checker.claims.reacquire_after_heal import patience_ns
 from checker.error_reasons import Reason
 from checker.history import Event
-from checker.operations import Operation, operation_of, refused
+from checker.operations import Operation, is_answered, operation_of, refused
 from cluster.libraries.clients import LibraryClients
 from cluster.quantities import NS_PER_MS
 from fencepost.scenario import Scenario, adapters
@@ -66,6 +69,7 @@ def budget_s(scenario: Scenario) -> float:
     spec = scenario.workload
     leases = [spec.lease_ms, LEASE_MS_MIN, *(dict(step.value).get("lease_ms", 0) for step in spec.steps or ())]
     patience_s = _patience_s(adapters.promises(scenario) or Promises(), min(max(leases), kinds.OUTLASTED_MS_MAX))
+    patience_s += _late_s(scenario)
     return (FAILURES_MIN + 2) * patience_s + _failing_s(scenario) + (FAILURES_MIN + 1) * spec.timeout_ms / 1000
 
 
@@ -73,10 +77,16 @@ class FinalPhase:
     """Runs the final phase, in which clients take turns on each key to show that the lock still works.
 
     All client events of the run must go through `record`. `processes` are the client processes if the run tests a
-    library, else None.
+    library, else None. `earlier` has the calls of an earlier run with which the history starts.
     """
 
-    def __init__(self, scenario: Scenario, record: Callable[..., Event], processes: LibraryClients | None) -> None:
+    def __init__(
+        self,
+        scenario: Scenario,
+        record: Callable[..., Event],
+        processes: LibraryClients | None,
+        earlier: Sequence[Event] = (),
+    ) -> None:
         self._spec = scenario.workload
         self._nodes = scenario.nodes
         self._promises = adapters.promises(scenario) or Promises()
@@ -85,6 +95,7 @@ class FinalPhase:
         self._processes = processes
         fixed = processes is not None and self._promises.lease == "ends"
         self._lease_ms = max(self._spec.lease_ms, LEASE_MS_MIN if fixed else 0)
+        self._pairs_max = PAIRS_MAX if self._spec.steps is None or processes is None else SCRIPTED_PAIRS_MAX
         self._may_repeat = processes is not None and bool(scenario.nemesis)
         #: Whether a key that had just been released was not granted in any of the immediate attempts.
         self._slow = False
@@ -93,12 +104,22 @@ class FinalPhase:
         #: The clients that have had a grant, and whether a call has not succeeded since the phase began.
         self._served: set[int] = set()
         self._troubled = False
+        #: Whether each client's latest acquire was answered.
+        self._answered: dict[int, bool] = {}
+        self._walks = any(spec.is_walk for spec in scenario.nemesis)
         self._last_acquire: dict[str, Operation] = {}
         #: The keys whose latest grant was followed by a release that raised.
         self._release_raised: set[str] = set()
         self._unreleased: dict[object, Operation] = {}
         #: The longest lease (ms) of the grants that may exist without a holder, by key.
         self._orphans: dict[str, int] = {}
+        self._late_s = _late_s(scenario)
+        #: The lease (ms) of each key that an earlier run has abandoned.
+        self._inherited: dict[str, int] = {
+            str(invoke.key): (invoke.value or {})["lease_ms"]
+            for invoke, completion in itertools.pairwise(earlier)
+            if (completion.f, completion.type) == ("acquire", "info")
+        }
 
     def record(self, *fields: Any, **named: Any) -> Event:
         event = self._record(*fields, **named)
@@ -122,6 +143,7 @@ class FinalPhase:
         acquire = call
         if call.f == "acquire":
             self._last_acquire[call.key] = call
+            self._answered[call.process % self._spec.clients] = is_answered(call)
             if (handle := (names(answer) or {}).get("grant")) is not None:
                 self._unreleased[handle] = call
         elif self._promises.lease != "never" or call.reason is not Reason.RAISED:
@@ -143,13 +165,10 @@ class FinalPhase:
         them. The `late` clients first connected after the last fault.
         """
         newcomers, self._troubled = set(late).intersection(threads) - self._served, False
-        abandoned = set(self._spec.key_names()[self._spec.keys :])
-        keys = sorted(self._last_acquire.keys() - abandoned)
-        # No fault is aimed at the key with which a client only opened its connection.
-        keys = [key for key in keys if not str(self._last_acquire[key].value.get("step")).startswith(WARM_UP)] or keys
-        if self._spec.kind == steady.KIND:  # it has used thousands of keys, and abandoned those with a lost grant
-            keys = [self._spec.key_name(1)]
-            threads = threads[: self._nodes]
+        await self._demand_inherited(clients, threads)
+        keys, threads = self._keys(), self._takers(threads)
+        if not threads:
+            return
         if self._processes is None:
             await clients.run(first)
             keys = [key for key in keys if self._last_acquire[key].outcome == "ok"]
@@ -157,8 +176,7 @@ class FinalPhase:
             await self._release_leftovers(clients)
             if not await self._round(clients, _assign_keys(keys, threads, 0), released=False):
                 return
-        pairs_max = PAIRS_MAX if self._spec.steps is None or self._processes is None else SCRIPTED_PAIRS_MAX
-        sample = keys[: max(1, pairs_max // len(threads))]
+        sample = keys[: max(1, self._pairs_max // len(threads))]
         for shift in range(1, len(threads)):
             if not await self._round(clients, _assign_keys(sample, threads, shift)):
                 return
@@ -171,6 +189,27 @@ class FinalPhase:
             await self._processes.discard(client_name(threads[0]))
         if await self._round(clients, dict.fromkeys(keys, threads[0])):
             await self._repeat_if_slow(clients, sample, threads, 0)
+
+    def _keys(self) -> list[str]:
+        """Return the keys that go from client to client."""
+        if self._spec.kind == steady.KIND:
+            return [self._spec.key_name(1)]
+        abandoned = set(self._spec.key_names()[self._spec.keys :])
+        keys = sorted(self._last_acquire.keys() - abandoned)
+        # No fault is aimed at the key with which a client only opened its connection.
+        return [key for key in keys if not str(self._last_acquire[key].value.get("step")).startswith(WARM_UP)] or keys
+
+    def _takers(self, threads: Sequence[int]) -> Sequence[int]:
+        """Return the client threads that take turns: all, or for `steady` one of each node."""
+        if self._spec.kind != steady.KIND:
+            return threads
+        # After a walk, `recovery` judges a client that has failed until now. One defect should violate one claim.
+        return [thread for thread in threads[: self._nodes] if not self._walks or self._answered.get(thread, True)]
+
+    async def _demand_inherited(self, clients: Interpreter, threads: Sequence[int]) -> None:
+        if self._inherited:
+            self._orphans |= self._inherited
+            await self._round(clients, _assign_keys(list(self._inherited), threads, 0), released=False)
 
     async def _repeat_if_slow(
         self, clients: Interpreter, keys: Sequence[str], threads: Sequence[int], shift: int
@@ -188,6 +227,8 @@ class FinalPhase:
 
     async def _release_leftovers(self, clients: Interpreter) -> None:
         """Release the grants that the workload left held and that do not expire, the latest first."""
+        if self._spec.kind == steady.KIND and self._spec.overrun:
+            return  # it has abandoned them, and a later run demands them
         for grant in reversed([*self._unreleased.values()]):
             assert grant.completion is not None
             if self._promises.lease == "ends":
@@ -216,20 +257,30 @@ class FinalPhase:
             if before == self._last_acquire or "acquire" not in self._worked:
                 break  # the run was stopped, or the coverage floor will report the adapter
             granted = {key for key in pending if self._last_acquire[key].outcome == "ok"}
-            # If no release ever worked, the coverage floor reports the adapter.
-            for key in sorted(granted & self._release_raised) if "release" in self._worked else ():
+            for key in self._not_released(granted):
                 granted.remove(key)
                 raised[key].append(began := time())
                 if len(raised[key]) >= FAILURES_MIN and began - raised[key][0] > self._failing_s:
                     return False
-            pending = {key: thread for key, thread in pending.items() if key not in granted}
+            for key in granted:
+                del pending[key]
             if not pending:
                 return "release" in self._worked
             self._slow |= released and not raised and attempt + 1 >= IMMEDIATE_ATTEMPTS
-            if attempt >= FAILURES_MIN and time() - began > max(map(self._limit_s, pending)):
+            if not await self._pause_before_retry(attempt, time() - began, pending):
                 break
-            await asyncio.sleep(PAUSE_S if attempt < IMMEDIATE_ATTEMPTS else LONG_PAUSE_S)
         return False
+
+    def _not_released(self, keys: set[str]) -> list[str]:
+        # If no release ever worked, the coverage floor reports the adapter.
+        return sorted(keys & self._release_raised) if "release" in self._worked else []
+
+    async def _pause_before_retry(self, attempt: int, tried_s: float, keys: Collection[str]) -> bool:
+        """Pause after a failed attempt. Return False at once if these keys have had all their time."""
+        if attempt >= FAILURES_MIN and tried_s > max(map(self._limit_s, keys)):
+            return False
+        await asyncio.sleep(PAUSE_S if attempt < IMMEDIATE_ATTEMPTS else LONG_PAUSE_S)
+        return True
 
     def _acquire(self, key: str, attempt: int, *, released: bool) -> Step:
         wait_ms = 0 if released and attempt < IMMEDIATE_ATTEMPTS else RETRY_WAIT_MS
@@ -246,7 +297,13 @@ class FinalPhase:
 
     def _limit_s(self, key: str) -> float:
         patience_s = _patience_s(self._promises if key in self._orphans else Promises(), self._orphans.get(key, 0))
+        patience_s += self._late_s
         return patience_s if refused(self._last_acquire[key]) else max(patience_s, self._failing_s)
+
+
+def _late_s(scenario: Scenario) -> float:
+    """Return the seconds by which a key that `steady` has inherited may outlive its lease."""
+    return (scenario.late_ns or 0) / 1e9 if scenario.workload.kind == steady.KIND else 0
 
 
 def _failing_s(scenario: Scenario) -> float:

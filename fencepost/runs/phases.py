@@ -110,11 +110,13 @@ class Run:
         ):
             record = self._recorder(writer)
             for one in self.earlier:
-                record(one.process, one.type, one.f, key=one.key, value=one.value, node=one.node)
+                record(one.process, one.type, one.f, key=one.key, value=one.value, error=one.error, node=one.node)
             processes = self.service.clients.processes
             if self.service.entries is not None and processes is not None:
                 record = self.service.entries.recording(record, processes, self._scenario.workload.clients)
-            recording = RecordedPhases(self._scenario, self.service, self._interrupts, record, clock, ledger)
+            recording = RecordedPhases(
+                self._scenario, self.service, self._interrupts, record, clock, ledger, self.earlier
+            )
             own = self.service.owns_nodes and not self.service.undisturbed
             stamping = log_stamps.following(self.service.logs, self._folder, clock, own=own)
             try:

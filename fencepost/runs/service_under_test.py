@@ -47,6 +47,7 @@ from fencepost.scenario import Scenario, container_fields, credentials, fault_pl
 from fencepost.scenario.model import addresses
 from nemesis.faults.clients import client_name
 from nemesis.kinds import LOSE_REPLY
+from workloads.behaviours import steady
 
 #: Runs that start on shared nodes within this time of a successful probe do not probe them again.
 PROBE_VALID_S = 1.0
@@ -103,7 +104,9 @@ class Service:
         if self.owns_nodes:
             await bounded(self.place.start(), start_budget_s(self._scenario), "the nodes did not start")
         logger.info("nodes: %s", ", ".join(f"{node} at {self.place.address(node)}" for node in self.place.nodes))
-        ready = await readiness(self.place, self.place.nodes, ready_budget_s(self._scenario))
+        # A search has seen these nodes serve. If one no longer does, that is an outage, which the run must record.
+        searched = not self.owns_nodes and self._scenario.workload.kind == steady.KIND
+        ready = await readiness(self.place, () if searched else self.place.nodes, ready_budget_s(self._scenario))
         logger.info("%s", ready.describe())
         if not ready.complete:
             problems = [f"the cluster did not become ready: {ready.describe()}", *self.contract.breaches()]

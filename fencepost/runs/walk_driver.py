@@ -9,17 +9,16 @@ from functools import partial
 from typing import Any
 
 from checker.bounds import CALL_S
+from checker.claims.outages import NO_FAILOVER as NO_FAILOVER
+from checker.claims.outages import NO_RECOVERY
 from checker.history import NEMESIS, Event
 from fencepost.scenario import Scenario, adapters, fault_plan
-from nemesis.injector import Fault
 from nemesis.nemesis import Nemesis
 from nemesis.spec import FaultSpec
 from nemesis.walk.service_watch import ServiceWatch
 from nemesis.walk.walk import Terrain, Walk
-from workloads.behaviours.steady import FAULTS_CHANGE, FAULTS_OVER
-
-#: The event for a fault during which the other nodes granted no lock, for as long as a failover may take.
-NO_FAILOVER = "no-failover"
+from workloads.behaviours import steady
+from workloads.behaviours.steady import FAULTS_CHANGE, FAULTS_OVER, ROLL_CALL
 
 
 class WalkDriver:
@@ -45,18 +44,30 @@ class WalkDriver:
         terrain = Terrain(
             scenario.node_names(),
             failover_s=scenario.progress_ns / 1e9 + CALL_S,
-            recovery_s=max(scenario.recovery_ns, scenario.progress_ns) / 1e9 + CALL_S,
+            recovery_s=scenario.recovery_ns / 1e9 + CALL_S,
             commands=fault_plan.commands(scenario),
             other_services=[service for tier in tiers if tier.takes_faults for service in tier.services],
             fixed_quorum=promises is not None and promises.quorum == "fixed",
         )
 
-        def stalled(fault: Fault) -> None:
-            value = {"kind": fault.kind, "nodes": list(fault.targets), "ms": round(1000 * terrain.failover_s)}
-            self._record(NEMESIS, "info", NO_FAILOVER, value=value)
-
-        walk = Walk(self._spec, scenario.seed, terrain, nemesis, self._watch, partial(signal, FAULTS_CHANGE), stalled)
+        walk = Walk(
+            self._spec, scenario.seed, terrain, nemesis, self._watch, partial(signal, FAULTS_CHANGE), self._give_up
+        )
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(scenario.time_limit_ns / 1e9):
-                await walk.run()
+                if await walk.run() and scenario.workload.kind == steady.KIND:
+                    await self._call_roll(signal, terrain.recovery_s)
         signal(FAULTS_OVER)
+
+    async def _call_roll(self, signal: Callable[[str], object], within_s: float) -> None:
+        """Give each client the time to get a lock. The workload ends once all have, which cancels this wait."""
+        watch = self._watch
+        since = watch.position
+        signal(ROLL_CALL)
+        await asyncio.sleep(within_s)
+        if clients := watch.unserved_clients(since):
+            nodes = sorted({watch.seats[client % len(watch.seats)] for client in clients})
+            self._give_up(NO_RECOVERY, {"nodes": nodes, "clients": clients, "ms": round(1000 * within_s)})
+
+    def _give_up(self, event: str, value: dict[str, object]) -> None:
+        self._record(NEMESIS, "info", event, value=value)

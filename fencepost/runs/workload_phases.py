@@ -65,6 +65,7 @@ class RecordedPhases:
         record: Record,
         clock: Callable[[], int],
         ledger: Ledger,
+        earlier: Sequence[Event] = (),
     ) -> None:
         self._scenario = scenario
         place = self._place = service.place
@@ -88,7 +89,7 @@ class RecordedPhases:
         )
         # Simulated clients are lockd's own and keep no state, so one acquire of each key shows recovery.
         rounds = real and final_phase.is_judged(scenario)
-        self._rounds = final_phase.FinalPhase(scenario, record, service.clients.processes) if rounds else None
+        self._rounds = final_phase.FinalPhase(scenario, record, service.clients.processes, earlier) if rounds else None
         self._clients = Interpreter(
             connect=service.connect,
             nodes=client_nodes(place.system, place.nodes),
@@ -315,7 +316,7 @@ class RecordedPhases:
         if len(nodes) < len(self._place.nodes):
             value["nodes"] = list(nodes)
         if not ready.complete:
-            value["error"] = ready.describe()
+            value |= {"error": ready.describe(), "missing": list(ready.missing)}
         self._record(NEMESIS, "info", "ready", value=value)
         self._serving = [node for node in nodes if node not in ready.missing]
 

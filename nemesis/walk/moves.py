@@ -55,7 +55,8 @@ def _power_cut(draws: random.Random) -> Options:
 
 
 def _clock(draws: random.Random) -> Options:
-    return {"clock": "wall", "jump": draws.choice((-60, -5, 5, 60)) * 10**9}
+    # Only a jump past the end of a lease takes a lock from its holder.
+    return {"clock": "wall", "jump": draws.choice((-120, -5, 5, 120, 120)) * 10**9}
 
 
 #: A restart runs the most code that ordinary operation does not, and a change of leader the second most.

@@ -18,15 +18,18 @@ class ServiceWatch:
         self.leader: str | None = None
         #: Whether a node has exited for good, so that waiting for it is futile.
         self.lost_node = False
+        #: The history position of the latest event.
+        self.position = 0
         self._clients = clients
-        self._position = 0
         #: The history position of each client's latest acquire, and of each node's latest that was granted.
         self._asked: dict[int, int] = {}
         self._granted = dict.fromkeys(self.seats, -1)
+        #: The same for each client's latest that was granted.
+        self._served: dict[int, int] = {}
         self._changed = asyncio.Event()
 
     def see(self, event: Event) -> None:
-        self._position = event.index
+        self.position = event.index
         value = event.value or {}
         if isinstance(event.process, int):
             if event.f == "acquire":
@@ -43,7 +46,16 @@ class ServiceWatch:
         elif event.type == "ok":
             node = self.seats[client % len(self.seats)]
             self._granted[node] = max(self._granted[node], self._asked[client])
+            self._served[client] = self._asked[client]
             self._changed.set()
+
+    def silent_nodes(self, since: int, without: Collection[str]) -> list[str]:
+        """Return the other nodes that have granted no lock that was requested after this history position."""
+        return [node for node in self.seats if node not in without and self._granted[node] <= since]
+
+    def unserved_clients(self, since: int) -> list[int]:
+        """Return the clients that have asked for a lock after this history position, and were granted none."""
+        return sorted(client for client, asked in self._asked.items() if asked > since >= self._served.get(client, -1))
 
     async def any_serves(self, without: Collection[str], within_s: float) -> bool:
         """Return whether one of the other nodes grants a lock in time that is requested from now on."""
@@ -56,7 +68,7 @@ class ServiceWatch:
     async def _await_grants(
         self, enough: Callable[[list[bool]], bool], without: Collection[str], within_s: float
     ) -> bool:
-        since = self._position
+        since = self.position
         nodes = [node for node in self.seats if node not in without]
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(within_s):

@@ -10,7 +10,8 @@ request shows nothing. So each step waits for what the clients see:
 4. Before some relays, the nodes that took over crash too, and must serve again without the first one.
 5. With five nodes or more, one may stay out for many steps.
 
-A service that does not come back ends the walk, with everything healed, and the checker judges that silence.
+The walk's gait says how often each of these happens. Every wait that it gives up is recorded, and
+`checker.claims.outages` judges those events. A service that does not come back ends the walk, with everything healed.
 """
 
 from __future__ import annotations
@@ -21,6 +22,8 @@ import random
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
+from checker.claims.outages import NO_FAILOVER, NO_RECOVERY, NO_SERVICE
+from checker.faults.traits import Effect, traits
 from nemesis import kinds
 from nemesis.injector import Fault
 from nemesis.nemesis import Nemesis
@@ -28,6 +31,7 @@ from nemesis.partition_shapes import majority, minority
 from nemesis.schedule import PlannedFault
 from nemesis.spec import SHAPES, FaultSpec
 from nemesis.walk import moves
+from nemesis.walk.gaits import GAITS
 from nemesis.walk.moves import MOVES, Part
 from nemesis.walk.service_watch import ServiceWatch
 
@@ -55,7 +59,8 @@ class Terrain:
 class Walk:
     """Runs one `random` fault with `pace: cluster`.
 
-    `on_change` is called before each fault and each healing, and `on_stall` with a fault that no failover followed.
+    `on_change` is called before each fault and each healing, and `on_give_up` with the name and the value of the event
+    for a wait that has run out.
     """
 
     def __init__(
@@ -66,14 +71,16 @@ class Walk:
         nemesis: Nemesis,
         watch: ServiceWatch,
         on_change: Callable[[], object],
-        on_stall: Callable[[Fault], object] = lambda _: None,
+        on_give_up: Callable[[str, dict[str, object]], object] = lambda *_: None,
     ) -> None:
         self._spec = spec
         self._terrain = terrain
         self._nemesis = nemesis
         self._watch = watch
         self._on_change = on_change
-        self._on_stall = on_stall
+        self._on_give_up = on_give_up
+        self._steps_name = str(dict(spec.options).get("steps", kinds.MIXED))
+        self._gait = GAITS[self._steps_name]
         self._stream = f"{seed}/walk"
         self._draws = random.Random(self._stream)
         self._numbers = itertools.count(1)
@@ -83,30 +90,36 @@ class Walk:
         self._brief_s = BRIEF_S
         #: The longest that healed nodes have taken to serve again.
         self._rejoin_s = BRIEF_S
+        #: The kinds that have not been drawn yet, and the nodes of which one must be lost to measure a failover.
+        self._unused = set(spec.named_kinds)
+        measures = self._steps_name == kinds.FAILOVERS and any(MOVES[kind].part is Part.OUTAGE for kind in self._unused)
+        self._may_lead = set(terrain.nodes if measures else ())
+        #: When each active fault that drops packets began, and until when connections may stay silent after one.
+        self._began_s: dict[str, float] = {}
+        self._silent_until_s = 0.0
         self._background: asyncio.Task[None] | None = None
         self._tasks = asyncio.TaskGroup()
 
-    async def run(self) -> None:
-        """Walk for the fault's duration, and then wait until every node serves again."""
+    async def run(self) -> bool:
+        """Walk for the fault's duration, and then wait until every node serves again. Return whether all do."""
         time = asyncio.get_running_loop().time
         await asyncio.sleep((self._spec.at_ns or 0) / 1e9)
         serving = await self._recovered()
         duration_s = self._spec.for_ns / 1e9
         end_s = time() + duration_s
         async with self._tasks:
-            if serving and minority(len(self._queue)) > 1 and self._chance(0.5):
+            if serving and minority(len(self._queue)) > 1 and self._chance(self._gait.absent):
                 serving = await self._steps_without_one(end_s - duration_s / 3)
             if serving:
                 serving = await self._steps(end_s)
-        if serving:
-            await self._recovered()
+        return serving and await self._recovered()
 
     async def _steps_without_one(self, end_s: float) -> bool:
         if (kind := self._kind(Part.OUTAGE)) is None:
             return True
         node = self._queue.pop(0)
         fault = await self._inject(moves.draw(kind, (node,), self._draws))
-        serving = await self._recovered() and await self._steps(end_s)
+        serving = await self._recovered(self._terrain.failover_s) and await self._steps(end_s)
         await self._heal(fault)
         self._queue.append(node)
         return serving
@@ -114,11 +127,11 @@ class Walk:
     async def _steps(self, end_s: float) -> bool:
         """Take steps until `end_s` on the event loop's clock. Return False if the service did not come back."""
         settled = True
-        while asyncio.get_running_loop().time() < end_s:
+        while asyncio.get_running_loop().time() < end_s or self._may_lead:
             await self._pause()
             await self._step(settled=settled)
             # Never twice in a row, or the service might not serve at all.
-            if settled and self._chance(0.25):
+            if settled and self._chance(self._gait.hasty):
                 settled = False
             elif await self._recovered():
                 settled = True
@@ -129,7 +142,8 @@ class Walk:
     async def _step(self, *, settled: bool) -> None:
         self._start_background()
         node = self._victim()
-        kind = self._kind(Part.OUTAGE, Part.HINDRANCE)
+        kind = self._kind(Part.OUTAGE) if self._may_lead else self._kind(Part.OUTAGE, Part.HINDRANCE)
+        self._may_lead = set() if node == self._watch.leader else self._may_lead - {node}
         async with asyncio.TaskGroup() as group:
             if (operation := self._operation(node)) is not None:
                 group.create_task(self._last(operation, 0))
@@ -140,7 +154,7 @@ class Walk:
         if fault is None:
             return
         served = await self._outlast(fault, settled=settled)
-        relays = served and self._is_clean_outage(fault) and self._chance(0.6)
+        relays = served and self._is_clean_outage(fault) and self._chance(self._gait.relay)
         if relays and self._chance(0.5):
             relays = await self._crash_others(fault)
         if relays:
@@ -152,14 +166,14 @@ class Walk:
         """Wait while the fault lasts. Return whether the other nodes have served meanwhile."""
         out = self._out(fault)
         left = [node for node in self._terrain.nodes if node not in out]
-        cut_short = MOVES[fault.kind].part is Part.OUTAGE and self._chance(0.4)
+        cut_short = MOVES[fault.kind].part is Part.OUTAGE and self._chance(self._gait.cut_short)
         if len(left) < majority(len(self._terrain.nodes)) or cut_short:
             await self._pause(self._draws.choice((0, 1, 4)))
             return False
         must_serve = (settled or self._terrain.fixed_quorum) and self._is_clean_outage(fault)
         time = asyncio.get_running_loop().time
         began_s = time()
-        served = await (self._fails_over(fault) if must_serve else self._watch.any_serves(out, self._brief_s))
+        served = await (self._fails_over(fault) if must_serve else self._others_serve(fault, self._brief_s))
         if served and must_serve:
             self._brief_s = max(self._brief_s, 1.5 * (time() - began_s))
         # Mostly the node misses a few writes. Sometimes it misses so many that it needs a snapshot, or leases end.
@@ -168,10 +182,17 @@ class Walk:
 
     async def _fails_over(self, fault: Fault) -> bool:
         """Return whether the nodes outside the fault serve, as they must."""
-        served = await self._watch.any_serves(self._out(fault), self._terrain.failover_s)
-        if not served and not self._watch.lost_node:
-            self._on_stall(fault)
+        return await self._others_serve(fault, self._terrain.failover_s, NO_FAILOVER)
+
+    async def _others_serve(self, fault: Fault, within_s: float, otherwise: str = NO_SERVICE) -> bool:
+        served = await self._watch.any_serves(self._out(fault), within_s)
+        if not served:
+            self._give_up(otherwise, within_s, kind=fault.kind, nodes=list(fault.targets))
         return served
+
+    def _give_up(self, event: str, waited_s: float, **value: object) -> None:
+        if not self._watch.lost_node:  # otherwise the exit has ended the wait, and is on record
+            self._on_give_up(event, {**value, "ms": round(1000 * waited_s)})
 
     async def _crash_others(self, fault: Fault) -> bool:
         """Crash and restart one or all of the nodes that the fault has spared. Return whether they serve again."""
@@ -190,7 +211,7 @@ class Walk:
             served = await self._fails_over(fault)
         else:  # they may rightly never serve, so their silence must stay within bounds
             patience_s = min(self._terrain.failover_s / 2, self._brief_s + self._rejoin_s)
-            served = await self._watch.any_serves(self._out(fault), patience_s)
+            served = await self._others_serve(fault, patience_s)
         await self._pause()
         return served
 
@@ -208,22 +229,24 @@ class Walk:
         await self._heal(previous)
 
     def _victim(self) -> str:
-        other = self._draws.choice(self._queue)
+        other = self._draws.choice([node for node in self._queue if node in self._may_lead] or self._queue)
         leader = self._watch.leader
-        return leader if self._chance(0.4) and leader is not None and leader in self._queue else other
+        return leader if self._chance(self._gait.leader) and leader is not None and leader in self._queue else other
 
     def _aimed(self, kind: str, node: str) -> FaultSpec:
         """Return the fault of a step: mostly on this node alone."""
         draws = self._draws
         count = len(self._terrain.nodes)
         spec = moves.draw(kind, (node,), draws)
+        if self._steps_name == kinds.FAILOVERS:
+            return spec
         if kind in (kinds.KILL, kinds.PAUSE) and self._terrain.other_services and self._chance(0.2):
             return replace(spec, target=(draws.choice(self._terrain.other_services),))
-        if MOVES[kind].several and self._chance(0.3):
+        if MOVES[kind].several and self._chance(self._gait.wide):
             size = draws.choice((max(2, minority(count)), majority(count), count))
             others = [other for other in self._queue if other != node]
             return replace(spec, target=(node, *others[: size - 1]))
-        if kind == kinds.PARTITION and self._chance(0.25):
+        if kind == kinds.PARTITION and self._chance(self._gait.wide):
             shape = draws.choice([name for name in PARTIAL_SHAPES if SHAPES[name].nodes_min <= count])
             return replace(spec, shape=shape, target=spec.target if SHAPES[shape].targets else None)
         return spec
@@ -249,8 +272,11 @@ class Walk:
 
     async def _inject(self, spec: FaultSpec) -> Fault | None:
         number = next(self._numbers)
+        began_s = asyncio.get_running_loop().time()
         self._on_change()
         fault = await self._nemesis.inject(PlannedFault(f"w{number}", spec, 0, 0, f"{self._stream}/{number}"))
+        if fault is not None and traits(fault.kind).effect is Effect.LOSES_PACKETS:
+            self._began_s[fault.id] = began_s
         if fault is not None and MOVES[fault.kind].part is Part.OUTAGE:
             self._queue.sort(key=lambda node: node in fault.targets)
         return fault
@@ -259,11 +285,20 @@ class Walk:
         if fault is not None:
             self._on_change()
             await self._nemesis.heal(fault)
+            # TCP doubles its pauses, so a connection may stay silent for as long again as it was cut.
+            now_s = asyncio.get_running_loop().time()
+            self._silent_until_s = max(self._silent_until_s, 2 * now_s - self._began_s.pop(fault.id, now_s))
 
-    async def _recovered(self) -> bool:
+    async def _recovered(self, failover_s: float = 0) -> bool:
+        """Return whether all nodes serve again in time, apart from one that stays out."""
         time = asyncio.get_running_loop().time
         began_s = time()
-        served = await self._watch.all_serve(self._out(), self._terrain.recovery_s)
+        since = self._watch.position
+        out = self._out()
+        within_s = max(self._terrain.recovery_s, failover_s) + max(0, self._silent_until_s - began_s)
+        served = await self._watch.all_serve(out, within_s)
+        if not served:
+            self._give_up(NO_RECOVERY, within_s, nodes=self._watch.silent_nodes(since, out), without=sorted(out))
         self._rejoin_s = max(self._rejoin_s, time() - began_s)
         return served
 
@@ -278,8 +313,13 @@ class Walk:
         return MOVES[fault.kind].part is Part.OUTAGE
 
     def _kind(self, *parts: Part) -> str | None:
+        """Draw a kind with one of these parts. Each comes once before any is repeated, since steps may be few."""
         found = [kind for kind in self._spec.named_kinds if MOVES[kind].part in parts]
-        return self._draws.choice(found) if found else None
+        if not found:
+            return None
+        kind = self._draws.choice([kind for kind in found if kind in self._unused] or found)
+        self._unused.discard(kind)
+        return kind
 
     def _chance(self, share: float) -> bool:
         return self._draws.random() < share

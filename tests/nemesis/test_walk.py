@@ -27,7 +27,7 @@ class Cluster:
         self.active, self.specs, self.groups = {}, [], [set(self.nodes)]
         #: For each fault, its nodes and those that were already out.
         self.strikes = []
-        self.stalls = []
+        self.given_up = []
         self.changed_s = self.served_s = self.silence_s = self.now_s = 0
 
     async def inject(self, planned):
@@ -60,13 +60,13 @@ class Cluster:
                 for node, type in itertools.product(sorted(up), ("invoke", "ok")):
                     watch.see(Event(next(positions), 0, self.nodes.index(node), type, "acquire", "k"))
 
-    def walked(self, kinds=("kill",), seconds=120, seed=0, **terms):
+    def walked(self, kinds=("kill",), seconds=120, seed=0, steps="mixed", **terms):
         async def run():
             watch = ServiceWatch(self.nodes, len(self.nodes))
             clients = asyncio.create_task(self.serve(watch))
-            spec = FaultSpec("random", for_ns=seconds * 10**9, options=(("kinds", tuple(kinds)),))
+            spec = FaultSpec("random", for_ns=seconds * 10**9, options=(("kinds", tuple(kinds)), ("steps", steps)))
             terrain = Terrain(self.nodes, PATIENCE_S, PATIENCE_S, commands=("compact",), **terms)
-            await Walk(spec, seed, terrain, self, watch, lambda: None, self.stalls.append).run()
+            await Walk(spec, seed, terrain, self, watch, lambda: None, lambda *event: self.given_up.append(event)).run()
             clients.cancel()
 
         event_loop.run(run(), VirtualLoop)
@@ -113,7 +113,10 @@ def test_a_majority_that_was_promised_to_serve_is_waited_for_until_its_silence_i
 
 @pytest.mark.parametrize(("shrinks", "fixed_quorum"), [(False, True), (True, False), (True, True)])
 def test_only_a_majority_that_had_to_serve_and_did_not_is_a_stall(shrinks, fixed_quorum):
-    assert bool(Cluster(shrinks=shrinks).walked(fixed_quorum=fixed_quorum).stalls) == (shrinks and fixed_quorum)
+    events = {event for event, _ in Cluster(shrinks=shrinks).walked(fixed_quorum=fixed_quorum).given_up}
+    assert ("no-failover" in events) == (shrinks and fixed_quorum)
+    assert ("no-service" in events) == (shrinks and not fixed_quorum)
+    assert "no-recovery" not in events
 
 
 @pytest.mark.parametrize("exits", [False, True])
@@ -129,3 +132,23 @@ def test_every_kind_is_drawn_with_valid_targets_and_options(size):
     assert {spec.fault for spec in cluster.specs} == set(MOVES)
     timed = {replace(spec, at_ns=0, for_ns=10**9) for spec in cluster.specs}
     assert not [problem for spec in timed for problem in validate(spec, cluster.nodes, 10**11)]
+
+
+def test_a_walk_records_which_nodes_did_not_come_back():
+    ((event, value),) = Cluster(survives=1).walked(steps="single", seed=3).given_up[-1:]
+    assert (event, value["nodes"], value["ms"]) == ("no-recovery", ["n1", "n2", "n3"], 1000 * PATIENCE_S)
+
+
+def test_single_steps_never_take_two_nodes_away():
+    assert all(len(hit | out) == 1 for hit, out in Cluster().walked(steps="single").strikes)
+
+
+def test_a_walk_that_measures_a_failover_takes_each_node_away_until_the_others_serve():
+    cluster = Cluster(failover_s=30).walked(steps="failovers", seconds=1)
+    assert len({frozenset(group) for group in cluster.groups if len(group) == 2}) == len(cluster.specs) == 3
+
+
+def test_each_kind_comes_once_before_any_is_repeated():
+    kinds = "kill", "pause", "partition"
+    for seed in range(5):
+        assert {spec.fault for spec in Cluster().walked(kinds, 30, seed, "single").specs[:3]} == set(kinds)

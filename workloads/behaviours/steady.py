@@ -8,10 +8,13 @@ So here a key is dropped at its first error. The clients have two roles:
 - *Rivals*, the first third of the clients, contend for `keys` keys. They also challenge the kept locks, and return to
   keys that were released. In the end every kept lock is challenged through every node.
 
+With `overrun`, writers abandon that share of their kept locks, one each at most, so that a later run can demand them.
+
 A rival holds nothing while it waits, and a writer never waits for another client, so a blocking lock cannot deadlock.
 
 A lost leader leaves all open calls hanging until their timeouts, and no request would meet the new one in its first
-moments. So half of each node's clients stay in reserve, and call one by one while the node is silent.
+moments. So half of each node's clients stay in reserve, and call one by one while the node is silent. Such a client
+may be broken unnoticed, so in a *roll call* after the last fault, each must be granted one more fresh key.
 
 Unlike other generators, this one changes in place, because its clients share their keys and make hundreds of calls a
 second. No combinator may wrap it.
@@ -32,8 +35,9 @@ from workloads.generators.generator import Answer, Context, Generator, Op, Wait
 from workloads.spec import WorkloadSpec
 
 KIND = "steady"
-#: Signals: a fault is about to begin or to end; no more faults follow, and the nodes have had time to recover.
-FAULTS_CHANGE, FAULTS_OVER = "faults.change", "faults.over"
+#: Signals: a fault is about to begin or to end; no more faults follow, and every node serves; the time for recovery
+#: is over. The last two end the workload.
+FAULTS_CHANGE, ROLL_CALL, FAULTS_OVER = "faults.change", "faults.roll-call", "faults.over"
 
 #: Without this rest after an error, the clients of a dead node would take the CPU from the others.
 BACKOFF_MS = 100, 700
@@ -82,6 +86,10 @@ class _Client:
     calling: bool = False
     calls: int = 0
     node: str | None = None
+    has_abandoned: bool = False
+    #: Whether it has yet to be granted a lock in the roll call, and whether it has tried.
+    awaited: bool = False
+    answering: bool = False
 
 
 @dataclass(slots=True)
@@ -103,6 +111,7 @@ class Steady:
         self._spec = spec
         self._draws = random.Random(f"{seed}/steady")
         self._end_ns = time_limit_ns
+        self._limit_ns = time_limit_ns
         self._ending = False
         self._changes = 0
         # Runs with other seeds may have left locks on the same servers.
@@ -123,7 +132,7 @@ class Steady:
         wake_ns = ctx.time + IDLE_NS
         crowded = {name for name, node in self._nodes.items() if node.is_crowded(ctx.time)}
         for thread in ctx.free:
-            if self._clients[thread].node in crowded:
+            if self._clients[thread].node in crowded and not self._clients[thread].awaited:
                 continue
             step = self._next(thread, ctx.time)
             if isinstance(step, Op):
@@ -140,15 +149,16 @@ class Steady:
             return now + IDLE_NS
         if now < client.rested_ns:
             return client.rested_ns
-        for hold in client.holds:
-            if hold.release_ns <= now:
-                return Op(thread, "release", hold.key, hold.grant)
-            if hold.renew_ns is not None and hold.renew_ns <= now:
-                return Op(thread, "renew", hold.key, {**hold.grant, "lease_ms": self._spec.lease_ms})
+        if (upkeep := self._release_or_renewal(thread, now)) is not None:
+            return upkeep
         if client.is_rival and client.holds:
             return client.holds[0].release_ns
         if client.challenges:
             return self._acquire(thread, client.challenges.pop())
+        if client.awaited:
+            client.answering = True
+            client.rested_ns = now + IDLE_NS
+            return self._acquire(thread, next(self._fresh))
         if self._ending:
             return now + IDLE_NS
         if now < client.turn_ns:
@@ -157,6 +167,14 @@ class Steady:
         client.turn_ns = now + round(self._draws.uniform(0, 2e9 / turns_per_s))
         client.changes = self._changes
         return self._rival_turn(thread) if client.is_rival else self._acquire(thread, next(self._fresh))
+
+    def _release_or_renewal(self, thread: int, now: int) -> Op | None:
+        for hold in self._clients[thread].holds:
+            if hold.release_ns <= now:
+                return Op(thread, "release", hold.key, hold.grant)
+            if hold.renew_ns is not None and hold.renew_ns <= now:
+                return Op(thread, "renew", hold.key, {**hold.grant, "lease_ms": self._spec.lease_ms})
+        return None
 
     def _rival_turn(self, thread: int) -> Op:
         choice = self._draws.random()
@@ -174,11 +192,7 @@ class Steady:
     def update(self, ctx: Context, event: Event) -> Generator:
         thread = ctx.thread_of(event)
         if thread is None:
-            signal = (event.value or {}).get("name")
-            if signal == FAULTS_CHANGE:
-                self._changes += 1
-            elif signal == FAULTS_OVER:
-                self._end_ns = min(self._end_ns, ctx.time)
+            self._signalled((event.value or {}).get("name"), ctx.time)
             return self
         client = self._clients[thread]
         client.node = client.node or str(event.node)
@@ -192,6 +206,14 @@ class Steady:
                 node.served_ns = event.time
             self._completed(client, event)
         return self
+
+    def _signalled(self, signal: object, now: int) -> None:
+        if signal == FAULTS_CHANGE:
+            self._changes += 1
+        elif signal in (ROLL_CALL, FAULTS_OVER):
+            self._end_ns = min(self._end_ns, now)
+            for client in self._clients:
+                client.awaited = signal == ROLL_CALL
 
     def _completed(self, client: _Client, event: Event) -> None:
         answered = event.type == "ok" or event.error in (*OBSERVATIONS, GAVE_UP)
@@ -210,11 +232,14 @@ class Steady:
             return
         if event.f == "renew":
             self._renewed(hold, event, answered=answered)
-            return
+        else:
+            self._release_ended(client, hold, event, final=answered or not called)
+
+    def _release_ended(self, client: _Client, hold: _Hold, event: Event, *, final: bool) -> None:
         hold.releases += 1
         if hold.key in self._kept:
             self._kept.remove(hold.key)
-        if answered or not called or hold.releases >= RELEASES_MAX:
+        if final or hold.releases >= RELEASES_MAX:
             client.holds.remove(hold)
         if event.type == "ok" and not client.is_rival:
             self._released.append(hold.key)
@@ -227,6 +252,7 @@ class Steady:
         grant = names(event)
         if grant is None or event.key is None:
             return
+        client.awaited = client.awaited and not client.answering
         hold = _Hold(event.key, grant, client.changes, now + self._draws.randint(0, CONTENDED_NS))
         client.holds.append(hold)
         if not client.is_rival and not self._ending:
@@ -239,10 +265,13 @@ class Steady:
         client.seen_changes = hold.changes
         # The fewer places are left, the less likely one is taken, so that later faults find some too.
         share = 0.4 ** len(client.holds) if near_fault else KEPT_SHARE
-        if len(client.holds) <= KEPT_MAX and self._draws.random() < share:
-            self._kept.append(hold.key)
-        else:
+        if len(client.holds) > KEPT_MAX or self._draws.random() >= share:
             hold.release_ns = now
+        elif self._spec.overrun and not client.has_abandoned and self._draws.random() < self._spec.overrun:
+            client.has_abandoned = True
+            client.holds.remove(hold)
+        else:
+            self._kept.append(hold.key)
 
     def _renewed(self, hold: _Hold, event: Event, *, answered: bool) -> None:
         if event.type == "ok" and "renew" in self._spec.asks:
@@ -270,5 +299,12 @@ class Steady:
             client.challenges.clear()
             for hold in client.holds:
                 hold.release_ns = now
+        if now < self._limit_ns and any(map(self._is_in_roll_call, self._clients)):
+            return False
         busy = any(client.holds or client.calling for client in self._clients)
         return not busy or now >= self._end_ns + 2 * CHALLENGES_NS
+
+    def _is_in_roll_call(self, client: _Client) -> bool:
+        """Return whether to wait for the client's grant. One that hangs in an earlier call is judged for that."""
+        hangs = client.calling and not client.answering
+        return client.awaited and not hangs and client.calls != self._spec.operations

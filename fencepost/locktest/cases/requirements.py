@@ -23,7 +23,6 @@ from checker.history import OPEN, History, Operation
 from checker.operations import is_answered
 from checker.timeline import NANOSECONDS, Timeline
 from cluster.wire import log
-from fencepost.runs.walk_driver import NO_FAILOVER
 from workloads.script_thread_mapping import STEP
 
 #: An acquire without a time limit that took this long was kept waiting.
@@ -105,22 +104,6 @@ def all_faults_took_effect(evidence: Evidence) -> str | None:
         missed = f"a {kind} fault did not take effect: {reason}"
         return missed if evidence.misfired else Absent(missed)
     return None
-
-
-def always_failed_over(evidence: Evidence) -> str | None:
-    """Require that a walk never gave up on the nodes outside a fault.
-
-    The claim `progress` is not checked for every cluster, and it counts a refusal as service.
-    """
-    stall = next((event for event in evidence.history.events if event.f == NO_FAILOVER), None)
-    if stall is None or stall.value is None or evidence.failed:
-        return None
-    nodes = stall.value["nodes"]
-    since = stall.time - stall.value["ms"] * 10**6
-    failed = (one for one in evidence.history.operations if one.f == "acquire" and one.outcome != "ok")
-    calls = [one for one in failed if one.node not in nodes and since <= one.last_time <= stall.time]
-    reason = f"during the {stall.value['kind']} of {', '.join(nodes)}, no client of another node acquired a lock"
-    return Unserved.of(f"{reason}; the last one: {_outcome(calls[-1])}", calls) if calls else reason
 
 
 def _of_last_call(

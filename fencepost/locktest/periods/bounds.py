@@ -1,42 +1,96 @@
-"""Sizes the periods of a search by how fast the service has been seen to fail over."""
+"""Sizes the periods of a search by how fast the service has been seen to fail over.
+
+An outage must never raise its own bound, or a service that recovers ever more slowly would always pass. So:
+
+1. Only a failover is measured: the time for which a fault is active until another node serves. Silence after healing
+   is what the bounds judge, and raises none.
+2. Only the first faults of each kind are measured.
+3. Where a probe shows the leader, the bound for recovery follows from the election. The clients may be what is slow.
+"""
 
 from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from checker.timeline import NANOSECONDS
+from checker.history import Operation
+from checker.timeline import NANOSECONDS, Timeline
+from checker.verdict import Fault
 from fencepost.locktest.clusters.pace import GIVE_UP_S, RECOVERY_S
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.periods.periods import Bounds
+from nemesis.kinds import FAILOVERS
 from nemesis.walk.moves import MOVES, Part
 
 #: After this many faults of one kind, some have hit the leader and lasted until it was replaced.
 MEASURED_AFTER = 10
+#: A new leader may extend all leases by its election timeout, and grant none that is shorter. Up to this failover
+#: time, the checker's own allowances cover that; each further second may add `EXTENSION` seconds.
+QUICK_ELECTION_S, EXTENSION = 2, 3
+
+
+def outages(kinds: Collection[str]) -> list[str]:
+    return [kind for kind in kinds if kind in MOVES and MOVES[kind].part is Part.OUTAGE]
+
+
+def _longest_silence_s(grants: Sequence[Operation]) -> float:
+    times = sorted(grant.last_time for grant in grants)
+    return max((later - earlier for earlier, later in pairwise(times)), default=0) / NANOSECONDS
 
 
 @dataclass(slots=True)
 class Measurements:
-    #: The faults of the periods that passed, and their longest time without a grant.
-    _survived: Counter[str] = field(default_factory=Counter)
-    _outage_s: float = 0
+    #: Whether a period has taken the leader away until it was replaced.
+    has_failover: bool = False
+    #: The longest time without a grant in a period that passed. It sizes leases, and no bound.
+    outage_s: float = 0
+    #: The slowest failover as the clients saw it, and as the leader probe did.
+    _failover_s: float = 0
+    _election_s: float = 0
+    _measured: Counter[str] = field(default_factory=Counter)
 
     def add(self, attempt: Attempt) -> None:
-        if attempt.violated or attempt.doubts or attempt.gap:
-            return
-        self._survived.update(one.kind for one in attempt.evidence.timeline.faults if one.took_effect)
+        timeline = attempt.evidence.timeline
         operations = attempt.evidence.history.operations
-        granted = sorted(one.last_time for one in operations if (one.f, one.outcome) == ("acquire", "ok"))
-        longest_ns = max((later - earlier for earlier, later in pairwise(granted)), default=0)
-        self._outage_s = max(self._outage_s, longest_ns / NANOSECONDS)
+        grants = [call for call in operations if (call.f, call.outcome) == ("acquire", "ok")]
+        for fault in timeline.faults:
+            if fault.took_effect and outages([fault.kind]) and self._measured[fault.kind] < MEASURED_AFTER:
+                self._measure(fault, grants, timeline)
+        walks = attempt.case.scenario.nemesis
+        if timeline.final is not None and any(("steps", FAILOVERS) in walk.options for walk in walks):
+            self.has_failover = True
+        if not (attempt.violated or attempt.violations or attempt.doubts or attempt.gap):
+            self.outage_s = max(self.outage_s, _longest_silence_s(grants))
+
+    def _measure(self, fault: Fault, grants: Sequence[Operation], timeline: Timeline) -> None:
+        self._measured[fault.kind] += 1
+        if fault.healing is None:
+            return
+        # A request that was sent while the fault was being injected may have preceded it.
+        injected = next(one.injected_at for one in timeline.logged if one.id == fault.id) or fault.start
+        during = (call for call in grants if injected < call.index and call.end < fault.healing)
+        served_ns = min((call.last_time for call in during if call.node not in fault.targets), default=None)
+        if served_ns is None:
+            return
+        served_s = served_ns / NANOSECONDS
+        # The probe may see the new leader only after the clients have.
+        elected = [new.time_s for _, new in timeline.leader_changes() if new.index > fault.start]
+        elected_s = min([served_s, *elected]) if elected or not timeline.leaders else fault.start_s
+        self._failover_s = max(self._failover_s, served_s - fault.start_s)
+        self._election_s = max(self._election_s, elected_s - fault.start_s)
 
     def bounds(self, kinds: Collection[str], boot_s: float) -> Bounds:
         """Return the bounds for a period with these faults. A partition may take far longer to notice than a kill."""
-        recovery_s = math.ceil(max(RECOVERY_S, 1.5 * boot_s + self._outage_s))
-        outages = [kind for kind in kinds if MOVES[kind].part is Part.OUTAGE]
-        if any(self._survived[kind] < MEASURED_AFTER for kind in outages):
-            return Bounds(self._outage_s, GIVE_UP_S, recovery_s)
-        return Bounds(self._outage_s, min(GIVE_UP_S, max(recovery_s, math.ceil(2 * self._outage_s))), recovery_s)
+        # Elections have random timeouts, so the next may take longer than any so far.
+        election_s = self._election_s + min(self._election_s, RECOVERY_S)
+        if kinds and not (self.has_failover or outages(kinds)):
+            election_s = GIVE_UP_S  # these faults may cause an election, but cannot measure one
+        recovery_s = math.ceil(max(RECOVERY_S, 1.5 * boot_s + election_s))
+        progress_s = min(GIVE_UP_S, max(recovery_s, math.ceil(2 * self._failover_s)))
+        if any(self._measured[kind] < MEASURED_AFTER for kind in outages(kinds)):
+            progress_s = GIVE_UP_S
+        late_s = math.ceil(EXTENSION * max(0, self._election_s - QUICK_ELECTION_S))
+        return Bounds(self.outage_s, progress_s, recovery_s, late_s)

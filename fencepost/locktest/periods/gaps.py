@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
 from collections.abc import Collection, Iterator
 
-from checker.timeline import LoggedFault
+from checker import Promises
+from checker.faults.exemptions import RENEWED_WITH_LEFT, lifetime_ns
+from checker.timeline import NANOSECONDS, LoggedFault
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.periods.periods import is_on_disk
 from fencepost.locktest.periods.totals import Totals
@@ -14,6 +17,8 @@ from fencepost.locktest.periods.totals import Totals
 CALLS_PER_FAULT_MIN = 20
 #: A fault may be skipped because of another one. A kind that is skipped this often, and never works, is a gap.
 SKIPS_MAX = 3
+#: If known limits would excuse the loss of more held locks than this, the user is told how to change that.
+EXCUSED_SHARE_MAX = 0.25
 
 
 class Gaps:
@@ -26,6 +31,11 @@ class Gaps:
             if fault.skipped:
                 self._skips[fault.kind] = [*self._skips[fault.kind], fault][-SKIPS_MAX:]
 
+    def in_doubt(self) -> list[str]:
+        """Return the kinds that have only been skipped, but too rarely to tell whether they can work."""
+        skipped = (kind for kind, skips in self._skips.items() if 0 < len(skips) < SKIPS_MAX)
+        return [kind for kind in skipped if not self._totals.faults[kind]]
+
     def untested(self, kinds: Collection[str]) -> Iterator[tuple[str, str, bool]]:
         """Yield each of these kinds that never took effect, the reason, and whether that is a gap."""
         for kind in kinds:
@@ -37,6 +47,17 @@ class Gaps:
                 # Independent servers have no links to shape, but every server has data.
                 applies = not skips[-1].inapplicable or is_on_disk(kind)
                 yield kind, skips[-1].evidence, applies and len(skips) >= SKIPS_MAX
+
+    def advice(self, promises: Promises, outage_s: float) -> Iterator[str]:
+        """Yield the setting to change if sessions are too short for the outages. The search sizes leases itself."""
+        totals = self._totals
+        if promises.lease == "session" and totals.excused_holds > EXCUSED_SHARE_MAX * totals.holds:
+            # A session may be due for renewal when the outage begins.
+            timeout_s = math.ceil(max(outage_s / RENEWED_WITH_LEFT, 2 * lifetime_ns(promises, None) / NANOSECONDS))
+            yield (
+                f"outages of up to {outage_s:.0f} s may rightly end a session, which would hide a lost lock; lengthen"
+                f" the session's timeout to {timeout_s} s, and declare that as the promise session_timeout_s"
+            )
 
     def shortfall(self, *, with_faults: bool) -> str | None:
         """Return why the search as a whole shows too little; None if it shows enough."""

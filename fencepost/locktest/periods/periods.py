@@ -1,7 +1,8 @@
-"""Draws the periods of a search. Each is an ordinary scenario: the workload `steady` under a walk of faults.
+"""Builds the scenario of each kind of period. It is an ordinary one: the workload `steady` under a walk of faults.
 
 A period has only a few kinds of fault, and its own rate, keys and lease (swarm testing). Some bugs need many kills in a
-row under full load, and others a node that has had nothing to write since a compaction.
+row under full load, and others a node that has had nothing to write since a compaction. `themes` has the kinds that go
+together, and `next_period` decides which period comes when.
 """
 
 from __future__ import annotations
@@ -11,8 +12,8 @@ import random
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 
-from checker.bounds import CALL_S
-from checker.claims import progress, unexpected_exceptions
+from checker.bounds import CALL_S, GRACE_NS
+from checker.claims import progress, recovery, unexpected_exceptions
 from checker.faults.exemptions import RENEWED_WITH_LEFT
 from cluster import systems
 from cluster.libraries.adapter_metadata import CLOCKS
@@ -22,18 +23,21 @@ from fencepost.locktest.cases.case_scenario import to_ns
 from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.clusters.pace import GIVE_UP_S, RECOVERY_S
 from fencepost.locktest.clusters.power_rounds import power_spec
+from fencepost.locktest.periods import themes
 from fencepost.scenario import Scenario, adapters, fault_plan
 from fencepost.scenario.lock_test import LEASES_MS
 from fencepost.scenario.syntax.value_parsers import SEED_MAX
 from nemesis import kinds
 from nemesis.spec import FaultSpec
-from nemesis.walk.moves import MOVES, Part
+from nemesis.walk.moves import MOVES
 from workloads.behaviours import steady
 
 #: How long faults go on before the cluster is healed and its history is checked.
 PERIOD_S = 20
-#: The calls a second that the clients may make. The highest is meant to be out of reach.
-RATES = (5000, 5000, 5000, 5000, 5000, 5000, 200, 30)
+#: The length of a period without faults, and the least that is worth starting.
+SHORTEST_S = 2
+#: The share of the kept locks that are abandoned instead, until each writer has abandoned one.
+ABANDONED_SHARE = 0.1
 CLIENTS_PER_NODE = 8
 #: Outlasts a period, so that a kept lock meets all its faults.
 LEASE_S = 60
@@ -43,11 +47,15 @@ COSTLY = DISK_FAULTS | SHAPING | {Capability.CUT_CLIENTS}
 
 @dataclass(frozen=True, slots=True)
 class Bounds:
-    """What the service has shown so far: its longest outage, and how long a failover and a recovery may take."""
+    """What the service has shown so far: its longest outage, and how long a failover and a recovery may take.
+
+    `late_s` is by how much its elections may extend a lease.
+    """
 
     outage_s: float = 0
     progress_s: int = GIVE_UP_S
     recovery_s: int = RECOVERY_S
+    late_s: int = 0
 
 
 def is_costly(kind: str) -> bool:
@@ -81,39 +89,45 @@ def usable_kinds(plan: Plan) -> list[str]:
 
 
 def draw_kinds(usable: Sequence[str], draws: random.Random, tried: Collection[str] = ()) -> tuple[str, ...]:
-    """Return the kinds of fault of one period: an outage, mostly some others, and often one not yet `tried`."""
-
-    def some(names: Sequence[str], count: int) -> list[str]:
-        return draws.choices(names, [MOVES[name].weight for name in names], k=count) if names else []
-
-    chosen = some([kind for kind in usable if MOVES[kind].part is Part.OUTAGE], 1)
-    chosen += some(usable, draws.choice((0, 1, 1, 2)))
-    chosen += some([kind for kind in usable if kind not in tried], draws.choice((0, 1)))
-    return tuple(kind for kind in usable if kind in chosen)
+    """Return the kinds of fault of a period of any theme."""
+    return draws.choice(themes.fitting(usable)).draw_kinds(usable, draws, tried)
 
 
-def walk(named: Sequence[str], seconds: float) -> FaultSpec:
-    options = ("kinds", tuple(named)), ("pace", kinds.CLUSTER_PACE)
+def walk(named: Sequence[str], seconds: float, steps: str = kinds.MIXED) -> FaultSpec:
+    options = ("kinds", tuple(named)), ("pace", kinds.CLUSTER_PACE), ("steps", steps)
     return FaultSpec(kinds.RANDOM, at_ns=0, for_ns=to_ns(seconds), options=options)
 
 
-def draw(plan: Plan, named: Sequence[str], draws: random.Random, bounds: Bounds, seconds: float = PERIOD_S) -> Scenario:
+def draw(
+    plan: Plan,
+    named: Sequence[str],
+    draws: random.Random,
+    bounds: Bounds,
+    seconds: float = PERIOD_S,
+    *,
+    steps: str = kinds.MIXED,
+    rate: float | None = None,
+    brief_lease: bool = False,
+) -> Scenario:
     """Return a period with these kinds of fault, which may be none."""
     base = plan.base
-    lease_ms = _lease_ms(plan, draws, bounds)
-    lasts = plan.subject.promises.lease != "ends" or "renew" in base.workload.asks
+    promises = plan.subject.promises
+    lease_ms = _lease_ms(plan, draws, bounds, brief=brief_lease)
+    lasts = promises.lease != "ends" or "renew" in base.workload.asks
     hold_ms = 1000 * LEASE_S if lasts else lease_ms * 3 // 4
+    # A period with a brief lease has few faults, and its purpose is to abandon some keys.
+    abandoned = 0.5 if brief_lease else ABANDONED_SHARE
     workload = replace(
         base.workload,
         kind=steady.KIND,
         clients=CLIENTS_PER_NODE * len(client_nodes(systems.create(base.system), plan.nodes)),
         keys=draws.choice((1, 2, 4)),
-        rate=float(draws.choice(RATES)),
+        rate=float(rate or draws.choice(themes.RATES)),
         lease_ms=lease_ms,
         hold_ms=(1000, hold_ms),
         wait_ms=draws.choice((0, 1000)),
         timeout_ms=round(1000 * (bounds.progress_s + CALL_S)),
-        overrun=0.0,
+        overrun=abandoned if named and promises.lease != "never" else 0.0,
         operations=None,
         left=0,
         steps=None,
@@ -122,18 +136,29 @@ def draw(plan: Plan, named: Sequence[str], draws: random.Random, bounds: Bounds,
     period = replace(base, seed=draws.randint(0, SEED_MAX), workload=workload, nemesis=(), time_limit_ns=to_ns(seconds))
     if not named:
         return period
+    # Its last step may wait for four failovers and a recovery, and the roll call for another recovery.
+    limit_s = seconds + 4 * bounds.progress_s + 2 * (bounds.recovery_s + CALL_S)
+    faults = (walk(named, seconds, steps),)
+    return replace(_on_used_cluster(plan, period, bounds), nemesis=faults, time_limit_ns=to_ns(limit_s))
+
+
+def quiet(plan: Plan, draws: random.Random, bounds: Bounds, lease_ms: int) -> Scenario:
+    """Return a period without faults, whose final phase can wait for abandoned keys with leases up to this one."""
+    period = _on_used_cluster(plan, draw(plan, (), draws, bounds, SHORTEST_S), bounds)
+    workload = replace(period.workload, lease_ms=max(lease_ms, period.workload.lease_ms))
+    late_ns = (period.late_ns or GRACE_NS) + to_ns(bounds.late_s)
+    return replace(period, workload=workload, late_ns=late_ns)
+
+
+def _on_used_cluster(plan: Plan, period: Scenario, bounds: Bounds) -> Scenario:
     # `errors` judges the calls before any fault, and this cluster may have had some.
-    checks = [claim for claim in base.checks if claim != unexpected_exceptions.CLAIM]
-    if plan.judges_progress:
-        checks.append(progress.CLAIM)
+    checks = [claim for claim in period.checks if claim != unexpected_exceptions.CLAIM]
+    checks += [progress.CLAIM, recovery.CLAIM] if plan.judges_progress else [recovery.CLAIM]
     return replace(
         period,
-        nemesis=(walk(named, seconds),),
         checks=tuple(dict.fromkeys(checks)),
-        # Its last step may wait for four failovers and a recovery.
-        time_limit_ns=to_ns(seconds + 4 * bounds.progress_s + bounds.recovery_s),
         progress_ns=to_ns(bounds.progress_s),
-        recovery_ns=max(base.recovery_ns, to_ns(bounds.recovery_s)),
+        recovery_ns=max(period.recovery_ns, to_ns(bounds.recovery_s)),
     )
 
 
@@ -142,15 +167,16 @@ def alone(plan: Plan, seed: int) -> Scenario:
     draws = random.Random(f"{seed}/period")
     usable = usable_kinds(plan)
     period = draw(plan, draw_kinds(usable, draws), draws, Bounds())
+    period = replace(period, workload=replace(period.workload, overrun=0.0))  # no later period demands its keys
     crash = power_spec(plan.nodes) if seed % 2 and kinds.POWER_CUT in usable else FaultSpec(kinds.KILL, plan.nodes)
     faults = replace(crash, at_ns=to_ns(2), for_ns=to_ns(1)), replace(period.nemesis[0], at_ns=to_ns(3))
     return replace(period, seed=seed, nemesis=faults)
 
 
-def _lease_ms(plan: Plan, draws: random.Random, bounds: Bounds) -> int:
+def _lease_ms(plan: Plan, draws: random.Random, bounds: Bounds, *, brief: bool) -> int:
     """Return a lease that no outage is likely to end, or sometimes a short one, so that leases expire during faults."""
     shortest_ms = plan.subject.spec.lease_ms
-    if not plan.subject.kept_alive and draws.random() < 0.25:
+    if brief or (not plan.subject.kept_alive and draws.random() < 0.25):
         return 2 * shortest_ms
     lease_s = max(LEASE_S, math.ceil(bounds.outage_s / RENEWED_WITH_LEFT))
     return max(shortest_ms, min(1000 * lease_s, LEASES_MS[-1]))

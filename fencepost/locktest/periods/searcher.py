@@ -7,18 +7,17 @@ the others reach the highest load. Once a bug has shown, new clusters try to con
 from __future__ import annotations
 
 import asyncio
-import itertools
 import math
-import random
 import shutil
 import time
-from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from functools import partial
 
 import msgspec
 
-from checker import Promises
+from checker import Finding, Verdict
+from checker.claims import node_exits, recovery
 from checker.faults.known_limits import LIMITS
 from checker.history import Event
 from checker.severity import is_safety
@@ -26,17 +25,17 @@ from cluster.errors import PlaceError
 from cluster.plurals import counted
 from fencepost.exits import Exit, UserError
 from fencepost.findings.same_bug import key_in_search
-from fencepost.locktest.cases import requirements
-from fencepost.locktest.cases.baseline_cases import NO_FAULT
-from fencepost.locktest.cases.case_scenario import Case, Cause
+from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.clusters import worker
 from fencepost.locktest.clusters.cases import Plan, cluster_of
 from fencepost.locktest.judging import confirmation
-from fencepost.locktest.judging.attempt import Attempt
+from fencepost.locktest.judging.attempt import Attempt, headline
 from fencepost.locktest.lock_under_test import LockUnderTest, with_nodes
 from fencepost.locktest.periods import periods
-from fencepost.locktest.periods.bounds import Measurements
+from fencepost.locktest.periods.abandoned_keys import AbandonedKeys
 from fencepost.locktest.periods.gaps import Gaps
+from fencepost.locktest.periods.next_period import CLUSTER_PERIODS_MAX, LAG_S, Chooser, Cluster, Period
+from fencepost.locktest.periods.periods import SHORTEST_S
 from fencepost.locktest.periods.reduction import TRIAL_PERIODS, Kinds, listed
 from fencepost.locktest.periods.search_log import SearchLog, kinds_until
 from fencepost.locktest.periods.totals import Totals
@@ -44,35 +43,18 @@ from fencepost.locktest.planning import machine_gaps
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.running.case_executor import Executor
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results.record import Rules
+from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario
-from nemesis.kinds import RANDOM
 
-#: The row of the periods with faults in the table of guarantees.
-RANDOM_FAULTS = "random faults"
-#: A cluster's data and logs grow, so it is replaced after this many periods.
-CLUSTER_PERIODS_MAX = 25
-#: The length of the first period, which has no faults, and the least that is worth starting.
-SHORTEST_S = 2
+#: What a search lists as not tested until it has seen an abandoned lock expire.
+EXPIRY = "expiry of abandoned locks"
 #: What a period usually takes after its last fault has begun.
 ENDING_S = 8
 #: How many clusters in a row may fail to start, with no other running, before the search gives up.
 REFUSALS_MAX = 2
 #: How many periods in a row may end in an error, as all do if the adapter cannot be loaded.
 ERRORS_MAX = 3
-
-
-@dataclass(slots=True, eq=False)
-class _Cluster:
-    number: int
-    #: The kinds of fault that it is equipped for. A trial has all of them in each period.
-    kinds: Sequence[str]
-    is_trial: bool
-    booting: bool = True
-    #: The kinds that it has had, the latest first, and the last calls of its previous period.
-    had: list[str] = field(default_factory=list)
-    last_calls: Sequence[Event] = ()
-    #: When its current period should be over, at the latest.
-    due_s: float = math.inf
 
 
 def searched_cluster(subject: LockUnderTest) -> Scenario:
@@ -92,22 +74,25 @@ class Searcher:
         self._state = state
         self.totals = Totals(plan.base.seed)
         self._gaps = Gaps(self.totals)
-        self._measurements = Measurements()
+        self._chooser = Chooser(plan, replays=spec.kinds is not None)
+        self._first: Period | None = None
         self.log = SearchLog(state.log, executor.folder.path, began_s)
         usable = periods.usable_kinds(plan)
         self._kinds = usable if spec.kinds is None else [kind for kind in usable if kind in spec.kinds]
-        self.clusters: list[_Cluster] = []
-        #: How long the first cluster took to start.
-        self.boot_s = 0.0
+        self.clusters: list[Cluster] = []
         self._clusters_max = math.inf
         self._refusals = 0
         self._errors = 0
         self._periods_left = spec.periods or math.inf
         self._repeats: list[Case] = []
         #: The cluster of each period that is running, by the period's name.
-        self._unfinished: dict[str, _Cluster] = {}
+        self._unfinished: dict[str, Cluster] = {}
         #: What keeps the search from passing, besides its periods.
         self.problems: list[tuple[Exit, str]] = []
+
+    @property
+    def boot_s(self) -> float:
+        return self._chooser.boot_s
 
     async def run(self) -> None:
         load = self._executor.load
@@ -146,7 +131,7 @@ class Searcher:
             return False
         return key_in_search(self.spec.until) in self.log.confirmed if self.spec.until else bool(self.log.confirmed)
 
-    def _next_cluster(self) -> _Cluster | None:
+    def _next_cluster(self) -> Cluster | None:
         number = self.totals.clusters + 1
         if (trial := self._next_trial()) is not None:
             kinds: Sequence[str] = listed(trial)
@@ -155,11 +140,28 @@ class Searcher:
         elif self.spec.kinds is not None or self._repeats or self._wants_costly(number):
             kinds = self._kinds
         else:
-            kinds = [kind for kind in self._kinds if not periods.is_costly(kind)]
+            kinds = self._plain_kinds()
         self.totals.clusters = number
-        return _Cluster(number, kinds, is_trial=trial is not None)
+        return Cluster(number, kinds, trial is not None, AbandonedKeys(self.plan.subject.promises))
+
+    def _plain_kinds(self) -> list[str]:
+        return [kind for kind in self._kinds if not periods.is_costly(kind)]
+
+    def _is_fully_equipped(self, cluster: Cluster) -> bool:
+        return set(cluster.kinds) >= set(self._kinds)
+
+    def _costly_themes_starve(self) -> bool:
+        if any(self._is_fully_equipped(one) for one in self.clusters if not one.is_trial):
+            return False
+        return self._chooser.rotation.lag_s(self._kinds, self._plain_kinds()) > LAG_S
+
+    def _gives_way(self, cluster: Cluster) -> bool:
+        """Return whether the cluster should end, so that one with faulty disks and links can start."""
+        return cluster is self.clusters[-1] and self._costly_themes_starve()
 
     def _wants_costly(self, number: int) -> bool:
+        if self._costly_themes_starve():
+            return True
         costly = sum(any(map(periods.is_costly, one.kinds)) for one in self.clusters)
         plain = len(self.clusters) - costly
         return number % 2 == 0 if costly == plain else costly < plain
@@ -172,7 +174,7 @@ class Searcher:
                 return kinds
         return None
 
-    async def _use(self, cluster: _Cluster) -> None:
+    async def _use(self, cluster: Cluster) -> None:
         """Start a cluster, run its periods, and delete it. A period's own directory has the nodes' logs."""
         base = self.plan.base
         folder = RunFolder(self._executor.folder.path / "clusters" / str(cluster.number))
@@ -184,22 +186,20 @@ class Searcher:
                 await process.start(equipped, folder, self.plan.subject.forks)
                 cluster.booting = False
                 self._refusals = 0
-                self.boot_s = self.boot_s or time.monotonic() - began_s
+                self._chooser.boot_s = self.boot_s or time.monotonic() - began_s
                 await self._run_periods(cluster, process)
         except PlaceError as problem:
             self._refused(cluster, str(problem))
         finally:
             self.clusters.remove(cluster)
-            if time.monotonic() > cluster.due_s:
-                self.problems.append((Exit.UNKNOWN, "the search ended while a cluster had not come back from a fault"))
             if not cluster.booting and not self._is_evidence(cluster):
                 shutil.rmtree(folder.path, ignore_errors=True)
 
-    def _is_evidence(self, cluster: _Cluster) -> bool:
+    def _is_evidence(self, cluster: Cluster) -> bool:
         own = (run for run in self._state.log.runs if run.name.startswith(f"search.{cluster.number}."))
         return any(run.causes or run.attempt.error for run in own)
 
-    def _refused(self, cluster: _Cluster, problem: str) -> None:
+    def _refused(self, cluster: Cluster, problem: str) -> None:
         """Go on without a cluster that did not start: with fewer, as fixed addresses demand, or without disk faults."""
         others = len(self.clusters) - 1
         on_disk = list(filter(periods.is_on_disk, cluster.kinds))
@@ -220,99 +220,120 @@ class Searcher:
             self._clusters_max = 0
             self.problems.append((Exit.HARNESS, f"the cluster did not start: {problem}"))
 
-    async def _run_periods(self, cluster: _Cluster, process: worker.Worker) -> None:
-        for number in itertools.count(0 if cluster.number == 1 else 1):
-            if (case := self._next_period(cluster, number)) is None:
-                return
+    async def _run_periods(self, cluster: Cluster, process: worker.Worker) -> None:
+        for period in self._periods(cluster):
+            case = period.case
             is_repeat = bool(self._state.log.of(case.name))
-            cluster.due_s = time.monotonic() + periods.PERIOD_S + case.scenario.recovery_ns / 1e9
             self._unfinished[case.name] = cluster
-            record = partial(process.record, earlier=cluster.last_calls)
+            record = partial(process.record, earlier=[*cluster.last_calls, *period.demands])
             attempt = await self._executor.run(case, record, own_keys=False)
             del self._unfinished[case.name]
-            cluster.due_s = math.inf
             self._count(attempt)
+            self._chooser.learn(cluster, period, attempt)
             self.log.add(attempt, cluster.had)
             self._errors = self._errors + 1 if attempt.error else 0
-            if not attempt.violations:
-                if number == 0 and attempt.gap and not attempt.error:
-                    self._state.omissions.give_up(attempt.gap)
-                elif (attempt.doubts or attempt.error) and not is_repeat and self._may_settle(case):
-                    self._repeats.append(case)
-            # A limit excuses a lost write only in the period that has its fault.
-            lost_state = any(not LIMITS[one.limit].usual for claim, one in attempt.excused if is_safety(claim))
-            if attempt.violated or attempt.doubts or attempt.gap or lost_state:
+            if not (attempt.violations or is_repeat):
+                self._follow_up(period, attempt)
+            if _may_be_damaged(attempt):
                 return
             cluster.had = kinds_until(attempt, cluster.had)
             cluster.last_calls = last_calls(attempt) if self.plan.resilient else ()
 
+    def _follow_up(self, period: Period, attempt: Attempt) -> None:
+        """Give up on a lock that does not work without faults, or plan the repeat of an undecided period."""
+        # Another cluster does not have the demanded keys, so its repeat would settle no doubt about them.
+        undecided = attempt.error or (attempt.doubts and not period.demands)
+        if period is self._first and attempt.gap and not attempt.error:
+            self._state.omissions.give_up(attempt.gap)
+        elif undecided and self._may_settle(period.case):
+            self._repeats.append(period.case)
+
     def _count(self, attempt: Attempt) -> None:
         self.totals.add(attempt, self.plan.subject.promises)
         self._gaps.add(attempt)
-        self._measurements.add(attempt)
 
     def _may_settle(self, case: Case) -> bool:
         return bool(self._state.log.of(case.name)) and confirmation.wants_repeat(self._state.log, case.name)
 
-    def _next_period(self, cluster: _Cluster, number: int) -> Case | None:
-        seconds = min(periods.PERIOD_S, self._spare_s())
-        if seconds < SHORTEST_S or number > (TRIAL_PERIODS if cluster.is_trial else CLUSTER_PERIODS_MAX):
-            return None
-        draws = random.Random(f"{self.plan.base.seed}/search/{cluster.number}/{number}")
+    def _periods(self, cluster: Cluster) -> Iterator[Period]:
+        """Yield the cluster's periods, each once the previous one has ended."""
+        if cluster.number == 1 and self._spare_s() >= SHORTEST_S:
+            self._first = self._chooser.first(cluster)
+            yield self._first
+        for number in range(1, 1 + (TRIAL_PERIODS if cluster.is_trial else CLUSTER_PERIODS_MAX)):
+            if self._spare_s() < SHORTEST_S or (period := self._next_period(cluster, number)) is None:
+                return
+            yield period
+            if not cluster.is_trial and self._has_its_bug():
+                return
+            if (demand := self._chooser.demand(cluster, number)) is not None:
+                yield demand
+
+    def _next_period(self, cluster: Cluster, number: int) -> Period | None:
         if cluster.is_trial:
             if not self.log.can_learn_from(frozenset(cluster.kinds)):
                 return None
-            kinds = cluster.kinds
-        elif self._repeats and set(cluster.kinds) >= set(self._kinds):
-            return self._repeats.pop()
-        elif not self._explores():
+        elif self._repeats and self._is_fully_equipped(cluster):
+            return Period(self._repeats.pop())
+        elif not self._explores() or self._gives_way(cluster):
             return None
-        elif number == 0:
-            kinds = ()
-            seconds = SHORTEST_S
         else:
             self._periods_left -= 1
-            given = self.spec.kinds is not None
-            kinds = cluster.kinds if given else periods.draw_kinds(cluster.kinds, draws, self.totals.faults)
-        scenario = periods.draw(self.plan, kinds, draws, self._measurements.bounds(kinds, self.boot_s), round(seconds))
-        return _case(replace(scenario, name=f"search.{cluster.number}.{number}"), kinds, self.plan.subject.promises)
+        seconds = min(periods.PERIOD_S, self._spare_s())
+        return self._chooser.with_faults(cluster, number, seconds, self.totals.faults, self._gaps.in_doubt())
 
     def conclude(self, *, hurried: bool) -> list[tuple[Exit, str]]:
         """Judge the periods that were cut off, note what was not tested, and return why the search is incomplete."""
-        state = self._state
+        omissions = self._state.omissions
         for attempt in () if hurried else self._executor.cancelled():
-            self._count(attempt)
-            if attempt.violations:
-                self.log.add(attempt, self._unfinished[attempt.case.name].had)
+            self._add_cut_off(attempt)
         reasons = periods.ruled_out(self.plan)
         for kind in reasons if self.spec.kinds is None else self.spec.kinds:
             if kind not in self._kinds:
                 reason = reasons.get(kind, "this cluster cannot get that fault")
-                state.omissions.not_tested(kind, reason, blocks=self.spec.kinds is not None)
+                omissions.not_tested(kind, reason, blocks=self.spec.kinds is not None)
         if self._errors >= ERRORS_MAX:
             self.problems.append((Exit.HARNESS, f"the search gave up after {self._errors} errors in a row"))
         if self.log.settled:
-            state.omissions.note(f"{counted(self.log.settled, 'period')} had no verdict, but passed when repeated")
-        if state.omissions.unusable or self._has_its_bug():
-            return self.problems
-        for kind, reason, blocks in self._gaps.untested(self._kinds):
-            state.omissions.not_tested(kind, reason, blocks=blocks or self.spec.kinds is not None)
-        if shortfall := self._gaps.shortfall(with_faults=self.spec.kinds != ()):
-            self.problems.append((Exit.COVERAGE, shortfall))
+            omissions.note(f"{counted(self.log.settled, 'period')} had no verdict, but passed when repeated")
+        if not (omissions.unusable or self._has_its_bug()):
+            self._note_gaps()
         return self.problems
 
+    def _add_cut_off(self, attempt: Attempt) -> None:
+        """Take a period that the end of the search has cancelled. A wait that was within its bound shows nothing."""
+        self._count(attempt)
+        if attempt.violations:
+            self.log.add(attempt, self._unfinished[attempt.case.name].had)
+        elif (outage := _overdue(attempt)) is not None:
+            message = f"the search ended during an outage in {attempt.outcome.folder.path}: {headline(outage)}"
+            self.problems.append((Exit.UNKNOWN, message))
 
-def _case(scenario: Scenario, kinds: Sequence[str], promises: Promises) -> Case:
-    if not kinds:
-        return Case(NO_FAULT, "the clients call all nodes, without faults", scenario, cause_of=_cause)
-    fails_over = "failover" in promises.survives or "minority" in promises.survives
-    requires = (requirements.always_failed_over,) if fails_over else ()
-    return Case(RANDOM_FAULTS, f"random faults ({', '.join(kinds)})", scenario, requires=requires, cause_of=_cause)
+    def _note_gaps(self) -> None:
+        omissions = self._state.omissions
+        for kind, reason, blocks in self._gaps.untested(self._kinds):
+            omissions.not_tested(kind, reason, blocks=blocks or self.spec.kinds is not None)
+        if self._chooser.owes_expiry and self.spec.kinds is None:
+            omissions.not_tested(EXPIRY, "a longer search is needed")
+        omissions.note(*self._gaps.advice(self.plan.subject.promises, self._chooser.measurements.outage_s))
+        if shortfall := self._gaps.shortfall(with_faults=self.spec.kinds != ()):
+            self.problems.append((Exit.COVERAGE, shortfall))
 
 
-def _cause(claim: str, _key: str | None) -> Cause:
-    """Return the cause of a violation. It leaves out the faults, which differ each time that one bug shows."""
-    return Cause(claim, RANDOM_FAULTS, fault=RANDOM)
+def _may_be_damaged(attempt: Attempt) -> bool:
+    """Return whether a period's cluster is unfit for another."""
+    # A limit excuses a lost write, or a node that stays down, only in the period that has its fault.
+    lost_state = any(not LIMITS[one.limit].usual for claim, one in attempt.excused if is_safety(claim))
+    lost_node = any(not (one.value or {}).get("restarted") for one in node_exits.exits(attempt.evidence.history.events))
+    return bool(attempt.violated or attempt.violations or attempt.doubts or attempt.gap or lost_state or lost_node)
+
+
+def _overdue(attempt: Attempt) -> Finding | None:
+    """Return the finding for a wait that had exceeded its bound when its period was cut off; None if none had."""
+    stored = StoredRun(attempt.outcome.folder)
+    rules = Rules((recovery.CLAIM,), stored.planned_rules.options)
+    findings = stored.judge(attempt.evidence.history, rules).claims[recovery.CLAIM].findings
+    return next((one for one in findings if one.verdict is Verdict.INVALID or "index" in one.data), None)
 
 
 def last_calls(attempt: Attempt) -> list[Event]:

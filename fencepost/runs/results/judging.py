@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import checker
 from checker.check import granted
+from checker.claims import recovery
 from checker.history import Event
 from checker.minimal_counterexample import OPERATIONS_MAX_FOR_PARTS, with_parts
 from checker.promises import ConnectsTo
@@ -27,6 +28,8 @@ AGREEMENT = "agreement"
 
 def rules_of(scenario: Scenario, tokens_span_keys: bool, promises: checker.Promises | None) -> Rules:
     """Return the claims and options for a run of the scenario against a lock with these promises."""
+    walks = any(spec.is_walk for spec in scenario.nemesis)
+    is_steady = scenario.workload.kind == steady.KIND
     options = checker.Options(
         clock_error=scenario.clock_error,
         tokens_span_keys=tokens_span_keys,
@@ -39,16 +42,19 @@ def rules_of(scenario: Scenario, tokens_span_keys: bool, promises: checker.Promi
         settle=scenario.settle,
         promises=promises and _with_assumptions(promises, scenario),
         nodes=scenario.nodes,
-        prefilter=scenario.workload.kind == steady.KIND,  # a search checks thousands of calls between two periods
+        prefilter=is_steady,  # a search checks thousands of calls between two periods
         outlive=scenario.workload.overrun > 0,
         fails_over=fails_over(scenario.system),
+        across_keys=walks or is_steady,
         plan=checker.Plan(
             clients=scenario.workload.clients,
             scripted=scenario.workload.steps is not None,
             faults=tuple(dict.fromkeys(spec.fault for spec in scenario.nemesis)),
         ),
     )
-    return Rules(tuple(scenario.checks), options)
+    # A walk ends when the service does not come back, which must not look like a run that passed.
+    implied = (recovery.CLAIM,) if walks and recovery.CLAIM not in scenario.checks else ()
+    return Rules((*scenario.checks, *implied), options)
 
 
 def _with_assumptions(promises: checker.Promises, scenario: Scenario) -> checker.Promises:

@@ -23,19 +23,22 @@ from tests.fencepost.locktest import stories
 LOAD = "".join(stories.turn(number % 3, f"s{number}") for number in range(30))
 
 
-def fuzz(adapter, story, *options, kinds=("kill", "power-cut"), text_of=stories.text_of):
-    """Return the output of `fuzz --json`. `story` gets a period's kinds of fault, and returns what happens in it."""
+def fuzz(adapter, story, *options, kinds=("kill", "power-cut"), text_of=stories.text_of, started=None):
+    """Return the output of `fuzz --json`. `story` gets a period's kinds of fault, and returns what happens in it.
+
+    `started` replaces `worker.started` instead, for periods that are not told as stories.
+    """
 
     async def record(scenario, folder, **_):
         drawn = [kind for spec in scenario.nemesis for kind in spec.named_kinds]
         walked = replace(scenario, nemesis=tuple(FaultSpec(kind, ("n1",)) for kind in drawn))
-        told = story(drawn)
+        happens = story(drawn)
         case = SimpleNamespace(name="cluster.drawn", scenario=walked)
-        typed.written(folder.history, script.events(text_of(case, replace(told, before=LOAD + told.before))))
-        return told.failure
+        typed.written(folder.history, script.events(text_of(case, replace(happens, before=LOAD + happens.before))))
+        return happens.failure
 
     @contextlib.asynccontextmanager
-    async def started(*_):
+    async def told(*_):
         yield SimpleNamespace(start=mock.AsyncMock(), record=record)
 
     with (
@@ -43,7 +46,7 @@ def fuzz(adapter, story, *options, kinds=("kill", "power-cut"), text_of=stories.
         mock.patch.object(strategies, "Service", return_value=mock.Mock(system=mock.Mock(tokens_span_keys=False))),
         mock.patch.object(case_directories, "record_subject", lambda _, folder, __: folder.code.mkdir()),
         mock.patch.object(worker, "forks", contextlib.nullcontext),
-        mock.patch.object(worker, "started", started),
+        mock.patch.object(worker, "started", started or told),
         mock.patch.object(Plan, "no_disks", None),
         mock.patch.object(periods, "usable_kinds", return_value=list(kinds)),
         mock.patch.object(periods, "is_costly", return_value=False),  # the first cluster gets every kind

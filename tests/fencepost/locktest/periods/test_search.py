@@ -120,7 +120,8 @@ def replay_of(result):
 
 def test_a_long_search_that_passes_keeps_its_clusters_and_hardly_any_periods():
     result, names = search(periods=40)
-    assert (result.exit_code, result.search.periods, result.search.clusters) == (0, len(names), 2)
+    assert (result.exit_code, result.search.periods) == (0, len(names))
+    assert result.search.clusters <= 4  # those without faulty disks give way, so that the disks get their share
     assert set(result.search.faults) == set(KINDS)
     assert len(result.runs) == len(list(Path(result.folder).glob("c*/*"))) <= 3
 

@@ -1,0 +1,36 @@
+"""The gaits of a walk: how often its steps take each of their turns. A scenario names one as `steps`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from nemesis.kinds import FAILOVERS, LEADERS, MIXED, RELAYS, SINGLE
+
+
+@dataclass(frozen=True, slots=True)
+class Gait:
+    """The probability of each turn that a step may take."""
+
+    #: It aims at the leader, if that is known, rather than at any node.
+    leader: float = 0.4
+    #: A crash hits several nodes, or a partition leaves some route between all.
+    wide: float = 0.3
+    #: An outage ends before the other nodes have served.
+    cut_short: float = 0.4
+    #: It is followed by the next before all nodes serve.
+    hasty: float = 0.25
+    #: Two more nodes go in turn.
+    relay: float = 0.6
+    #: One of five or more nodes stays out for most of the walk.
+    absent: float = 0.5
+
+
+GAITS: Mapping[str, Gait] = {
+    MIXED: Gait(),
+    SINGLE: Gait(wide=0, relay=0, absent=0),
+    LEADERS: Gait(leader=0.8, cut_short=0.25, relay=0, absent=0.25),
+    RELAYS: Gait(cut_short=0.15, relay=0.9),
+    # Every election is over before the healing, so the walk is safe while a failover's duration is not known.
+    FAILOVERS: Gait(leader=1, wide=0, cut_short=0, hasty=0, relay=0, absent=0),
+}

@@ -1,0 +1,106 @@
+"""After healing, every node and every client must be granted free keys again, although no key is asked for twice."""
+
+import pytest
+
+import checker
+from checker import Options, Promises, Verdict
+from tests.checker import script
+from tests.fencepost.locktest.stories import nemesis
+
+CLIENTS = 6
+NODE_2, EVERYONE = (1, 4), range(CLIENTS)
+
+
+def fault(start_s, end_s, kind="kill"):
+    said = {"fault": f"f{start_s}", "targets": ["n2"], "evidence": "seen"}
+    actions = (start_s, "inject"), (start_s, "injected"), (end_s, "heal"), (end_s, "healed")
+    return [(time_s, nemesis(kind, action=action, **said)) for time_s, action in actions]
+
+
+def calls(failing, until_s, *, every_s=1, answer="fail not-connected", end_s=100):
+    """Return a call of each client at each interval. Those of the `failing` clients fail from 1 s to `until_s`."""
+    for time_s in range(0, end_s, every_s):
+        for client in EVERYONE:
+            result = answer if client in failing and 1 <= time_s <= until_s else "ok"
+            yield time_s + 0.5, f'{client} acquire s{time_s}-{client} node="n{client % 3 + 1}"\n{client} {result}'
+
+
+def recovery(*parts, ready=(("seconds", 0.1),), **options):
+    lines = [nemesis("phase", name="main", clients=CLIENTS, nodes=3)]
+    timed = sorted((line for part in parts for line in part), key=lambda line: line[0])
+    for place, (time_s, line) in enumerate(timed):
+        lines += [f"@ {time_s}"] * (place == 0 or timed[place - 1][0] != time_s) + [line]
+    events = script.events("\n".join([*lines, nemesis("ready", **dict(ready))]))
+    return checker.check(events, ["recovery"], Options(**{"across_keys": True, **options})).claims["recovery"]
+
+
+@pytest.mark.parametrize("answer", ["fail not-connected", "fail held"])
+@pytest.mark.parametrize(
+    ("failing", "blamed"),
+    [(NODE_2, {"nodes": ["n2"]}), (EVERYONE, {"nodes": ["n1", "n2", "n3"]}), ((4,), {"clients": [4]})],
+)
+def test_an_outage_beyond_the_bound_names_whom_it_hit_even_if_it_ends(failing, blamed, answer):
+    assert recovery(fault(1, 3), calls(failing, 31, answer=answer)).verdict is Verdict.VALID
+    (finding,) = recovery(fault(1, 3), calls(failing, 35, answer=answer)).findings
+    assert finding.verdict is Verdict.INVALID
+    assert blamed.items() <= finding.data.items()
+
+
+def test_a_node_is_not_blamed_if_only_one_of_its_clients_was_calling():
+    others_idle = (call for call in calls((4,), 60) if call[0] < 5 or call[1].startswith("4 "))
+    assert [finding.data.get("clients") for finding in recovery(fault(1, 3), others_idle).findings] == [[4]]
+
+
+def test_a_run_that_did_not_ask_for_these_rules_keeps_its_verdict():
+    assert recovery(fault(1, 3), calls(EVERYONE, 60), across_keys=False).verdict is Verdict.VALID
+
+
+@pytest.mark.parametrize(
+    "faults", [fault(1, 40), fault(1, 3) + fault(30, 31), fault(1, 20, "partition")], ids=["long", "again", "backoff"]
+)
+def test_the_bound_starts_when_the_last_fault_is_over(faults):
+    assert recovery(faults, calls(EVERYONE, 58)).verdict is Verdict.VALID
+    assert recovery(faults, calls(EVERYONE, 75)).verdict is Verdict.INVALID
+
+
+def test_a_few_failures_far_apart_may_be_stale_connections():
+    assert recovery(fault(1, 3), calls((4,), 60, every_s=15)).verdict is Verdict.VALID
+
+
+def test_starved_servers_make_an_outage_a_doubt():
+    starved = [(30, nemesis("busy", ms=20_000, node="n1"))]
+    assert recovery(fault(1, 3), calls(EVERYONE, 40), starved).verdict is Verdict.UNKNOWN
+
+
+def test_a_node_that_has_exited_is_not_blamed_twice():
+    exited = [(4, nemesis("exit", node="n2"))]
+    ready = {"seconds": 0.1, "error": "n2 is dead", "missing": ["n2"]}
+    assert recovery(fault(1, 3), calls(NODE_2, 100), exited, ready=ready).verdict is Verdict.VALID
+
+
+@pytest.mark.parametrize(
+    ("ready", "verdict"),
+    [
+        ({"seconds": 35}, Verdict.VALID),
+        ({"seconds": 40, "error": "unhealthy", "missing": ["n2"]}, Verdict.VALID),
+        ({"seconds": 40, "error": "unhealthy", "missing": ["n2", "n4"]}, Verdict.INVALID),
+    ],
+)
+def test_the_probe_decides_only_for_a_node_that_has_granted_nothing(ready, verdict):
+    assert recovery(fault(1, 3), calls((), 0), ready=ready).verdict is verdict
+
+
+@pytest.mark.parametrize(
+    ("event", "value", "if_promised", "otherwise"),
+    [
+        ("no-recovery", {}, Verdict.UNKNOWN, Verdict.UNKNOWN),
+        ("no-recovery", {"clients": [1]}, Verdict.UNKNOWN, Verdict.UNKNOWN),
+        ("no-recovery", {"without": ["n1"]}, Verdict.UNKNOWN, Verdict.VALID),
+        ("no-failover", {"kind": "kill"}, Verdict.UNKNOWN, Verdict.VALID),
+        ("no-service", {"kind": "reset"}, Verdict.VALID, Verdict.VALID),
+    ],
+)
+def test_a_wait_that_the_walk_gave_up_is_no_pass_if_the_service_had_to_serve(event, value, if_promised, otherwise):
+    history = fault(1, 3), [(41, nemesis(event, nodes=["n2"], ms=38_000, **value))]
+    assert recovery(*history, promises=Promises(survives=("failover", "minority"))).verdict is if_promised
+    assert recovery(*history, promises=Promises(survives=())).verdict is otherwise

@@ -1,0 +1,98 @@
+"""How a search shares its time among the themes, and which bounds it derives from what it has seen."""
+
+import random
+from collections import Counter, defaultdict
+from types import SimpleNamespace
+
+import pytest
+
+from checker import Promises
+from checker.history import History
+from checker.timeline import Timeline
+from fencepost.locktest.periods import themes
+from fencepost.locktest.periods.bounds import MEASURED_AFTER, Measurements
+from fencepost.locktest.periods.gaps import Gaps
+from fencepost.locktest.periods.totals import Totals
+from nemesis.walk.moves import MOVES
+from tests.checker import script
+from tests.fencepost.locktest.stories import nemesis
+
+
+def rotate(periods, seconds=lambda _: 25):
+    rotation, tried = themes.Rotation(), set()
+    for draws in map(random.Random, range(periods)):
+        theme = rotation.next_theme(MOVES)
+        rotation.spend(theme, seconds(theme))
+        tried.update(kinds := theme.draw_kinds(list(MOVES), draws, tried))
+        yield theme, kinds, rotation.next_rate(theme)
+
+
+def test_kills_partitions_and_clock_jumps_come_in_the_first_three_periods():
+    assert {"kill", "pause", "partition", "clock"} <= {kind for _, kinds, _ in rotate(3) for kind in kinds}
+
+
+def test_every_kind_of_fault_has_a_theme_and_gets_its_turn():
+    assert {kind for _, kinds, _ in rotate(72) for kind in kinds} == set(MOVES)
+
+
+def test_themes_get_equal_time_however_long_their_periods_take_and_each_gets_every_rate():
+    def seconds(theme):
+        return 100 if theme.name == "leaders" else 20
+
+    spent, rates = Counter(), defaultdict(set)
+    for theme, _, rate in rotate(200, seconds):
+        spent[theme] += seconds(theme)
+        rates[theme].add(rate)
+    assert max(spent.values()) - min(spent.values()) <= 100
+    assert list(rates.values()) == [set(themes.RATES)] * len(themes.THEMES)
+
+
+def period(*, elected_s, served_s, served_again_s):
+    """Return a period in which the leader is killed at 1 s, and restarted once another node has served."""
+    said = {"fault": "f", "targets": ["n1"], "evidence": "seen"}
+    probe = [nemesis("leader", node="n1", term=1), f"@ {elected_s}", nemesis("leader", node="n2", term=2)]
+    lines = [
+        *probe[: 1 if elected_s else 0],
+        "@ 1",
+        *(nemesis("kill", action=action, **said) for action in ("inject", "injected")),
+        *probe[1 if elected_s else 3 :],
+        f"@ {served_s}\n2 acquire a\n2 ok",
+        *(nemesis("kill", action=action, **said) for action in ("heal", "healed")),
+        f"@ {served_again_s}\n2 acquire b\n2 ok",
+    ]
+    history = History.of(script.events("\n".join(lines)))
+    evidence = SimpleNamespace(history=history, timeline=Timeline.of(history.events))
+    case = SimpleNamespace(scenario=SimpleNamespace(nemesis=()))
+    return SimpleNamespace(evidence=evidence, case=case, violated=(), violations=(), doubts=(), gap=None)
+
+
+def bounds_after(*periods):
+    measurements = Measurements()
+    for one in periods:
+        measurements.add(one)
+    bounds = measurements.bounds(["kill"], boot_s=2)
+    return bounds.recovery_s, bounds.progress_s
+
+
+@pytest.mark.parametrize("elected_s", [2, None])
+def test_silence_after_healing_raises_no_bound(elected_s):
+    assert bounds_after(*[period(elected_s=elected_s, served_s=3, served_again_s=32)] * MEASURED_AFTER) == (30, 30)
+
+
+def test_a_slow_failover_raises_the_bound_for_recovery_unless_the_probe_shows_that_the_clients_were_slow():
+    recovery_s = [bounds_after(period(elected_s=at_s, served_s=41, served_again_s=42))[0] for at_s in (2, 40, None)]
+    assert recovery_s == [30, 72, 74]
+
+
+def test_a_measured_service_cannot_raise_its_bounds_step_by_step():
+    quick, slower = (period(elected_s=at_s, served_s=at_s + 1, served_again_s=at_s + 2) for at_s in (2, 28))
+    assert bounds_after(*[quick] * MEASURED_AFTER, slower) == (30, 30)
+
+
+@pytest.mark.parametrize(
+    ("lease", "excused", "advised"), [("session", 62, True), ("session", 5, False), ("ends", 62, False)]
+)
+def test_a_session_that_most_outages_may_end_gets_a_setting_to_change(lease, excused, advised):
+    gaps = Gaps(Totals(0, holds=100, excused_holds=excused))
+    advice = list(gaps.advice(Promises(lease=lease, session_timeout_s=10 if lease == "session" else None), outage_s=12))
+    assert ["48 s" in note for note in advice] == [True] * advised
