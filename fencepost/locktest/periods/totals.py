@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from checker import Promises
 from checker.faults.exemptions import Exemptions
 from fencepost.locktest.judging.attempt import Attempt
+from fencepost.locktest.periods.activity import ActivityLog
 from fencepost.locktest.results.search_figures import SearchFigures
 from nemesis.kinds import KINDS, TargetType
 
@@ -27,6 +28,7 @@ class Totals:
     excused_holds: int = 0
     faults: Counter[str] = field(default_factory=Counter)
     verdicts: Counter[str] = field(default_factory=Counter)
+    _activity: ActivityLog = field(default_factory=ActivityLog)
 
     def add(self, attempt: Attempt, promises: Promises) -> None:
         timeline = attempt.evidence.timeline
@@ -39,6 +41,7 @@ class Totals:
         self.faults.update(effective)
         self.verdicts[str(attempt.outcome.verdict)] += 1
         self._count_holds(attempt, promises)
+        self._activity.add(attempt.evidence.history)
 
     def _count_holds(self, attempt: Attempt, promises: Promises) -> None:
         timeline = attempt.evidence.timeline
@@ -70,4 +73,5 @@ class Totals:
             excused_holds=self.excused_holds,
             faults=dict(self.faults.most_common()),
             verdicts=dict(self.verdicts),
+            activity=self._activity.figures(self.faults),
         )

@@ -10,6 +10,7 @@ from typing import Any
 from fencepost import report, vocabulary
 from fencepost.locktest.results import bug_entries, coverage, terminal
 from fencepost.locktest.results.result import Failure, LockTestResult
+from fencepost.locktest.results.search_plots import SearchPlots
 from fencepost.report.bug_entry import BugEntry
 from fencepost.run_folder import RunFolder
 
@@ -21,7 +22,11 @@ def render(result: LockTestResult, directory: Path) -> str:
     bugs = bug_entries.listed(result, drawn=True)
     failures = [(entry, failure, _evidence(entry, failure, Path(result.folder), directory)) for entry, failure in bugs]
     page = report.templates().get_template("test.html")
-    return page.render(result=result, failures=failures, words=vocabulary, summary=terminal, coverage=coverage)
+    activity = result.search and result.search.activity
+    plots = SearchPlots(activity) if activity and activity.answered else None
+    return page.render(
+        result=result, failures=failures, plots=plots, words=vocabulary, summary=terminal, coverage=coverage
+    )
 
 
 def _evidence(entry: BugEntry, failure: Failure, folder: Path, directory: Path) -> dict[str, Any] | None:

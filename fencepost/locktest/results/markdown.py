@@ -23,6 +23,9 @@ def _lines(result: LockTestResult) -> Iterator[str]:
     for number, (entry, failure) in enumerate(bug_entries.listed(result, drawn=True), 1):
         yield f"\n## {number}. {escaped(entry.sentence)} ({failure.severity})\n"
         yield entry.markdown().rstrip()
+    if result.search is not None and (table := result.search.table):
+        headings, *rows = (f"| {' | '.join(row)} |" for row in table)
+        yield from ("\n## Faults\n", headings, "|---" + "|--:" * (len(table[0]) - 1) + "|", *rows)
     for heading, items in remarks(result).items():
         yield from (f"\n## {heading}\n", *(f"- {escaped(item)}" for item in items))
     checks = [vocabulary.check(claim) for claim in result.claims]

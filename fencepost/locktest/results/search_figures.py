@@ -7,6 +7,32 @@ import msgspec
 from cluster.plurals import counted
 
 
+class FaultFigures(msgspec.Struct, frozen=True):
+    """One kind of fault. `on_leader` is None if no leader was known, and `longest_outage_s` if there was no outage.
+
+    `bands` has the times (s) in which it was active, joined where they are too close to be drawn apart.
+    """
+
+    times: int
+    on_leader: int | None
+    longest_outage_s: float | None
+    bands: list[tuple[float, float]]
+
+
+class Activity(msgspec.Struct, frozen=True):
+    """The periods of a search, end to end. Each list has one value for every `slice_s` seconds.
+
+    A call was `answered` if it succeeded or was refused. The latencies are those of answered calls that did not wait.
+    """
+
+    slice_s: int
+    answered: list[int]
+    failed: list[int]
+    median_ms: list[float | None]
+    p99_ms: list[float | None]
+    faults: dict[str, FaultFigures]
+
+
 class SearchFigures(msgspec.Struct, frozen=True):
     seed: int
     periods: int
@@ -23,6 +49,20 @@ class SearchFigures(msgspec.Struct, frozen=True):
     faults: dict[str, int]
     #: The periods, by verdict.
     verdicts: dict[str, int]
+    #: None in the results of earlier releases.
+    activity: Activity | None = None
+
+    @property
+    def table(self) -> list[list[str]]:
+        """The headings, and a row for each kind of fault; empty if there was none."""
+        if self.activity is None or not self.activity.faults:
+            return []
+        rows = [["fault", "times", "on the leader", "longest outage"]]
+        for kind, fault in self.activity.faults.items():
+            on_leader = "-" if fault.on_leader is None else f"{fault.on_leader:,}"
+            outage = "-" if fault.longest_outage_s is None else f"{fault.longest_outage_s:.1f} s"
+            rows.append([kind, f"{fault.times:,}", on_leader, outage])
+        return rows
 
     @property
     def tally(self) -> str:

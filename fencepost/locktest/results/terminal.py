@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from rich import box
@@ -57,6 +57,8 @@ def details(result: LockTestResult) -> Iterator[str]:
     for number, (entry, _) in enumerate(bug_entries.listed(result), 1):
         yield from entry.lines(f"{number}. ")
         yield ""
+    if result.search is not None and not result.failures:
+        yield from _aligned(result.search.table)
     for heading, items in remarks(result).items():
         yield f"{heading}:"
         yield from (line for item in items for line in wrapped(" - ", item))
@@ -66,6 +68,15 @@ def details(result: LockTestResult) -> Iterator[str]:
         yield f"Next:   `fencepost explain ID`, or accept it with `{accepted.line('ID')}` (--accepted)"
     yield indented(f"Report: {Path(result.folder, 'report.html')}")
     yield last_line(result)
+
+
+def _aligned(table: Sequence[Sequence[str]]) -> Iterator[str]:
+    """Yield the rows of a table of names and numbers, and then an empty line."""
+    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
+    for name, *numbers in table:
+        yield "   ".join([name.ljust(widths[0]), *map(str.rjust, numbers, widths[1:])])
+    if table:
+        yield ""
 
 
 def last_line(result: LockTestResult) -> str:
