@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import cached_property
 
 from msgspec.structs import replace
@@ -347,16 +347,23 @@ class Blame:
             return None
         holders = set(map(self.client, self.cited if answered else self.grants))
         first, last = end_of(self.grants[0]), end_of(self.cited[-1] if answered else self.grants[-1])
+        must_be_stale = answered or self.finding.claim in OF_SEVERAL
         between = [
             (call.outcome != "fail", arrival, request.index, request)
-            for call in self.history.by_key[self.grants[0].key]
-            if call.f == "release" and self.client(call) not in holders
-            for request in self.requests(call)
-            if request.label not in AFTERMATH and not request.file
-            if (arrival := self.arrival(request)) is not None and first <= arrival <= last
-            if not (answered or self.finding.claim in OF_SEVERAL) or self._is_stale(call, request, arrival)
+            for call, request, arrival in self._release_requests(self.grants[0].key, holders)
+            if first <= arrival <= last and (not must_be_stale or self._is_stale(call, request, arrival))
         ]
         return max(between)[-1] if between else None
+
+    def _release_requests(self, key: str, holders: set[int]) -> Iterator[tuple[Operation, Record, int]]:
+        """Yield each request by which a client other than the `holders` released a key, with its call and arrival."""
+        for call in self.history.by_key[key]:
+            if call.f != "release" or self.client(call) in holders:
+                continue
+            for request in self.requests(call):
+                may_free = request.label not in AFTERMATH and not request.file
+                if may_free and (arrival := self.arrival(request)) is not None:
+                    yield call, request, arrival
 
     def _is_stale(self, release: Operation, request: Record, arrival: int) -> bool:
         """Return whether a release request is repeated or outlived its lease. Other holders may release at any time."""
@@ -385,19 +392,24 @@ class Blame:
         faults = (one for one in self.timeline.faults if one.took_effect and one.start < self.cited[-1].end)
         if not self.grants or self._release_of_lost_grant or any(one.kind not in DELAYING_FAULTS for one in faults):
             return None
-        if self.finding.claim == release_answers.CLAIM:
-            first, lost = self.grants[0], self.cited[-1]
-            if lost.outcome != "fail":
-                return None
-        elif self.finding.claim in EXCLUSION and len(self.grants) == 2 and not self.stale_token:
-            first, lost = sorted(self.grants, key=self.decided)  # a paused client may learn of its grant last
-        else:
+        if (loss := self._loss) is None:
             return None
+        first, lost = loss
         lease_ns, lasted_ns = first.lease_ns or 0, self.decided(lost) - start_of(first)
         waited = self.decided(first) - start_of(first) > lease_ns / 2
         renewed = any(one.f == "renew" for one in self.cited)
         in_time = max(lease_ns / 2, lease_ns - ROUNDING_NS) < lasted_ns < lease_ns
         return first if in_time and not waited and not renewed else None
+
+    @property
+    def _loss(self) -> tuple[Operation, Operation] | None:
+        """The grant that was lost, and the call that showed it."""
+        if self.finding.claim == release_answers.CLAIM:
+            return (self.grants[0], self.cited[-1]) if self.cited[-1].outcome == "fail" else None
+        if self.finding.claim in EXCLUSION and len(self.grants) == 2 and not self.stale_token:
+            first, second = sorted(self.grants, key=self.decided)  # a paused client may learn of its grant last
+            return first, second
+        return None
 
     @property
     def intrusion(self) -> Record | None:

@@ -56,8 +56,7 @@ class Traces:
 
     def sender(self, request: Record, wire: Sequence[Record], call: Operation | None = None) -> Entry | None:
         """Return the entry of the request's write to its socket, or else of the last line of `call` before it."""
-        own = (one for one in wire if one.kind == "request" and one.client == request.client)
-        previous = max((one.time for one in own if one.index < request.index), default=0)
+        previous = _previous_time(request, wire)
         entries = self.by_client.get(request.client, ())
         before = [one for one in entries if one.time <= request.time and one.kind != line_trace.RAISE]
         mark = line_trace.REQUEST if request.file else line_trace.SEND
@@ -71,6 +70,12 @@ class Traces:
             return request.label
         sent = (one for one in reversed(self.by_client.get(request.client, ())) if one.kind == line_trace.SEND)
         return next((one.detail for one in sent if one.detail and one.time <= request.time), UNLABELLED)
+
+
+def _previous_time(request: Record, wire: Sequence[Record]) -> int:
+    """Return the time (ns) of the same client's request before this one, or 0."""
+    own = (one for one in wire if one.kind == "request" and one.client == request.client)
+    return max((one.time for one in own if one.index < request.index), default=0)
 
 
 def discard(test: RunFolder) -> None:

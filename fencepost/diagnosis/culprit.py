@@ -28,12 +28,19 @@ def find(blame: Blame) -> Culprit | None:
         return observed
     if blame.server_faults:
         return None
+    return _of_check(blame, mistake) if _misled(blame) else _of_violation(blame, mistake)
+
+
+def _of_check(blame: Blame, mistake: mistakes.Mistake | None) -> Culprit | None:
+    """Return the call that misled its client. It should have coped with the fault, wherever that was injected."""
     last = blame.cited[-1]
-    if _misled(blame):  # that call should have coped with the fault, wherever it was injected
-        # A check without a request only repeats what the renewals have found.
-        relayed = not blame.lock_requests(last) and blame.sent_by(last, end_of(blame.cited[0]), end_of(last))
-        return None if relayed and mistake is None else Culprit(last)
-    if (request := blame.request) is not None and request.time <= end_of(last):
+    # A check without a request only repeats what the renewals have found.
+    relayed = not blame.lock_requests(last) and blame.sent_by(last, end_of(blame.cited[0]), end_of(last))
+    return None if relayed and mistake is None else Culprit(last)
+
+
+def _of_violation(blame: Blame, mistake: mistakes.Mistake | None) -> Culprit | None:
+    if (request := blame.request) is not None and request.time <= end_of(blame.cited[-1]):
         exposed_it = request is blame.targeted and not blame.is_outdated(request)
         if mistake is not None or exposed_it:
             return Culprit(blame.call, request)
@@ -42,11 +49,15 @@ def find(blame: Blame) -> Culprit | None:
     if blame.overlap is not None:
         return _of_mistake(blame) if mistake is not None else _of_overlap(blame, *blame.overlap)
     if blame.finding.claim == release_answers.CLAIM and not blame.faults:
-        # After a while, or after another call, the answer may be true: the lock may have been lost.
-        first = blame.cited[0]
-        undisturbed = not any(first.index < call.index < last.index for call in blame.history.operations)
-        return Culprit(last) if undisturbed and end_of(last) - end_of(first) < ROUNDING_NS else None
+        return _of_wrong_answer(blame)
     return None
+
+
+def _of_wrong_answer(blame: Blame) -> Culprit | None:
+    """Return the answer if it followed its grant directly. Later, it may be true: the lock may have been lost."""
+    first, last = blame.cited[0], blame.cited[-1]
+    undisturbed = not any(first.index < call.index < last.index for call in blame.history.operations)
+    return Culprit(last) if undisturbed and end_of(last) - end_of(first) < ROUNDING_NS else None
 
 
 def _misled(blame: Blame) -> bool:

@@ -6,14 +6,16 @@ show the mistake, and the violation must be one that it can cause.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 import msgspec
 
 from checker.claims import availability, fencing, lost_lock, mutual_exclusion, release_answers, semaphore_permits
 from checker.claims.catalog import EXCLUSION
+from checker.history import Operation
 from checker.operations import CAMPAIGN_RAISED, LOST
 from checker.severity import is_safety
+from cluster.wire.log import Record
 from fencepost.diagnosis.blame import AFTERMATH, Blame, end_of, start_of
 from nemesis.faults.clients import client_name
 from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, KILL
@@ -114,11 +116,15 @@ def _failing_open(blame: Blame) -> str | None:
         last = blame.failed_release if call is blame.last_release else None
         if (last := last or next(reversed(requests), None)) is not None and blame.failed(last, call):
             return f"{call.f} reported success, although its last request, {last.label}, failed"
-        faults = (one for one in blame.timeline.active(call.index, call.index) if one.kind == CLIENT_DISCONNECT)
-        cut_off = any(client_name(blame.client(call)) in one.targets for one in faults)
-        if cut_off and not any(blame.answered(one, call) for one in requests):
+        if _was_unanswered_and_cut_off(blame, call):
             return f"{call.f} reported success while its client was cut off from the server"
     return None
+
+
+def _was_unanswered_and_cut_off(blame: Blame, call: Operation) -> bool:
+    faults = (one for one in blame.timeline.active(call.index, call.index) if one.kind == CLIENT_DISCONNECT)
+    cut_off = any(client_name(blame.client(call)) in one.targets for one in faults)
+    return cut_off and not any(blame.answered(one, call) for one in blame.requests(call))
 
 
 def _blind_retry(blame: Blame) -> str | None:
@@ -142,23 +148,38 @@ def _interleaved(blame: Blame) -> str | None:
         return None
     if blame.late_clean_up is not None:  # a request that failed was no check
         return None
+    arrivals = _executed_requests(blame, call)
+    # A write may have taken one permit of a semaphore, and then the other client rightly got another.
+    takes_permit = (blame.finding.claim, call.f) == (semaphore_permits.CLAIM, "acquire")
+    for other in _rival_grants(blame, call):
+        if (around := _requests_around(other, arrivals)) is None:
+            continue
+        check, act = around
+        if check.label != act.label and (blame.is_harmless(check) or not takes_permit):
+            between = f"{check.label} and {act.label}"
+            return f"client {blame.client(other)} acquired the lock between {between} of one {call.f}"
+    return None
+
+
+def _executed_requests(blame: Blame, call: Operation) -> list[tuple[int, Record]]:
+    """Return the requests of a call that could read or change the lock, each with the time (ns) of its arrival."""
     requests = (one for one in blame.lock_requests(call) if one.label not in ("MULTI", "BEGIN", "SCRIPT", *AFTERMATH))
     executed = (one for one in requests if blame.reply(one) not in ("QUEUED", "error NOSCRIPT"))
-    arrivals = [(time, one) for one in executed if (time := blame.arrival(one)) is not None]
+    return [(time, one) for one in executed if (time := blame.arrival(one)) is not None]
+
+
+def _rival_grants(blame: Blame, call: Operation) -> list[Operation]:
     # A waiter polls while other clients come and go, so only the grants of the overlap matter.
-    for other in blame.grants if blame.finding.claim in EXCLUSION else blame.history.by_key[call.key]:
-        if (other.f, other.outcome) != ("acquire", "ok") or blame.client(other) == blame.client(call):
-            continue
-        before = [one for time, one in arrivals if time < start_of(other)]
-        after = [one for time, one in arrivals if time > end_of(other)]
-        if not before or not after or len(before + after) != len(arrivals):
-            continue
-        check, act = before[-1].label, after[0].label
-        # A write may have taken one permit of a semaphore, and then the other client rightly got another.
-        takes_permit = (blame.finding.claim, call.f) == (semaphore_permits.CLAIM, "acquire")
-        if check != act and (blame.is_harmless(before[-1]) or not takes_permit):
-            return f"client {blame.client(other)} acquired the lock between {check} and {act} of one {call.f}"
-    return None
+    others = blame.grants if blame.finding.claim in EXCLUSION else blame.history.by_key[call.key]
+    granted = (other for other in others if (other.f, other.outcome) == ("acquire", "ok"))
+    return [other for other in granted if blame.client(other) != blame.client(call)]
+
+
+def _requests_around(call: Operation, arrivals: Sequence[tuple[int, Record]]) -> tuple[Record, Record] | None:
+    """Return the last request before a call and the first after it, unless one arrived during the call."""
+    before = [request for time, request in arrivals if time < start_of(call)]
+    after = [request for time, request in arrivals if time > end_of(call)]
+    return (before[-1], after[0]) if before and after and len(before + after) == len(arrivals) else None
 
 
 def _token_outside_lock(blame: Blame) -> str | None:

@@ -25,7 +25,7 @@ from fencepost.diagnosis import culprit
 from fencepost.diagnosis.blame import EXIT, Blame, end_of, start_of
 from fencepost.diagnosis.client_traces import Entry, Traces
 from fencepost.diagnosis.frames import Frame, Source
-from fencepost.diagnosis.observations.observation import Observation
+from fencepost.diagnosis.observations.observation import Culprit, Observation
 from fencepost.diagnosis.observations.overlaps import OWN_LOCKS_ONLY
 from nemesis.faults.clients import client_name
 
@@ -52,26 +52,53 @@ def find(blame: Blame, traces: Traces) -> Line | None:
     if (found := culprit.find(blame)) is None:
         return None
     call = found.call
-    request = found.request
-    client = request.client if request is not None else client_name(blame.client(call)) if call is not None else ""
     during = [] if call is None else _during(call, blame, traces)
-    entry = None if request is None else traces.sender(request, blame.wire, call)
-    # Unless a fault chose the request, only its time ties it to the call.
-    if request is not None and (call is None or request is blame.targeted or (entry and entry.belongs_to(call))):
-        did = f"called {request.label.replace(' ', ' on ')}" if request.file else f"sent {traces.label(request)}"
+    client = _client_of(found, blame)
+    if (sent := _sending(found, blame, traces)) is not None:
+        entry, did = sent
     elif call is not None and found.waited and (entry := _waiting(call, during)) is not None:
-        return Line(client, entry, ", ".join(filter(None, (f"kept {blame.named(call)} waiting", found.why))), True)
+        return Line(client, entry, _because(f"kept {blame.named(call)} waiting", found.why), True)
     else:
         assert call is not None
         entry, did = _ending(blame, call, during, traces)
     if entry is None or not entry.frames:
         return None
-    granted = call in (blame.overlap or ()) and not found.why
-    if call is not None and granted and (ignored := _ignored_failure(entry, during)) is not None:
-        failed = f"{ignored.detail} returned False" if ignored.kind == line_trace.REFUSAL else ignored.detail
-        observed = Observation(hint="raise, or keep waiting, when the attempt to take the lock fails")
-        return Line(client, ignored, f"went on after {failed}, and {blame.named(call)} succeeded", True, observed)
-    return Line(client, entry, ", ".join(filter(None, (did, found.why))))
+    return _despite_failure(found, entry, during, blame) or Line(client, entry, _because(did, found.why))
+
+
+def _client_of(found: Culprit, blame: Blame) -> str:
+    if found.request is not None:
+        return found.request.client
+    return "" if found.call is None else client_name(blame.client(found.call))
+
+
+def _because(did: str, why: str) -> str:
+    return ", ".join(filter(None, (did, why)))
+
+
+def _sending(found: Culprit, blame: Blame, traces: Traces) -> tuple[Entry | None, str] | None:
+    """Return the entry that sent the request at fault, and what its line did; None if no request is to blame."""
+    call, request = found.call, found.request
+    if request is None:
+        return None
+    entry = traces.sender(request, blame.wire, call)
+    # Unless a fault chose the request, only its time ties it to the call.
+    if call is not None and request is not blame.targeted and not (entry and entry.belongs_to(call)):
+        return None
+    return entry, f"called {request.label.replace(' ', ' on ')}" if request.file else f"sent {traces.label(request)}"
+
+
+def _despite_failure(found: Culprit, entry: Entry, during: Sequence[Entry], blame: Blame) -> Line | None:
+    """Return the line of an overlapping grant that went on after its last I/O had failed, if there is one."""
+    call = found.call
+    if call is None or found.why or call not in (blame.overlap or ()):
+        return None
+    if (ignored := _ignored_failure(entry, during)) is None:
+        return None
+    failed = f"{ignored.detail} returned False" if ignored.kind == line_trace.REFUSAL else ignored.detail
+    did = f"went on after {failed}, and {blame.named(call)} succeeded"
+    observed = Observation(hint="raise, or keep waiting, when the attempt to take the lock fails")
+    return Line(_client_of(found, blame), ignored, did, True, observed)
 
 
 def describe(line: Line, blame: Blame, traces: Traces, root: Path) -> Source:
@@ -150,7 +177,12 @@ def _ending(blame: Blame, call: Operation, during: Sequence[Entry], traces: Trac
         return sender, f"sent {traces.label(request)}, the last request of {whose}"
     if marked := [one for one in during if one.kind in line_trace.INPUT_OUTPUT]:
         return marked[-1], f"did the last I/O of {whose}"
-    # The harness asks for the token when the call is over. A library's last line says more than its adapter's.
+    return _last_line(call, during, whose)
+
+
+def _last_line(call: Operation, during: Sequence[Entry], whose: str) -> tuple[Entry | None, str]:
+    """Return a call's last line, and what it did. A library's says more than its adapter's."""
+    # The harness asks for the token when the call is over.
     lines = [one for one in during if all(function != "token" for *_, function in one.frames)]
     inside = [one for one in lines if len(one.frames) > 1]
     did = f"answered {whose}" if call.f == LOST else f"was the last line of {whose}"

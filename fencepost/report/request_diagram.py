@@ -6,7 +6,7 @@ import math
 import textwrap
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import NamedTuple
@@ -176,16 +176,22 @@ def diagram(
     start, end = _period(finding, calls, None if culprit is None else seen.call(culprit))
     grants = [one for one in view.grants if one.key == key and one.start <= end and one.believed >= start]
     holds = [hold for one in grants for hold in _holds(one, grants, finding, seen, view)]
-    shown = [call for call in calls if call.invoke.time <= end and start <= (call.completion or call.invoke).time]
-    rows = [*_call_rows(seen, shown, grants, nodes), *_message_rows(seen, wire, key, culprit)]
-    rows += [*_fault_rows(seen, nodes, {row.lane for row in rows}), *_hold_rows(holds)]
-    rows = _shortened(sorted((row for row in rows if start <= row.time <= end), key=lambda row: row.time))
-    if not rows:
+    rows = [*_call_rows(seen, _during(calls, start, end), grants, nodes), *_message_rows(seen, wire, key, culprit)]
+    rows += [*_fault_rows(seen, nodes, rows), *_hold_rows(holds)]
+    if not (rows := _shortened(rows, start, end)):
         return None
-    # The overlap begins when the last of the cited holders gets the lock, or gets it again by a late renewal.
-    starts = [one.start for one in grants if one.index in indexes and finding.claim in EXCLUSION]
     allowed = view.options.promises.permits if view.options.promises else 1
-    return _laid_out(rows, holds, nodes, max(starts, default=math.inf), allowed)
+    return _laid_out(rows, holds, nodes, _overlap_start(finding, grants), allowed)
+
+
+def _during(calls: Sequence[Call], start: int, end: float) -> list[Call]:
+    return [call for call in calls if call.invoke.time <= end and start <= (call.completion or call.invoke).time]
+
+
+def _overlap_start(finding: Finding, grants: Sequence[Grant]) -> float:
+    """Return when (ns) the last of the cited holders got the lock; infinity if the finding is about no overlap."""
+    cited = {one.index for one in finding.operations} if finding.claim in EXCLUSION else set()
+    return max((one.start for one in grants if one.index in cited), default=math.inf)
 
 
 def _period(finding: Finding, calls: Sequence[Call], at_fault: Call | None) -> tuple[int, float]:
@@ -211,8 +217,9 @@ def _hold_rows(holds: Sequence[_Hold]) -> Iterator[Row]:
     yield from (Row(hold.expiry, hold.lane, _LEASE_ENDS) for hold in holds if hold.expiry)
 
 
-def _shortened(rows: Sequence[Row]) -> list[Row]:
-    folded = _folded(rows)
+def _shortened(rows: Sequence[Row], start: int, end: float) -> list[Row]:
+    """Return the rows between two times in order, without repetitions and at most `ROWS_MAX` of them."""
+    folded = _folded(sorted((row for row in rows if start <= row.time <= end), key=lambda row: row.time))
     if len(folded) > ROWS_MAX:
         half = ROWS_MAX // 2
         note = f"({len(folded) - ROWS_MAX} lines omitted: see wire.jsonl)"
@@ -330,8 +337,9 @@ def _message_rows(seen: _Recording, wire: Sequence[Record], key: str | None, cul
                 yield row(f"{kind} '{label}' is delayed", fault=True)
 
 
-def _fault_rows(seen: _Recording, nodes: NodeLanes, involved: Collection[int]) -> Iterator[Row]:
-    """Yield the starts and ends of faults. A cluster's search has many clients, and only the `involved` are drawn."""
+def _fault_rows(seen: _Recording, nodes: NodeLanes, drawn: Sequence[Row]) -> Iterator[Row]:
+    """Yield the starts and ends of faults. A cluster's search has many clients, and only those `drawn` matter."""
+    involved = {row.lane for row in drawn}
     for event in nodes.events() if nodes.names else ():
         yield Row(event.time, _NO_CLIENT, event.text, fault=event.fault, general=True, nodes=event.lanes)
     for fault in seen.timeline.faults:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import cached_property
 
 from checker import Finding
@@ -78,6 +79,12 @@ class Incident:
         """Whether the write is a grant that neither its lease nor any release can have ended by the wrong answer."""
         return self.write is not None and self.wrong is not None and self._outlasts(self.write, self.wrong)
 
+    def grants_before(self, grant: Operation, like: Operation) -> list[Operation]:
+        """Return the earlier grants of a counter. It spans all keys if the grant `like` it has another key."""
+        history = self.cluster.history
+        calls = history.by_key[grant.key] if like.key == grant.key else history.operations
+        return [call for call in calls if is_grant(call) and call.end < grant.end]
+
     @cached_property
     def _meanwhile(self) -> list[Operation]:
         assert self.write is not None
@@ -97,9 +104,7 @@ class Incident:
         if not is_grant(grant) or grant.key != answer.key:
             return False
         calls = self.cluster.history.by_key[grant.key]
-        # Even a denied release may have removed another client's lock.
-        releases = (call for call in calls if call.f == "release" and (call.outcome != "fail" or is_denial(call)))
-        if any(call is not answer and call.index < answer.end and grant.last_time < _ended(call) for call in releases):
+        if any(_may_have_freed(call, grant, answer) for call in calls):
             return False
         if [grant.index, answer.index] == self.finding.data.get("operations", [])[-2:]:
             return True  # the checker knows more about when a waiter's lease began
@@ -126,13 +131,10 @@ class Incident:
         if self.finding.claim not in _OF_GRANTS or len(fenced) < 2:
             return None
         earlier, later = fenced[-2:]
-        token = later.token or 0
-        ordered = earlier.end < later.index
-        if not (earlier.token == token or (ordered and token < (earlier.token or 0))):
+        went_back = earlier.end < later.index and (later.token or 0) < (earlier.token or 0)
+        if earlier.token != later.token and not went_back:
             return None
-        history = self.cluster.history
-        calls = history.by_key[later.key] if earlier.key == later.key else history.operations
-        repeated = (call for call in calls if is_grant(call) and call.token == token and call.end < later.end)
+        repeated = (call for call in self.grants_before(later, like=earlier) if call.token == later.token)
         return next(repeated, earlier), later
 
     def _vanished_release(self) -> tuple[Operation, Operation] | None:
@@ -140,15 +142,26 @@ class Incident:
         if self.finding.claim not in _OF_RELEASES or refusal is None:
             return None
         calls = [call for call in self.cluster.history.by_key[refusal.key] if call.index < refusal.end]
-        # An acquire of unknown outcome may hold the lock.
-        takers = [call for call in calls if call.f == "acquire" and call.outcome != "fail"]
-        if not takers or not is_grant(takers[-1]) or any(call.end > takers[-1].index for call in takers[:-1]):
-            return None
-        own = calls_by_grant(calls, ("release",)).get(takers[-1].index, ())
-        release = next((call for call in own if call.outcome == "ok" and call.end < refusal.index), None)
-        if release is None:
+        release = _final_release(calls)
+        if release is None or refusal.index < release.end:
             return None
         return release, next(call for call in calls if is_refusal(call) and call.index > release.end)
+
+
+def _may_have_freed(call: Operation, grant: Operation, answer: Operation) -> bool:
+    """Return whether a call is a release between a grant and an answer. Even a denied one may have removed the lock."""
+    if call.f != "release" or call is answer or (call.outcome == "fail" and not is_denial(call)):
+        return False
+    return call.index < answer.end and grant.last_time < _ended(call)
+
+
+def _final_release(calls: Sequence[Operation]) -> Operation | None:
+    """Return the release that left a key free after these calls. An acquire of unknown outcome may hold it instead."""
+    takers = [call for call in calls if call.f == "acquire" and call.outcome != "fail"]
+    if not takers or not is_grant(takers[-1]) or any(call.end > takers[-1].index for call in takers[:-1]):
+        return None
+    own = calls_by_grant(calls, ("release",)).get(takers[-1].index, ())
+    return next((call for call in own if call.outcome == "ok"), None)
 
 
 def _position(call: Operation) -> int:

@@ -48,24 +48,16 @@ def confirmed_before_failure(incident: Incident) -> Diagnosis | None:
     if write is None or wrong is None or not _vanished(incident, write, wrong):
         return None
     node = cluster.server(write) if cluster.timeline.leaders else None
-    later = (one for one in incident.faults if incident.last_right < cluster.in_effect_from(one))
-    fault = next((one for one in later if _follows_closely(one, write, node, cluster)), None)
-    restarted, successor = cluster.restarted(incident.faults, wrong.end), _successor(incident, node)
-    kept_memory = node is not None and cluster.server(wrong) == node and node not in restarted
-    if fault is None or kept_memory or _may_be_counter(incident, cluster.server(wrong), restarted):
+    fault = _fault_just_after(incident, write, node)
+    if fault is None or _has_other_explanation(incident, wrong, node):
         return None
-    when = _moment(fault, write, node, cluster) + _took_over(successor)
+    successor = _successor(incident, node)
     cause = _NOT_INHERITED if successor else _NOT_KEPT
     if successor and fault.cuts and fault.start < write.end:
         cause = f"{node} confirmed the {_noun(write)} while it was being cut off, and the new leader did not have it"
-    lost = replace(_lost(incident, write), when=when, cause=cause)
-    if any(traits(one.kind).group == "files" for one in cluster.between(0, wrong.end)):
-        return lost  # damage can take the write from a majority that had stored it
-    fix = _majority_first(write) + " on disk" * bool(restarted)
-    if incident.faults != [fault] or cluster.elections(write.index, wrong.end)[1:]:
-        # A majority may have had the write, and then followed a node that had missed it.
-        fix += "; if that is so already, check how leaders are elected and logs are repaired"
-    return replace(lost, fix=fix, docs=UNREPLICATED)
+    when = _moment(fault, write, node, cluster) + _took_over(successor)
+    fix = _fix_after_failure(incident, write, wrong)
+    return replace(_lost(incident, write), when=when, cause=cause, fix=fix, docs=UNREPLICATED if fix else "")
 
 
 def forgotten_grant(incident: Incident) -> Diagnosis | None:
@@ -110,18 +102,38 @@ def _has_lease(incident: Incident) -> bool:
     return promises is None or promises.lease != "session"
 
 
-def _follows_closely(fault: Fault, write: Operation, node: str | None, cluster: Cluster) -> bool:
-    """Return whether a fault took out `node` just after it confirmed. Without a known leader, any node may have."""
-    if fault.start_s - write.last_time / NANOSECONDS > REPLICATION_LAG_S:
-        return False
-    return any(cluster.takes_out(fault, one) for one in ([node] if node else cluster.nodes))
+def _fault_just_after(incident: Incident, write: Operation, node: str | None) -> Fault | None:
+    """Return the fault that took out `node` just after it confirmed. Without a known leader, any node may have."""
+    cluster = incident.cluster
+    latest_s = write.last_time / NANOSECONDS + REPLICATION_LAG_S
+    for fault in incident.faults:
+        in_time = incident.last_right < cluster.in_effect_from(fault) and fault.start_s <= latest_s
+        if in_time and any(cluster.takes_out(fault, one) for one in ([node] if node else cluster.nodes)):
+            return fault
+    return None
 
 
-def _may_be_counter(incident: Incident, server: str | None, restarted: set[str]) -> bool:
-    """Return whether only a token was repeated, by a `server` that may have rebuilt its counter at a restart."""
+def _has_other_explanation(incident: Incident, wrong: Operation, node: str | None) -> bool:
+    """Return whether the wrong answer need not mean that the write stayed behind on `node`."""
+    cluster = incident.cluster
+    server, restarted = cluster.server(wrong), cluster.restarted(incident.faults, wrong.end)
+    if server is not None and server == node and node not in restarted:
+        return True  # the node contradicted its own memory
     if incident.was_held or not incident.reuses_token:
         return False
-    return server in restarted if server is not None else 2 * len(restarted) > incident.cluster.size
+    # Only a token was repeated, and a node may have rebuilt its counter wrongly at a restart.
+    return server in restarted if server is not None else 2 * len(restarted) > cluster.size
+
+
+def _fix_after_failure(incident: Incident, write: Operation, wrong: Operation) -> str:
+    cluster = incident.cluster
+    if any(traits(fault.kind).group == "files" for fault in cluster.between(0, wrong.end)):
+        return ""  # damage can take the write from a majority that had stored it
+    fix = _majority_first(write) + " on disk" * bool(cluster.restarted(incident.faults, wrong.end))
+    if incident.faults[1:] or cluster.elections(write.index, wrong.end)[1:]:
+        # A majority may have had the write, and then followed a node that had missed it.
+        fix += "; if that is so already, check how leaders are elected and logs are repaired"
+    return fix
 
 
 def _successor(incident: Incident, node: str | None) -> str | None:

@@ -10,7 +10,7 @@ from checker.operations import is_answered
 from checker.timeline import NANOSECONDS
 from checker.verdict import Fault
 from fencepost.diagnosis.clusters import wording
-from fencepost.diagnosis.clusters.cluster import restarts
+from fencepost.diagnosis.clusters.cluster import Cluster, restarts
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident, is_grant
 from fencepost.diagnosis.observations.observation import ending
@@ -46,20 +46,26 @@ def node_stayed_out(incident: Incident) -> Diagnosis | None:
     cluster = incident.cluster
     if (failed := _failed_call(incident)) is None or (node := failed.node) is None or cluster.roams:
         return None
-    own = [one for one in cluster.between(0, failed.index) if node in one.targets and cluster.takes_out(one, node)]
-    if not own or (healed := own[-1].end or OPEN) > failed.index:
+    own = (one for one in reversed(cluster.between(0, failed.index)) if node in one.targets)
+    fault = next((one for one in own if cluster.takes_out(one, node)), None)
+    if fault is None or not (serving := _serving_instead(cluster, failed, since=fault.end or OPEN)):
         return None
-    since = [call for call in cluster.history.operations if healed < call.index and call.last_time <= failed.last_time]
-    serving = {call.node for call in since if is_grant(call) and call.node}
-    if not serving or any(call.node == node and call.f == "acquire" and is_answered(call) for call in since):
-        return None
-    waited = wording.duration(failed.last_time / NANOSECONDS - (own[-1].end_s or 0))
+    waited = wording.duration(failed.last_time / NANOSECONDS - (fault.end_s or 0))
     return Diagnosis(
         "node did not rejoin",
         f"{node} served no client for {waited} after its fault, while {wording.listed(serving)} granted locks",
-        wording.when(own[-1:], cluster),
-        (*wording.events(own[-1:], cluster, own[-1].start, failed.index), _failure(failed, incident)),
+        wording.when([fault], cluster),
+        (*wording.events([fault], cluster, fault.start, failed.index), _failure(failed, incident)),
     )
+
+
+def _serving_instead(cluster: Cluster, failed: Operation, since: int) -> set[str]:
+    """Return the nodes that granted locks from a position on, unless the node of the `failed` call answered too."""
+    later = (call for call in cluster.history.operations if call.f == "acquire" and since < call.index)
+    answered = [call for call in later if is_answered(call) and call.last_time <= failed.last_time]
+    if since > failed.index or any(call.node == failed.node for call in answered):
+        return set()
+    return {call.node for call in answered if is_grant(call) and call.node}
 
 
 def no_leader(incident: Incident) -> Diagnosis | None:
@@ -68,13 +74,11 @@ def no_leader(incident: Incident) -> Diagnosis | None:
     end = incident.finding.data.get("index") if failed is None else (failed.completion or failed.invoke).index
     if incident.finding.claim not in _CLAIMS or end is None or (leader := cluster.leader_at(end)) is None:
         return None
-    elected = max(one.index for one in cluster.timeline.leaders if one.index < end)
-    granted = max((call.index for call in cluster.history.operations if is_grant(call) and call.end < end), default=0)
-    faults = [fault for fault in cluster.between(granted, end) if elected < fault.start]
-    fault = next((one for one in faults if cluster.takes_out(one, leader)), None)
+    fault = _last_failure_of(leader, cluster, end)
     # Once the fault is over, its leader may lead again without the monitor noting a change.
-    if fault is None or cluster.in_effect_from(fault) < granted or _may_lead_again(incident, fault, end):
+    if fault is None or _may_lead_again(incident, fault, end):
         return None
+    faults = cluster.between(fault.start, end)
     waited = wording.duration(cluster.seconds(end) - fault.start_s)
     last = [] if failed is None else [_failure(failed, incident)]
     return Diagnosis(
@@ -82,6 +86,16 @@ def no_leader(incident: Incident) -> Diagnosis | None:
         f"no node took over from {leader} within {waited}, so no lock was granted",
         wording.when(faults, cluster),
         (*wording.events(faults, cluster, fault.start, end), *last),
+    )
+
+
+def _last_failure_of(leader: str, cluster: Cluster, end: int) -> Fault | None:
+    """Return the fault that took out the last leader before a position, if no lock was granted since."""
+    elected = max(one.index for one in cluster.timeline.leaders if one.index < end)
+    granted = max((call.index for call in cluster.history.operations if is_grant(call) and call.end < end), default=0)
+    faults = (one for one in cluster.between(granted, end) if elected < one.start)
+    return next(
+        (one for one in faults if granted < cluster.in_effect_from(one) and cluster.takes_out(one, leader)), None
     )
 
 

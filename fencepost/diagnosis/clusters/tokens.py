@@ -13,8 +13,7 @@ def counter_went_back(incident: Incident) -> Diagnosis | None:
         return None
     if repeated.token is None or wrong.token is None or wrong.token > repeated.token:
         return None
-    calls = cluster.history.by_key[wrong.key] if repeated.key == wrong.key else cluster.history.operations
-    earlier = [call for call in calls if is_grant(call) and call.end < wrong.end]
+    earlier = incident.grants_before(wrong, like=repeated) or [repeated]
     highest = max(earlier, key=lambda call: call.token or 0)
     if not (faults := cluster.between(highest.index, wrong.end)):
         return None

@@ -16,6 +16,9 @@ FAULTS_MAX, EVENTS_MAX = 3, 6
 #: A time in ns, and what happened then.
 Step = tuple[int, str]
 
+#: By whether a verb is in the past tense, and whether its subject is plural.
+_TO_BE = {(False, False): "is", (False, True): "are", (True, False): "was", (True, True): "were"}
+_TO_LOSE = {(False, False): "loses", (False, True): "lose", (True, False): "lost", (True, True): "lost"}
 _PARTICIPLES = {"kill": "killed", "pause": "paused", "stop": "stopped", "upgrade": "upgraded"}
 
 
@@ -31,19 +34,20 @@ def listed(nodes: Iterable[str]) -> str:
 def happening(fault: Fault, cluster: Cluster, *, past: bool = False) -> str:
     """Return a clause such as "n1 is killed". In the `past` tense, it also says which node was the leader."""
     leader = cluster.leader_at(fault.start) if past else None
-    several = len(fault.targets) > 1
-    verb = ("were" if several else "was") if past else ("are" if several else "is")
     if fault.cuts:
         return _cut(fault, cluster, leader, past=past)
     if not fault.targets:
         return fault.kind
+    several = len(fault.targets) > 1
+    verb = _TO_BE[past, several]
     who = listed(fault.targets)
     if leader in fault.targets:
-        who = who.replace(leader, f"{leader} (the leader)") if several else f"{leader}, the leader,"
+        marked = (f"{node} (the leader)" if node == leader else node for node in fault.targets)
+        who = listed(marked) if several else f"{leader}, the leader,"
     if fault.kind in _PARTICIPLES:
         return f"{who} {verb} {_PARTICIPLES[fault.kind]}"
     if fault.kind == "power-cut":
-        return f"{who} {'lost' if past else 'lose' if several else 'loses'} power"
+        return f"{who} {_TO_LOSE[past, several]} power"
     jump_ns = cluster.timeline.details.get(fault.id, {}).get("jump")
     if fault.kind == "clock" and isinstance(jump_ns, int | float):
         return f"the clock of {who} {'jumped' if past else 'jumps'} by {jump_ns / NANOSECONDS:+g} s"

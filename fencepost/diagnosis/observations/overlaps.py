@@ -182,7 +182,11 @@ def _intervention(blame: Blame, holder: Operation, rival: Operation) -> Observat
     seen = f"the second grant followed {names}"
     if len(calls) > 1:
         return Observation(seen)
-    (call,) = calls
+    return _sole_intervention(blame, calls[0], seen, holder, rival)
+
+
+def _sole_intervention(blame: Blame, call: Operation, seen: str, holder: Operation, rival: Operation) -> Observation:
+    """Describe the only call between two overlapping grants. `seen` already names it."""
     if requests := blame.lock_requests(call):
         seen += f" ({', '.join(dict.fromkeys(request.label for request in requests))})"
     if call.reason is Reason.RAISED:

@@ -25,21 +25,27 @@ def observe(blame: Blame) -> Observation | None:
     last = blame.cited[-1]
     before = f"before that: {_named(blame.server_faults)}"
     answer = Observation(f"{blame.named(last)}{_through(last)} {ending(last)}; {before}")
-    if blame.finding.claim != availability.CLAIM:
-        return answer
+    return (_no_recovery(blame, last) if blame.finding.claim == availability.CLAIM else None) or answer
+
+
+def _no_recovery(blame: Blame, last: Operation) -> Observation | None:
+    """Describe an outage in which calls ended with errors after the faults, and not with refusals."""
     healed = max(fault.end or fault.start for fault in blame.server_faults)
     asked = [call for call in blame.history.by_key[last.key] if healed < call.index <= last.index]
     errors = [call for call in asked if call.outcome == "info" and not refused(call)]
     if blame.finding.data.get("kind") == "keeps-failing":
         errors.append(last)
     if not errors or last.error == HELD or last.outcome == "ok":
-        return answer
-    later = (call for call in blame.history.operations if call.index > max(healed, errors[0].index))
-    serving = sorted({call.node or "a node" for call in later if (call.f, call.outcome) == ("acquire", "ok")})
-    others = f"locks were granted through {', '.join(serving)}" if serving else "no node granted any lock"
-    failed = errors[-1]
+        return None
+    failed, others = errors[-1], _grants_since(blame, max(healed, errors[0].index))
     seen = f"{blame.named(failed)}{_through(failed)} {ending(failed)}. Since the first error, {others}"
     return Observation(seen, shown_as=recovery.CLAIM)
+
+
+def _grants_since(blame: Blame, position: int) -> str:
+    later = (call for call in blame.history.operations if call.index > position)
+    serving = sorted({call.node or "a node" for call in later if (call.f, call.outcome) == ("acquire", "ok")})
+    return f"locks were granted through {', '.join(serving)}" if serving else "no node granted any lock"
 
 
 def _lost_grant(blame: Blame, holder: Operation, rival: Operation) -> Observation:

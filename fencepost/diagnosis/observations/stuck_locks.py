@@ -7,6 +7,7 @@ from checker.error_reasons import HELD, Reason
 from checker.history import Operation
 from checker.operations import is_answered, refused
 from checker.timeline import NANOSECONDS
+from cluster.wire.log import Record
 from fencepost.diagnosis.blame import Blame, end_of, start_of
 from fencepost.diagnosis.observations.observation import Culprit, Observation, ending, seconds
 
@@ -71,24 +72,37 @@ def _slept_on(blame: Blame, asked: Operation) -> Observation | None:
     release = blame.last_release
     released = release is not None and release.outcome == "ok"
     free = (release or holder).last_time + (0 if released else holder.lease_ns or 0)
-    before = [request for request in blame.lock_requests(asked) if request.time < free + _POLL_NS_MAX]
-    if not before or free + _POLL_NS_MAX > asked.last_time:
-        return None
-    # A waiter whose delayed reply arrives after the release goes to sleep only then.
-    if before[-1].time > free and blame.targeted not in before[-2:]:
+    if (request := _last_try(blame, asked, free)) is None:
         return None
     later = (call for call in blame.history.by_key[asked.key] if start_of(call) > free)
     answer = asked if asked.outcome == "ok" else next(filter(is_answered, later), None)
     event = "the release" if released else "the holder's grant had ended"
-    seen = f"{blame.named(asked)} sent {before[-1].label}, and did not try again soon after {event}"
+    seen = f"{blame.named(asked)} sent {request.label}, and did not try again soon after {event}"
     if answer is None or answer.f != "acquire":
         return Observation(seen)
     if answer.outcome != "ok":
         return None
-    hint = "" if released else "an expiry wakes no waiter: try again when the holder's lease ends"
-    if release is not None and released and (blame.arrival(before[-1]) or 0) > start_of(release):
-        hint = "the release came before the waiter listened for it: try again after subscribing"
-    return Observation(seen, hint, Culprit(asked, why=f"also after {event}", waited=True))
+    return Observation(seen, _wake_up_hint(blame, request), Culprit(asked, why=f"also after {event}", waited=True))
+
+
+def _last_try(blame: Blame, waiter: Operation, free: int) -> Record | None:
+    """Return a waiter's last request before it slept through the time (ns) at which the lock became `free`."""
+    before = [request for request in blame.lock_requests(waiter) if request.time < free + _POLL_NS_MAX]
+    if not before or free + _POLL_NS_MAX > waiter.last_time:
+        return None
+    # A waiter whose delayed reply arrives after the release goes to sleep only then.
+    if before[-1].time > free and blame.targeted not in before[-2:]:
+        return None
+    return before[-1]
+
+
+def _wake_up_hint(blame: Blame, last_try: Record) -> str:
+    release = blame.last_release
+    if release is None or release.outcome != "ok":
+        return "an expiry wakes no waiter: try again when the holder's lease ends"
+    if (blame.arrival(last_try) or 0) > start_of(release):
+        return "the release came before the waiter listened for it: try again after subscribing"
+    return ""
 
 
 def _left_behind(blame: Blame, asked: Operation) -> Observation | None:
@@ -103,15 +117,20 @@ def _left_behind(blame: Blame, asked: Operation) -> Observation | None:
     if not written or blame.is_outdated(hit):
         return None
     seen = f"{blame.named(call)} had got as far as {', '.join(written)}, and {ending(call)}"
-    grants = (other for other in blame.history.operations if (other.f, other.outcome) == ("acquire", "ok"))
-    usual = {request.label for other in (call, *grants) for request in blame.lock_requests(other)}
     hint = "an acquire that fails must undo what it may have written, and retry that until it succeeds"
-    if expiries := sorted(label for label in usual - written.keys() if "EXPIRE" in label):
+    if expiries := sorted(_expiry_labels(blame, call) - written.keys()):
         seen += f"; {expiries[0]} was not executed"
         hint = "set the expiry in the step that takes the lock"
     elif call.reason is Reason.STAGED:
         hint = "what a killed client leaves half written must expire, or be taken over"
     return Observation(seen, hint, Culprit(call, hit))
+
+
+def _expiry_labels(blame: Blame, acquire: Operation) -> set[str]:
+    """Return the labels of the requests that set an expiry, in this acquire or in any that succeeded."""
+    grants = (other for other in blame.history.operations if (other.f, other.outcome) == ("acquire", "ok"))
+    sent = {request.label for other in (acquire, *grants) for request in blame.lock_requests(other)}
+    return {label for label in sent if "EXPIRE" in label}
 
 
 def _failed_release(blame: Blame, _asked: Operation) -> Observation | None:
@@ -141,11 +160,10 @@ def _never_ended(blame: Blame, asked: Operation) -> Observation | None:
     waited = seconds(asked.last_time - (release or holder).last_time)
     seen = f"client {blame.client(holder)} never released the lock; {waited} later {blame.named(asked)} {ending(asked)}"
     calls = [call for call in blame.history.by_key[asked.key] if holder.index < call.index <= asked.index]
-    for call in filter(refused, calls):
-        for request in blame.lock_requests(call):
-            if "EXPIRE" in request.label and not blame.declined(request):
-                hint = "change the expiry only if this acquire got the lock"
-                return Observation(f"{seen}. Refused acquires sent {request.label}", hint, Culprit(call, request))
+    if (extended := _extended_by_refusal(blame, calls)) is not None:
+        call, request = extended
+        hint = "change the expiry only if this acquire got the lock"
+        return Observation(f"{seen}. Refused acquires sent {request.label}", hint, Culprit(call, request))
     if blame.on_files:  # no server ends a grant: the next client has to take it over
         return Observation(seen)
     renewals = [call for call in calls if (call.f, call.outcome) == ("renew", "ok")]
@@ -154,6 +172,15 @@ def _never_ended(blame: Blame, asked: Operation) -> Observation | None:
             f"{seen}. It had renewed the lock", culprit=Culprit(renewals[-1], why="which set its expiry")
         )
     return Observation(seen, culprit=None if blame.request else Culprit(holder, why="whose grant did not end"))
+
+
+def _extended_by_refusal(blame: Blame, calls: list[Operation]) -> tuple[Operation, Record] | None:
+    """Return the first refused acquire that set the lock's expiry, with that request."""
+    for call in filter(refused, calls):
+        for request in blame.lock_requests(call):
+            if "EXPIRE" in request.label and not blame.declined(request):
+                return call, request
+    return None
 
 
 def _after_release(blame: Blame, asked: Operation) -> Observation:

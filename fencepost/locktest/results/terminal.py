@@ -17,7 +17,7 @@ from cluster.plurals import counted
 from fencepost import vocabulary
 from fencepost.findings import accepted
 from fencepost.locktest.results import bug_entries, coverage
-from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
+from fencepost.locktest.results.result import CaseResult, Failure, KnownLimit, LockTestResult, State
 from fencepost.locktest.results.verdict import decide
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import WIDTH, wrapped
@@ -92,27 +92,36 @@ def last_line(result: LockTestResult) -> str:
 
 def remarks(result: LockTestResult) -> dict[str, list[str]]:
     """Return what a reader must know besides the bugs, by heading."""
-    entered = {name for one in result.unconfirmed for name in one.cases}
-    gaps = [(gap.case, gap.reason) for gap in decide(result).gaps if gap.case is not None]
-    skipped = (one for one in result.cases if one.state is State.NOT_EXERCISED)
     unexplained = ", ".join(fault for fault in result.untested if fault not in result.not_tested)
     explained = [note for note in result.notes if note.endswith(tuple(result.not_tested.values()))]
     found = {
-        "Known limits": [
-            f"{one.reason}: {harm_of(one.claims[0])}. "
-            + vocabulary.capitalized("; ".join(filter(None, (one.declared, one.remedy))))
-            for one in result.limits
-        ],
-        "Undecided": _listed((one, why) for one, why in gaps if one.doubts or one.error or one.name not in entered),
-        # Beside a bug, these are mostly its consequences.
-        "Skipped": []
-        if result.failures and not result.passed
-        else _listed((one, one.reason) for one in skipped if not one.optional or one.fault in result.unexercised),
+        "Known limits": list(map(_limit, result.limits)),
+        "Undecided": _undecided(result),
+        "Skipped": _skipped(result),
         "Not tested": [unexplained, *explained] if unexplained else explained,
         "Notes": [note for note in result.notes if note not in explained],
         "Incomplete": result.problems,
     }
     return {heading: list(map(plain, items)) for heading, items in found.items() if items}
+
+
+def _limit(limit: KnownLimit) -> str:
+    advice = "; ".join(filter(None, (limit.declared, limit.remedy)))
+    return f"{limit.reason}: {harm_of(limit.claims[0])}. {vocabulary.capitalized(advice)}"
+
+
+def _undecided(result: LockTestResult) -> list[str]:
+    """Return the gaps of cases, except those that only the entry of an unconfirmed bug explains."""
+    entered = {name for failure in result.unconfirmed for name in failure.cases}
+    gaps = [(gap.case, gap.reason) for gap in decide(result).gaps if gap.case is not None]
+    return _listed((case, why) for case, why in gaps if case.doubts or case.error or case.name not in entered)
+
+
+def _skipped(result: LockTestResult) -> list[str]:
+    if result.failures and not result.passed:  # beside a bug, skipped cases are mostly its consequences
+        return []
+    skipped = (case for case in result.cases if case.state is State.NOT_EXERCISED)
+    return _listed((case, case.reason) for case in skipped if not case.optional or case.fault in result.unexercised)
 
 
 def _listed(cases: Iterable[tuple[CaseResult, str]]) -> list[str]:
