@@ -20,6 +20,10 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.vocabulary import plain
 
+#: The lines of `Where` beside the place and its code, in a summary without `-v`.
+CALLERS_MAX = 3
+_THROUGH, _CALLED_FROM = "through ", "called from "
+
 
 def entry_of(failure: Failure, test: Path | None = None, *, drawn: bool = True) -> BugEntry:
     """Return a failure's entry as it is stored. Its diagram and its logs need the directory of its `test`."""
@@ -62,6 +66,14 @@ def shown(failure: Failure, result: LockTestResult, *, drawn: bool = False) -> B
     return entry.shown_with(*tolerated, replay=replay)
 
 
+def with_few_callers(entry: BugEntry) -> BugEntry:
+    """Return the entry with at most `CALLERS_MAX` other frames. The adapter's and the nearest callers say most."""
+    callers = [place for place, line in enumerate(entry.where) if line.startswith(_CALLED_FROM)]
+    callees = [place for place, line in enumerate(entry.where) if line.startswith(_THROUGH)]
+    dropped = [*callers[-1:], *callers[:-1], *callees][CALLERS_MAX:]
+    return replace(entry, where=tuple(line for place, line in enumerate(entry.where) if place not in dropped))
+
+
 def listed(result: LockTestResult, *, drawn: bool = False) -> list[tuple[BugEntry, Failure]]:
     """Return each bug of a test with its entry, followed by those that no rerun repeated."""
     return [(shown(failure, result, drawn=drawn), failure) for failure in (*result.failures, *result.unconfirmed)]
@@ -94,7 +106,7 @@ def _where(failure: Failure) -> Iterator[str]:
         yield f"{line.place} {plain(failure.source.did)}"
         if line.code:
             yield f"  {line.code}"
-        yield from (f"through {callee.place}" for callee in reversed(failure.source.through))
-        yield from (f"called from {caller.place}" for caller in callers)
+        yield from (_THROUGH + callee.place for callee in reversed(failure.source.through))
+        yield from (_CALLED_FROM + caller.place for caller in callers)
     elif failure.request is not None and failure.at_request:
         yield plain(failure.request)

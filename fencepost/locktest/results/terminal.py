@@ -28,6 +28,8 @@ from fencepost.vocabulary import plain
 LIVE_INTERVAL_S = 0.5
 #: The reasons that the summary lists under one heading; the report has all.
 LISTED_MAX = 4
+#: How the caveats begin that `remarks` explains in full.
+_UNDER_HEADINGS = ("known limit", "not tested", "incomplete")
 
 
 def show(result: LockTestResult, console: Console, *, verbose: bool = False) -> None:
@@ -40,7 +42,7 @@ def show(result: LockTestResult, console: Console, *, verbose: bool = False) -> 
             table.add_row(Text(fault), *map(vocabulary.state, states.values()))
         console.print(table)
     console.print()
-    bug_entry.show(details(result), console)
+    bug_entry.show(details(result, verbose=verbose), console)
 
 
 def show_confirmed(failure: Failure, console: Console) -> None:
@@ -51,11 +53,11 @@ def show_confirmed(failure: Failure, console: Console) -> None:
     console.print(Text.assemble(("FAIL ", "bold red"), indented(what + place)), soft_wrap=True)
 
 
-def details(result: LockTestResult) -> Iterator[str]:
+def details(result: LockTestResult, *, verbose: bool = False) -> Iterator[str]:
     """Yield the lines of the summary, with control characters escaped."""
     yield from (indented(f"{result.library} on {result.server}"), "")
     for number, (entry, _) in enumerate(bug_entries.listed(result), 1):
-        yield from entry.lines(f"{number}. ")
+        yield from (entry if verbose else bug_entries.with_few_callers(entry)).lines(f"{number}. ")
         yield ""
     if result.search is not None and not result.failures:
         yield from _aligned(result.search.table)
@@ -67,7 +69,13 @@ def details(result: LockTestResult) -> Iterator[str]:
     if any(not part.tolerated and not part.promise for part in result.parts):
         yield f"Next:   `fencepost explain ID`, or accept it with `{accepted.line('ID')}` (--accepted)"
     yield indented(f"Report: {Path(result.folder, 'report.html')}")
-    yield last_line(result)
+    if caveats := [one for one in result.weaknesses(brief=True) if not one.startswith(_UNDER_HEADINGS)]:
+        yield from wrapped("Caveat: ", "; ".join(caveats))
+    last = last_line(result)
+    for label, text in (("Worst:  ", _news(result)), ("Counts: ", result.tally)):
+        if text not in last:
+            yield from wrapped(label, text)
+    yield last
 
 
 def _aligned(table: Sequence[Sequence[str]]) -> Iterator[str]:
@@ -80,14 +88,30 @@ def _aligned(table: Sequence[Sequence[str]]) -> Iterator[str]:
 
 
 def last_line(result: LockTestResult) -> str:
-    """Return the verdict with all its caveats. It is never wrapped, so `tail -1` and `grep VALID` lose none."""
-    bugs = counted(len(result.failures), "bug")
-    unsafe = sum(one.safety for one in result.failures)
-    news = f"{result.news}. " if result.verdict != "valid" else ""
-    if unsafe or (result.failures and result.news == headline(one.violated for one in result.failures)):
-        news = f"{bugs}, {unsafe} unsafe. "
-    verdict = f"{result.verdict.upper()}: {news}{result.tally} in {result.seconds:.0f} s"
-    return indented("; ".join([verdict, *result.weaknesses(brief=True)]).replace("\n", " "))
+    """Return the verdict, the counts and the time within `WIDTH`. It counts the caveats, so `tail -1` hides none."""
+    news = _news(result) and f"{_news(result)}. "
+    caveats = len(list(result.weaknesses(brief=True)))
+    ending = f" in {result.seconds:.0f} s" + f"; {counted(caveats, 'caveat')} above" * bool(caveats)
+    verdict = f"{result.verdict.upper()}: {news}{result.tally}"
+    if len(verdict + ending) > WIDTH:
+        verdict = f"{result.verdict.upper()}: {news}{_total(result)}"
+    return indented(textwrap.shorten(verdict, WIDTH - len(ending), placeholder=" ...") + ending)
+
+
+def _news(result: LockTestResult) -> str:
+    unsafe = sum(failure.safety for failure in result.failures)
+    entries_say_all = result.failures and result.news == headline(failure.violated for failure in result.failures)
+    if unsafe or entries_say_all:
+        return f"{counted(len(result.failures), 'bug')}, {unsafe} unsafe"
+    return "" if result.verdict == "valid" else result.news
+
+
+def _total(result: LockTestResult) -> str:
+    """Return the shortest count of what was tried."""
+    if result.search is not None:
+        return counted(sum(result.search.faults.values()), "fault")
+    not_run = sum(map(len, result.left_out.values()))
+    return counted(len(result.cases), "case") + f", {not_run} not run" * bool(not_run)
 
 
 def remarks(result: LockTestResult) -> dict[str, list[str]]:

@@ -76,8 +76,12 @@ def test_an_unpromised_overlap_is_prominent_unless_most_locks_have_it(tmp_path):
     result = run(tmp_path, dict.fromkeys(("threads", "fork-exit"), TWO_HOLDERS.replace("=0", '=0 step="s2"', 1)))
     threads, fork = (next(one for one in result.cases if one.name == name) for name in ("threads", "fork-exit"))
     assert (result.exit_code, result.overlaps, fork.state) == (0, [threads], State.NOT_PROMISED)
-    last, limits = terminal.last_line(replace(result, only=())), terminal.remarks(result)["Known limits"]
-    assert ("thread" in last, "fork" in last) == (True, False)
+    caveats, limits = (
+        " ".join(result.weaknesses(brief=True)).partition("only -k")[0],
+        terminal.remarks(result)["Known limits"],
+    )
+    assert ("thread" in caveats, "fork" in caveats) == (True, False)
+    assert "caveat" in terminal.last_line(replace(result, only=(), not_tested={}))
     assert ["safe_for" in one for one in limits] == [True, True]
 
 
@@ -90,17 +94,17 @@ def test_a_fault_whose_cases_showed_nothing_is_named_beside_the_verdict():
     assert "failover" in result.summary
 
 
-def test_the_very_last_line_has_the_verdict_and_every_caveat(tmp_path):
+def test_the_last_line_fits_and_counts_the_caveats_above_it(tmp_path):
     result = run(tmp_path, MINOR, Tolerance(safety_only=True))
     cut = replace(result, exit_code=2, problems=["SIGINT ended\nthe test"], left_out={"failover": ["kill"]})
-    last = "\n".join(terminal.details(cut)).splitlines()[-1]
-    assert last.startswith("INVALID")
-    assert [one for one in (cut.tally, cut.parts[0].id, "failover", "SIGINT", *ONLY) if one not in last] == []
+    *above, last = "\n".join(terminal.details(cut)).splitlines()
+    assert (last.startswith("INVALID"), "4 caveats" in last, len(last) <= 100) == (True, True, True)
+    assert [one for one in (cut.parts[0].id, "failover", "SIGINT", *ONLY) if one not in " ".join(above)] == []
 
 
-def test_many_untested_faults_are_counted_in_the_last_line_and_named_above_it():
+def test_untested_faults_are_a_caveat_and_named_above_the_last_line():
     left_out = {fault: [fault] for fault in ("failover", "partition", "power cut")}
     result = LockTestResult("mine", "redis", "valid", 0, 1, ".", {}, [], [], [], {}, [], left_out=left_out)
     *above, last = terminal.details(result)
-    assert "not tested: 3" in last
+    assert "1 caveat" in last
     assert all(fault in "".join(above) for fault in left_out)

@@ -35,7 +35,7 @@ def found(tmp_path_factory):
 
 def assert_fits(lines):
     assert len(lines) <= 40
-    assert [line for line in lines[:-1] if len(line) > 100] == []  # the verdict keeps all its caveats
+    assert [line for line in lines if len(line) > 100] == []
     assert any(line.startswith("1. ") for line in lines[:5])
     assert [line for line in lines if "VALID" in line] == lines[-1:]
 
@@ -60,12 +60,22 @@ def test_every_format_has_the_same_words(found):
     assert vocabulary.FIXES.keys() == mistakes.RULES.keys()
 
 
-def test_a_caveat_follows_the_verdict(found):
+def test_a_caveat_precedes_the_verdict_which_counts_it(found):
     passed = next(one for one in found[0].cases if one.state is result.State.HELD)
     green = replace(
         found[0], verdict="valid", failures=[], problems=[], left_out={}, cases=[replace(passed, starved=True)]
     )
-    assert re.match(r"VALID: 1 passed.*CPU", list(terminal.details(green))[-1])
+    *_, caveat, last = terminal.details(green)
+    assert "CPU" in caveat
+    assert re.match(r"VALID: 1 passed.*caveat", last)
+
+
+@pytest.mark.parametrize(("verbose", "shown"), [(False, [1, 2, 6]), (True, [1, 2, 3, 4, 5, 6])])
+def test_a_summary_names_the_nearest_callers_and_the_outermost(found, verbose, shown):
+    frames = tuple(result.Frame("lock.py", line, "call", "") for line in range(7))
+    failure = replace(found[0].failures[0], source=result.Source("sent DEL", frames))
+    text = "\n".join(terminal.details(replace(found[0], failures=[failure]), verbose=verbose))
+    assert list(map(int, re.findall(r"called from lock.py:(\d)", text))) == shown
 
 
 def test_a_message_cannot_pass_for_a_verdict_or_a_ci_command(found):
