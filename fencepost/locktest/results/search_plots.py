@@ -64,7 +64,7 @@ class SearchPlots:
         answered, failed = ([n / activity.slice_s for n in calls] for calls in (activity.answered, activity.failed))
         highest = max(1, *answered, *failed)
         magnitude = 10 ** math.floor(math.log10(highest))
-        top = math.ceil(highest / magnitude) * magnitude
+        top: float = math.ceil(highest / magnitude) * magnitude
 
         def y(rate: float) -> float:
             return HEIGHT * (1 - rate / top)
