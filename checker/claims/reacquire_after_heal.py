@@ -289,7 +289,8 @@ class _Key:
                     f"{call.f} hung {_period(call, call)}, and for the last {free_s:.1f} s"
                     " there was no fault or other holder; the client was replaced"
                 )
-                yield self._finding(Verdict.UNKNOWN, "hung", headline, [(call, "never returned")])
+                finding = self._finding(Verdict.UNKNOWN, "hung", headline, [(call, "never returned")])
+                yield replace(finding, data={**finding.data, "free_s": free_s})
 
     @cached_property
     def _holds_of_others(self) -> IntervalIndex[Span]:

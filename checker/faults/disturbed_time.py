@@ -66,11 +66,11 @@ class DisturbedTime:
         stalls = self._busy.overlapping(start, end) + self._suspected(call, start, end)
         if created_ns := setup_ns(call):
             stalls.append((call.invoke.time, call.invoke.time + created_ns))
-        return _covered_ns(stalls, start, end)
+        return covered_ns(stalls, start, end)
 
     def suspected_ns(self, call: Operation, start: int, end: int) -> int:
         """Return the part of `stalled_ns` that is only suspected."""
-        return _covered_ns(self._suspected(call, start, end), start, end)
+        return covered_ns(self._suspected(call, start, end), start, end)
 
     def running_ns(self, call: Operation, start: int, end: int) -> int:
         """Return the time between `start` and `end` in which the call's client was not stalled."""
@@ -171,7 +171,7 @@ class DisturbedTime:
         return found
 
 
-def _covered_ns(intervals: Iterable[Interval], start: int, end: int) -> int:
+def covered_ns(intervals: Iterable[Interval], start: int, end: int) -> int:
     """Return how much of the time from `start` to `end` lies in at least one of the intervals."""
     covered = 0
     for since, until in sorted(intervals):

@@ -22,6 +22,7 @@ from fencepost.atomic_files import document
 from fencepost.audit import checksums, signing
 from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result
 from fencepost.exits import Exit, UserError
+from fencepost.locktest.judging.symptoms import is_hang
 from fencepost.locktest.results import result as lock_test
 from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.results.verdict import decide
@@ -246,6 +247,8 @@ def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verifi
         for claim in sorted({*case.guarantees, *checked.violated}):
             stated = case.guarantees.get(claim, State.NOT_EXERCISED)
             verdict = checked.claims[claim].verdict if claim in checked.claims else None
+            if verdict == "unknown" and stated is State.BROKEN and any(map(is_hang, checked.claims[claim].findings)):
+                continue  # only several runs together decide a hang
             if verdict == "invalid" and stated is State.NOT_PROMISED:
                 found.facts.append(("note", f"{name}: {case.title}: known limit, {claim} is listed as not promised"))
             elif (stated is State.HELD and verdict != "valid") or (

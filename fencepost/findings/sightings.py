@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
@@ -28,7 +28,7 @@ from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario.lock_test import LockTestSpec
-from fencepost.stored_results import finding_of
+from fencepost.stored_results import finding_of, results_of
 from nemesis.kinds import RANDOM
 
 #: The result of `fencepost test`, whose module imports this package.
@@ -94,15 +94,13 @@ class Sighting:
             return []
         results = self.entry.results or {}
         if (failure := self.failure) is not None:
-            found = explanation.first_violation(results, failure.signature.claim)
-            return [
-                Violation(failure.signature, failure.former, {} if found is None else found[1], marks=failure.marks)
-            ]
+            evidence = _evidence(results, failure.signature.claim)
+            return [Violation(failure.signature, failure.former, evidence, marks=failure.marks)]
         events = self.events()
         shown = violations.of_run(results, events, *self.lock)
         if self.lock[1] and events:
-            evidence = LibraryRun(events, StoredRun(self.run).wire)
-            shown = [_marked(violation, evidence) for violation in shown]
+            library_run = LibraryRun(events, StoredRun(self.run).wire)
+            shown = [_marked(violation, library_run) for violation in shown]
         if (case := self._reproduced()) is None or all(one.signature.claim != case.claim for one in shown):
             return shown
         return [_as_in_the_test(one, case) for one in shown]
@@ -179,6 +177,16 @@ def commit_of(run: RunFolder) -> str | None:
         if one is not None and one.commit:
             return one.commit[:COMMIT_DIGITS] + " with uncommitted changes" * one.modified
     return None
+
+
+def _evidence(results: Mapping[str, Any], claim: str) -> Mapping[str, Any]:
+    """Return the finding behind a test's failure. One run alone leaves a hung call undecided."""
+    if (found := explanation.first_violation(results, claim)) is not None:
+        return found[1]
+    undecided = results_of(results).claims.get(claim)
+    if undecided is None or not undecided.findings:
+        return {}
+    return replace(undecided.findings[0], verdict=Verdict.INVALID).to_dict()
 
 
 def _marked(violation: Violation, evidence: LibraryRun) -> Violation:

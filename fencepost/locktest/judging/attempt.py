@@ -3,6 +3,9 @@
 A *violation* is a finding that the history proves, and a *doubt* one that it cannot decide. A *gap* is why the run does
 not show its case. The checker has set aside what its known limits excuse. A case's waiver adds those that follow
 from what the case makes a client do.
+
+Two kinds of finding change sides here (`symptoms`). A hang that nothing explains is a violation. In a period of a
+search, a violation that CPU starvation may explain is a doubt, since a long search is bound to have some.
 """
 
 from __future__ import annotations
@@ -17,20 +20,19 @@ from pathlib import Path
 from checker import COVERAGE, Finding, History, Promises, Results, Verdict
 from checker.claims import acquire_timeouts, availability, node_exits
 from checker.claims.catalog import EXCLUSION
+from checker.faults.exemptions import STARVATION, doubted
+from checker.faults.fault_scope import FOREVER
 from checker.faults.known_limits import LIMITS
 from checker.severity import is_safety, worst_first
-from checker.timeline import NANOSECONDS
 from checker.verdict import Excused
 from cluster import systems
 from fencepost.locktest.cases.case_scenario import KEY, Case
 from fencepost.locktest.cases.requirements import Absent, Evidence, Unserved
-from fencepost.locktest.judging import lock_coverage, surprises
+from fencepost.locktest.judging import lock_coverage, surprises, symptoms
 from fencepost.locktest.results.result import State
 from fencepost.runs.results import judging
 from fencepost.runs.results.outcome import Outcome
-
-#: A case that passed with more CPU starvation than this may have missed its violation.
-STARVED_NS, STARVED_SHARE = 2 * NANOSECONDS, 0.1
+from nemesis.kinds import RANDOM
 
 
 @dataclass(frozen=True)
@@ -58,7 +60,7 @@ class Attempt:
     @property
     def violated(self) -> tuple[str, ...]:
         """The violated claims, whether or not they are waived."""
-        return self.evidence.results.violated
+        return tuple(dict.fromkeys([*self.evidence.results.violated, *(hang.claim for hang in self._hangs.values())]))
 
     @cached_property
     def _findings(self) -> list[Finding]:
@@ -76,7 +78,7 @@ class Attempt:
     def _ended_early(self) -> bool:
         """Whether a violation or a harness failure cut the run short."""
         stopped = self.outcome.enough is not None or self.evidence.timeline.final is None
-        return self.history is None or bool(self.error) or (bool(self.violated) and stopped)
+        return self.history is None or bool(self.error) or (bool(self.evidence.results.violated) and stopped)
 
     @cached_property
     def waived(self) -> list[Finding]:
@@ -99,16 +101,42 @@ class Attempt:
 
     @cached_property
     def violations(self) -> list[Finding]:
-        return [one for one in self._findings if one.verdict is Verdict.INVALID and one not in self.waived]
+        found = [finding for finding in self._proven if finding not in self._starved_in_search]
+        return sorted([*found, *self._hangs.values()], key=lambda finding: worst_first(finding.claim))
 
     @cached_property
     def doubts(self) -> list[Finding]:
+        found = [doubt for place, doubt in enumerate(self._undecided) if place not in self._hangs]
+        return [*found, *(doubted(finding, STARVATION) for finding in self._starved_in_search)]
+
+    def starvation_explains(self, violation: Finding) -> bool:
+        return symptoms.starvation_explains(violation, self.evidence, self.case.scenario.recovery_ns)
+
+    @cached_property
+    def _proven(self) -> list[Finding]:
+        return [one for one in self._findings if one.verdict is Verdict.INVALID and one not in self.waived]
+
+    @cached_property
+    def _starved_in_search(self) -> list[Finding]:
+        if all(spec.fault != RANDOM for spec in self.case.scenario.nemesis):
+            return []
+        return list(filter(self.starvation_explains, self._proven))
+
+    @cached_property
+    def _hangs(self) -> dict[int, Finding]:
+        """The hangs that are violations, by their position in `_undecided`."""
+        recovery_ns = self.case.scenario.recovery_ns
+        judged = (symptoms.unexplained_hang(doubt, self.evidence, recovery_ns) for doubt in self._undecided)
+        return {place: hang for place, hang in enumerate(judged) if hang is not None}
+
+    @cached_property
+    def _undecided(self) -> list[Finding]:
         """The undecided findings, except those about availability that a violation or an early end explains."""
         found = (one for one in self._findings if one.verdict is Verdict.UNKNOWN and one not in self.waived)
-        broken = {finding.key for finding in self.violations if finding.claim != acquire_timeouts.CLAIM}
+        broken = {finding.key for finding in self._proven if finding.claim != acquire_timeouts.CLAIM}
         if self._ended_early or None in broken:  # the run had no chance to show that its locks become free
             return [doubt for doubt in found if is_safety(doubt.claim)]
-        cited = {call.index for finding in self.violations for call in finding.operations}
+        cited = {call.index for finding in self._proven for call in finding.operations}
 
         def is_unrelated(doubt: Finding) -> bool:
             return doubt.key not in broken and cited.isdisjoint(call.index for call in doubt.operations[-1:])
@@ -162,8 +190,8 @@ class Attempt:
 
     @cached_property
     def starved(self) -> bool:
-        end = max((one.time for one in self.evidence.history.events[-1:]), default=0)
-        return self.evidence.timeline.busy_ns(0, end) > max(STARVED_NS, STARVED_SHARE * end)
+        """Whether its clients lacked CPU. If it passed, it may have missed a violation."""
+        return symptoms.lacked_cpu(self.evidence.timeline.busy_ns(0, FOREVER), self.evidence)
 
     @cached_property
     def overlaps(self) -> dict[str, int]:

@@ -1,6 +1,7 @@
 """Decides which violations are failures, from all runs of a test.
 
-1. A safety violation or a node's exit is a failure at once. Any other violation is one once a rerun repeats it.
+1. A safety violation or a node's exit is a failure at once. Any other violation is one once a rerun repeats it, or
+   once two runs of any cases show its symptom without CPU starvation to explain it.
 2. A violation is cleared only if an experiment shows its innocent cause. Failing to recur is not enough. If such a
    cause exists, but was not shown for this violation, the violation is a doubt.
 3. Two innocent causes are known, both of Fencepost's own making. *Forks*: the clients of first runs are forks of one
@@ -11,6 +12,8 @@
 """
 
 from __future__ import annotations
+
+from collections.abc import Collection
 
 from checker.claims import node_exits
 from checker.severity import is_safety, worst_first
@@ -63,14 +66,25 @@ def is_repeated(log: RunLog, cause: Cause) -> bool:
     """Return whether a confirming run repeated the cause, or another violation of its claim in the same run."""
     showing = [run for run in log.runs if cause in run.causes]
     siblings = {other for run in showing for other in run.causes if other.claim == cause.claim}
-    return any(confirming_run(log, sibling) for sibling in siblings)
+    repeats = list(filter(None, (confirming_run(log, sibling) for sibling in siblings)))
+    if cause.proves_itself or not repeats:
+        return bool(repeats)
+    # Late answers on a starved machine repeat themselves too.
+    return any(other.claim == cause.claim for run in (*showing, *repeats) for other in run.unexplained)
 
 
 def is_confirmed(log: RunLog, cause: Cause) -> bool:
     """Return whether a cause is a failure. It is a doubt if an innocent cause is known that may explain it."""
     unclear = {*log.perhaps_forked, *_failed_only_beside_others(log)}
     shown_clearly = any(cause in run.causes for run in log.runs if run not in unclear)
-    return (shown_clearly and cause.proves_itself) or is_repeated(log, cause)
+    return (shown_clearly and cause.proves_itself) or is_repeated(log, cause) or _recurs(log, cause, unclear)
+
+
+def _recurs(log: RunLog, cause: Cause, unclear: Collection[Run]) -> bool:
+    """Return whether two runs show the symptom of a cause. A race seldom hits one case twice, as a rerun demands."""
+    shown = [run.unexplained for run in log.runs if run.causes and run not in unclear]
+    own = {of_run[cause] for of_run in shown if cause in of_run}
+    return any(sum(symptom in of_run.values() for of_run in shown) > 1 for symptom in own)
 
 
 def is_violation(log: RunLog, check: BasicCheck) -> bool:
@@ -85,7 +99,13 @@ def is_violation(log: RunLog, check: BasicCheck) -> bool:
 
 def confirmed_causes(log: RunLog) -> set[Cause]:
     """Return the failures that no later run can clear. Those of a shared server may yet prove innocent."""
-    return {cause for cause in by_cause(log) if is_repeated(log, cause) or (cause.fault and cause.proves_itself)}
+
+    def is_final(cause: Cause) -> bool:
+        if cause.proves_itself:
+            return bool(cause.fault) or is_repeated(log, cause)
+        return is_repeated(log, cause) or (was_rerun(log, cause) and is_confirmed(log, cause))
+
+    return set(filter(is_final, by_cause(log)))
 
 
 def wants_repeat(log: RunLog, name: str) -> bool:

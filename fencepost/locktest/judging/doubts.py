@@ -1,6 +1,7 @@
 """Decides which doubts and harness errors of a run still count, given the later runs of its case.
 
-A doubt is settled only by a repeat that exercised the case and lacked the doubt's cause.
+A doubt is settled only by a repeat that exercised the case and lacked the doubt's cause. For availability, that cause
+is CPU starvation, or a run that ended before the lock had had its time. `symptoms` and `surprises` find the others.
 """
 
 from __future__ import annotations

@@ -154,7 +154,9 @@ def _title(cause: Cause, attempt: Attempt, blame: Blame) -> str:
     title = attempt.case.title
     if root_causes.missed_fault(attempt):
         title += " (this fault did not take effect)"
-    if cause.origin == NO_FAULT:
+    if root_causes.is_stray_hang(blame.finding) and attempt.evidence.timeline.faults:
+        title += " (no fault was active during the call)"
+    elif cause.origin == NO_FAULT:
         if attempt.case.row != NO_FAULT and root_causes.precedes_faults(attempt, blame.finding):
             title += " (before this fault)"
         elif not root_causes.is_faultless(attempt) and blame.short_lease:

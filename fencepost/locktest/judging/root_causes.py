@@ -17,6 +17,7 @@ from fencepost.locktest.cases.baseline_cases import NO_FAULT, PAUSED, SEQUENCES,
 from fencepost.locktest.cases.case_scenario import Cause, Suspect, Symptom
 from fencepost.locktest.cases.client_fault_cases import CLOCK_JUMP, DISCONNECTED
 from fencepost.locktest.cases.contention_cases import CONTENTION
+from fencepost.locktest.judging import symptoms
 from fencepost.locktest.judging.attempt import Attempt
 from nemesis.kinds import CLIENT_KILL
 from workloads.script_thread_mapping import STEP
@@ -175,8 +176,15 @@ def _cause(attempt: Attempt, finding: Finding) -> Cause:
     return cause
 
 
+def is_stray_hang(finding: Finding) -> bool:
+    """Return whether a call hung while no fault was active. Which case that hits is chance."""
+    return symptoms.is_hang(finding) and not finding.faults
+
+
 def _library_cause(attempt: Attempt, finding: Finding) -> Cause:
     case = attempt.case
+    if is_stray_hang(finding):
+        return Cause(finding.claim, f"{finding.operations[0].f} hangs", faultless=True)
     blame = blame_of(attempt, finding)
     faultless = is_faultless(attempt)
     event = NO_FAULT if missed_fault(attempt) else case.event or _ALIKE.get(case.row, case.name)

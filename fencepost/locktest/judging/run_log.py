@@ -9,7 +9,7 @@ A test only appends. A search also removes the runs that show nothing new, so th
 from __future__ import annotations
 
 import copy
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
@@ -19,7 +19,7 @@ from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest.cases.baseline_cases import Situation
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.cases.case_scenario import Cause
-from fencepost.locktest.judging import root_causes
+from fencepost.locktest.judging import root_causes, symptoms
 from fencepost.locktest.judging.attempt import Attempt
 
 
@@ -39,6 +39,13 @@ class Run:
     @cached_property
     def name(self) -> str:
         return self.attempt.case.name
+
+    @property
+    def unexplained(self) -> dict[Cause, Hashable]:
+        """The symptom of each cause that needs a second occurrence, unless CPU starvation may explain it."""
+        unproven = ((cause, finding) for cause, finding in self.causes.items() if not cause.proves_itself)
+        starved = self.attempt.starvation_explains
+        return {cause: symptoms.identity(finding) for cause, finding in unproven if not starved(finding)}
 
     def attribute(self, cause: Cause, root: Cause) -> None:
         """Replace one of its causes by that of a shorter case with the same failure."""

@@ -9,7 +9,7 @@ The checker reads only the history, so it cannot know that a step had to succeed
 4. its case tries something that an adapter need not offer, or it blocked and the lock does not promise `timely`.
 
 Any other is a doubt. If the step asked a cluster for as long as a recovery may take, that is an *outage*: rules 3 and 4
-do not explain it, and no repeat settles it.
+do not explain it, and no repeat settles it. Nor does a repeat settle a step that kept failing before any fault.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from checker import Finding, Verdict
-from checker.bounds import SETTLE_NS
+from checker.bounds import FREE_NS, SETTLE_NS
 from checker.claims import acquire_timeouts, availability
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder
@@ -25,6 +25,7 @@ from checker.operations import Operation, refused
 from checker.timeline import NANOSECONDS
 from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.cases.requirements import Evidence, Unserved
+from fencepost.locktest.judging import symptoms
 
 #: The kinds of doubt, as `data["kind"]` of a finding.
 FAILED_STEP, OUTAGE = "failed-step", "outage"
@@ -66,6 +67,14 @@ def _is_expected(case: Case, evidence: Evidence, step: Unserved, *, on_script: b
     return refused(last) and off_script
 
 
+def _is_unprovoked(evidence: Evidence, step: Unserved) -> bool:
+    """Return whether a running client kept failing before any fault, so that it had nothing to recover from."""
+    last = step.calls[-1]
+    if last.reason is Reason.NOT_CONNECTED or _asked_ns(step) < FREE_NS:
+        return False
+    return not evidence.timeline.with_attempts().during(0, last.last_time)
+
+
 def _doubt(evidence: Evidence, step: Unserved, *, outage: bool) -> Finding:
     first = step.calls[0]
     last = step.calls[-1]
@@ -74,8 +83,8 @@ def _doubt(evidence: Evidence, step: Unserved, *, outage: bool) -> Finding:
     if first is not last:
         roles.insert(0, (first, "the first attempt"))
     # CPU starvation for most of that time is a cause that a repeat can lack.
-    starved = 2 * _starved_ns(evidence, first.invoke.time, last.last_time) > _asked_ns(step)
-    data = {"kind": OUTAGE if outage and not starved else FAILED_STEP}
+    starved = 2 * symptoms.stalled_ns(evidence.timeline, first.invoke.time, last.last_time) > _asked_ns(step)
+    data = {"kind": OUTAGE if (outage or _is_unprovoked(evidence, step)) and not starved else FAILED_STEP}
     narrator = FindingBuilder(evidence.timeline)
     return narrator.finding(availability.CLAIM, Verdict.UNKNOWN, headline, roles, key=last.key, data=data)
 
@@ -90,8 +99,3 @@ def _overtaken(evidence: Evidence, first: Operation, last: Operation) -> bool:
         if not any(one.f == "release" and call.end < one.index < last.index for one in calls):
             return True
     return False
-
-
-def _starved_ns(evidence: Evidence, start: int, end: int) -> int:
-    stalls = (*evidence.timeline.busy, *evidence.timeline.starved)
-    return sum(max(0, min(until, end) - max(since, start)) for since, until in stalls)

@@ -6,13 +6,13 @@ confirmation, or another doubt, limit, gap or check. The rules of `judging` then
 
 from __future__ import annotations
 
-import json
 import shutil
 import time
 from collections import Counter
 from collections.abc import Hashable, Sequence
 from pathlib import Path
 
+from fencepost.atomic_files import masked_json
 from fencepost.findings.same_bug import key_in_search
 from fencepost.locktest.judging import confirmation, doubts
 from fencepost.locktest.judging.attempt import Attempt, headline
@@ -116,7 +116,7 @@ class SearchLog:
             "message": headline(attempt.violations[0]),
         }
         with (self._folder / SIGHTINGS).open("a", encoding="utf-8") as file:
-            file.write(json.dumps(sighting) + "\n")
+            file.write(masked_json(sighting) + "\n")
 
     def can_learn_from(self, kinds: Kinds) -> bool:
         """Return whether a sighting with these kinds would confirm a bug, or reduce one."""

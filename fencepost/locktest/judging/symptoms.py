@@ -1,0 +1,110 @@
+"""Decides whether a symptom is the lock's own, or whether the machine or a fault may explain it.
+
+A *symptom* is a finding that one occurrence does not prove, such as a late answer, a stuck lock or a hung call. A
+repeat of a race is a new sample, so a clean one says nothing about a symptom unless its cause was the machine.
+
+1. CPU starvation explains a symptom if the run's stalls add up to half its length. The checker has already subtracted
+   the stalls that overlap it, but only those that were measured. A definite refusal is no matter of time.
+2. The checker cannot decide a hung call, since its client is replaced before a recovery has to be over. A hang is
+   a violation all the same if it went on after the last fault, while its node served other calls.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from dataclasses import replace
+
+from checker import Finding, Verdict
+from checker.bounds import SETTLE_NS
+from checker.claims import acquire_timeouts
+from checker.error_reasons import Reason
+from checker.faults.disturbed_time import covered_ns
+from checker.faults.fault_scope import FOREVER
+from checker.history import Operation
+from checker.operations import refused
+from checker.run_warnings import message_kind
+from checker.severity import proves_itself
+from checker.timeline import NANOSECONDS, Timeline
+from fencepost.locktest.cases.requirements import Evidence
+
+#: The `kind` of the checker's doubt about a call that never returned.
+HUNG = "hung"
+#: A run lacked CPU if it was starved for longer than both of these.
+STARVED_NS, STARVED_SHARE = 2 * NANOSECONDS, 0.1
+#: A client may back off after a fault, but not for this long once its node serves again.
+BACKOFF_NS_MAX = 10 * NANOSECONDS
+
+
+def identity(finding: Finding) -> Hashable:
+    """Return what two occurrences of one symptom have in common, whichever cases show them."""
+    if not finding.operations:
+        return finding.claim, finding.data.get("kind")
+    call = max(finding.operations, key=lambda one: one.index)
+    return finding.claim, finding.data.get("kind"), call.f, message_kind(call.error or "")
+
+
+def is_hang(finding: Finding) -> bool:
+    return finding.data.get("kind") == HUNG
+
+
+def lacked_cpu(stalls_ns: int, evidence: Evidence) -> bool:
+    """Return whether stalls of this total length are much for the run."""
+    end_ns = max((event.time for event in evidence.history.events[-1:]), default=0)
+    return stalls_ns > max(STARVED_NS, STARVED_SHARE * end_ns)
+
+
+def starvation_explains(finding: Finding, evidence: Evidence, recovery_ns: int) -> bool:
+    """Return whether a lack of CPU may have caused a violation. One that cites no call lasted for `recovery_ns`."""
+    if proves_itself(finding.claim) or is_hang(finding):  # `unexplained_hang` has ruled starvation out
+        return False
+    stalls_ns = stalled_ns(evidence.timeline)
+    if stalls_ns <= STARVED_NS:
+        return False
+    if finding.claim == acquire_timeouts.CLAIM and lacked_cpu(stalls_ns, evidence):
+        return True
+    calls = _calls(finding, evidence)
+    if not calls:
+        return 2 * stalls_ns > recovery_ns
+    last = calls[-1]
+    if finding.claim != acquire_timeouts.CLAIM and refused(last) and last.reason is not Reason.RAISED:
+        return False
+    return 2 * stalls_ns > last.last_time - calls[0].invoke.time
+
+
+def unexplained_hang(doubt: Finding, evidence: Evidence, recovery_ns: int) -> Finding | None:
+    """Return a doubt as a violation, if it is a hang that neither a fault nor the machine explains; otherwise None."""
+    if not is_hang(doubt):
+        return None
+    (call,) = _calls(doubt, evidence)
+    free_since_ns = call.last_time - round(doubt.data["free_s"] * NANOSECONDS)
+    since_ns = max(free_since_ns, _recovered_ns(call, evidence, recovery_ns))
+    unprovoked_ns = call.last_time - since_ns
+    needed_ns = min(BACKOFF_NS_MAX, (call.last_time - call.invoke.time) // 2)
+    starved = 2 * stalled_ns(evidence.timeline, since_ns, call.last_time) > unprovoked_ns
+    if unprovoked_ns < needed_ns or starved:
+        return None
+    return replace(doubt, verdict=Verdict.INVALID)
+
+
+def _recovered_ns(call: Operation, evidence: Evidence, recovery_ns: int) -> int:
+    """Return from when on no fault excuses a call. That of another client counts too, since it can block the server."""
+    faults = evidence.timeline.with_attempts().during(0, call.last_time)
+    if not faults:
+        return 0
+    ends_s = [fault.end_s for fault in faults if fault.end_s is not None]
+    if len(ends_s) < len(faults):
+        return call.last_time
+    healed_ns = round(max(ends_s) * NANOSECONDS)
+    later = (one for one in evidence.history.operations if one.invoke.time >= healed_ns and one.node == call.node)
+    served_ns = min((one.last_time for one in later if one.outcome == "ok"), default=healed_ns + recovery_ns)
+    return max(healed_ns + SETTLE_NS, min(served_ns, healed_ns + recovery_ns))
+
+
+def _calls(finding: Finding, evidence: Evidence) -> list[Operation]:
+    cited = {one.index for one in finding.operations}
+    return [one for one in evidence.history.operations if one.index in cited]
+
+
+def stalled_ns(timeline: Timeline, start_ns: int = 0, end_ns: int = FOREVER) -> int:
+    """Return for how long the clients or any server were starved of CPU, between two times or in the whole run."""
+    return covered_ns((*timeline.busy, *timeline.starved), start_ns, end_ns)
