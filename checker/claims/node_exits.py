@@ -6,14 +6,17 @@ history has such an event. These exits are known limits, unless the node died of
 - a clean exit after a fault, if the service's restart policy starts the node again;
 - an exit after the node's files were damaged or it was removed from the cluster, since it should then refuse to serve;
 - an exit soon after its writes have failed or stalled, since a node may give up on such a disk.
+
+The last two end when the node has served a client again or gets its next fault, since it had then outlived the fault.
 """
 
 from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
+from checker import panics
 from checker.events import NEMESIS, Event
 from checker.faults.known_limits import FAILED_DISK, GIVING_UP_S, RESTART_POLICY, UNFIT_NODE
 from checker.faults.traits import traits
@@ -35,19 +38,20 @@ def exits(events: Iterable[Event]) -> list[Event]:
     return [one for one in events if one.f == EXIT and one.process == NEMESIS and "node" in (one.value or {})]
 
 
-def check(events: Iterable[Event], timeline: Timeline) -> ClaimResult:
-    found = exits(events)
-    findings = tuple(_finding(one, timeline) for one in found if _exemption(one, timeline) is None)
-    numbers = {"exits": len(found), "expected": len(found) - len(findings)}
-    excused = tuple(filter(None, (_exemption(one, timeline) for one in found)))
+def check(events: Sequence[Event], timeline: Timeline) -> ClaimResult:
+    judged = [(one, _exemption(one, events, timeline)) for one in exits(events)]
+    findings = tuple(_finding(one, timeline) for one, limit in judged if limit is None)
+    excused = tuple(limit for _, limit in judged if limit is not None)
+    numbers = {"exits": len(judged), "expected": len(excused)}
     exempted = dict(Counter(one.limit for one in excused))
-    return ClaimResult(Verdict.INVALID if findings else Verdict.VALID, findings, numbers, len(found), exempted, excused)
+    verdict = Verdict.INVALID if findings else Verdict.VALID
+    return ClaimResult(verdict, findings, numbers, len(judged), exempted, excused)
 
 
-def notes(events: Iterable[Event], timeline: Timeline) -> Iterator[str]:
+def notes(events: Sequence[Event], timeline: Timeline) -> Iterator[str]:
     """Yield a sentence for each exit that is no violation."""
     for one in exits(events):
-        if (excused := _exemption(one, timeline)) is not None:
+        if (excused := _exemption(one, events, timeline)) is not None:
             yield excused.message
 
 
@@ -66,7 +70,32 @@ def _is_recent(fault: Fault, event: Event) -> bool:
     return fault.end_s is None or event.time / NANOSECONDS - fault.end_s <= GIVING_UP_S
 
 
-def _exemption(event: Event, timeline: Timeline) -> Excused | None:
+def _limit_after(fault: Fault, event: Event) -> str | None:
+    if fault.kind in ("disk-full", "disk-error", "disk-stall") and _is_recent(fault, event):
+        return FAILED_DISK
+    return UNFIT_NODE if traits(fault.kind).group in ("files", "members") else None
+
+
+def _has_outlived(fault: Fault, event: Event, events: Sequence[Event], timeline: Timeline) -> bool:
+    """Return whether a node had served a client since a fault ended, or was still running at its next fault."""
+    if fault.end is None or fault.end > event.index:
+        return False
+    node = (event.value or {})["node"]
+    since = [one for one in events if fault.end < one.index < event.index]
+    called = set()
+    for one in since:
+        if one.type == "invoke" and one.node == node:
+            called.add(one.process)
+        elif one.type == "invoke":
+            called.discard(one.process)
+        elif one.type == "ok" and one.process in called:
+            return True
+    # A node that has already given up does so again at each start.
+    ended = next(one.index for one in exits([*since, event]) if (one.value or {})["node"] == node)
+    return any(node in later.targets and fault.end < later.start < ended for later in timeline.faults)
+
+
+def _exemption(event: Event, events: Sequence[Event], timeline: Timeline) -> Excused | None:
     value = event.value or {}
     if _CRASH.search(str(value.get("says"))):
         return None
@@ -78,31 +107,40 @@ def _exemption(event: Event, timeline: Timeline) -> Excused | None:
         return Excused(limit, message, None, (event.index,), at_s, at_s, start_s, end_s)
 
     for fault in (fault for fault in faults if value["node"] in fault.targets):
-        why = f"which it may after {fault.kind}"
-        if fault.kind in ("disk-full", "disk-error", "disk-stall") and _is_recent(fault, event):
-            return excused(FAILED_DISK, why, fault.start_s, None if fault.end_s is None else fault.end_s + GIVING_UP_S)
-        if traits(fault.kind).group in ("files", "members"):
-            return excused(UNFIT_NODE, why, fault.start_s)
+        limit = _limit_after(fault, event)
+        if limit is None or _has_outlived(fault, event, events, timeline):
+            continue
+        ends = limit == FAILED_DISK and fault.end_s is not None
+        end_s = (fault.end_s or 0) + GIVING_UP_S if ends else None
+        return excused(limit, f"which it may after {fault.kind}", fault.start_s, end_s)
     if value.get("clean") and value.get("restarted") and (faults or value.get("earlier_faults")):
         why = "after a fault, and was restarted as its restart policy demands"
         return excused(RESTART_POLICY, why, faults[-1].start_s if faults else 0)
     return None
 
 
-def _finding(event: Event, timeline: Timeline) -> Finding:
-    node, (how, log), faults = (event.value or {})["node"], _account(event), _earlier(event, timeline)
-    own = [fault for fault in faults if node in fault.targets]
+def _last_fault(event: Event, timeline: Timeline) -> Fault | None:
+    faults = _earlier(event, timeline)
+    own = [fault for fault in faults if (event.value or {})["node"] in fault.targets]
     # A node that dies as it starts owes that to what ended it, not to a partition that began meanwhile.
     ended = [fault for fault in own if traits(fault.kind).may_end_process and _is_recent(fault, event)]
-    last = next(reversed(ended or own or faults), None)
+    return next(reversed(ended or own or faults), None)
+
+
+def _finding(event: Event, timeline: Timeline) -> Finding:
+    node = (event.value or {})["node"]
+    how, log = _account(event)
+    last = _last_fault(event, timeline)
     restarted = last is not None and node in last.targets and traits(last.kind).may_end_process
     when = "without a fault" if last is None else f"after the {last.kind} at {last.start_s:.1f} s"
     headline = f"node {node} {'did not stay up' if restarted else 'exited by itself'} {when}: {how}"
     # A test's summary shows only the first line.
     _, *lines = log.split("\n")
     if lines:
-        headline += "; it last logged: " + " | ".join(line.strip()[:LINE_CHARACTERS] for line in lines[-LAST_LINES:])
+        quoted = lines[panics.header(lines) or slice(-LAST_LINES, None)]  # a stack trace follows a panic
+        headline += "; it last logged: " + " | ".join(line.strip()[:LINE_CHARACTERS] for line in quoted)
     data = {"kind": "restart" if restarted else "exit", "node": node, "exited_s": event.time / NANOSECONDS}
     ending = _CRASH.search(log) or _ENDING.search(how)
     data["ending"] = ending[0] if ending else "exited"
+    data["panic"] = panics.message(lines)
     return Finding(CLAIM, Verdict.INVALID, headline + f"\n{log}" * (len(lines) > LAST_LINES), data=data)

@@ -16,7 +16,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from fencepost.findings import same_bug
+from fencepost.findings import former_ids, same_bug
 from fencepost.findings.finding import Finding, FurtherId, Size
 from fencepost.findings.sightings import Sighting
 from fencepost.findings.violations import Violation
@@ -121,4 +121,4 @@ def _spans(finding: Finding, violation: Violation) -> bool:
     """Return whether the finding covered the violation in the release that stored it, and is not narrowed yet."""
     # A consequence says nothing about the finding of its cause, which has the cause's own violation.
     former = violation.former[:1] if violation.repeat else violation.former
-    return not finding.narrower and any(map(finding.signature.covers, former))
+    return not finding.narrower and any(former_ids.covers(finding.signature, old) for old in former)

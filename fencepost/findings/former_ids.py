@@ -14,8 +14,10 @@ from typing import Any
 
 from checker.claims.catalog import EXCLUSION, of_family
 from checker.claims.claim import Family
+from checker.severity import is_safety
 from cluster.wire.fallback_decoder import UNLABELLED
-from fencepost.findings.signature import Signature
+from fencepost.findings.signature import TEST_FAILURE, Signature
+from nemesis.kinds import RANDOM
 
 #: The labels of the file operations that earlier releases did not see start with these.
 _UNSEEN = ("fcntl ", "getlk ", "fstat ", "access ", "chmod ", "getxattr ", "setxattr ", "removexattr ")
@@ -65,6 +67,15 @@ def of_cases(claim: str, whole_runs: Iterable[list[Signature]], *, faultless: bo
     with_faults = filed - without_faults
     fitting = with_faults if with_faults and not faultless else without_faults
     return sorted(fitting, key=lambda one: (one.claim != claim, one.id))
+
+
+def covers(stored: Signature, former: Signature) -> bool:
+    """Return whether a finding that an earlier release stored took in the violations with the signature `former`."""
+    # A search's first finding about safety took in all others, with or without a fault.
+    of_search = (stored.kind, stored.faults) == (TEST_FAILURE, (RANDOM,))
+    if of_search and is_safety(stored.claim) and is_safety(former.claim):
+        former = replace(former, claim=stored.claim)
+    return stored.covers(former)
 
 
 def request_as_seen(request: str, system: str) -> str:

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from checker.claims import node_exits
 from checker.claims.catalog import EXCLUSION
@@ -43,9 +44,13 @@ class Clues:
     #: Whether it is a basic check that contradicts a promise.
     breaks_promise: bool = False
 
-    #: Whether it showed without a fault, on a cluster, in free contention, or in code that seldom runs.
+    #: On a cluster: the fault, with its target's role or the fact that it had not begun, and how a node died.
+    fault: Hashable = None
+    ending: Hashable = None
+    #: Whether a search showed it on a cluster that had had no fault.
+    load_alone: bool = False
+    #: Whether it showed without a fault, in free contention, or in code that seldom runs.
     faultless: bool = False
-    on_cluster: bool = False
     in_contention: bool = False
     in_rare_code: bool = False
 
@@ -95,9 +100,30 @@ def _is_another_race(bug: Bug, new: Clues) -> bool:
     return all(race.requests.isdisjoint(new.requests) for race in races)
 
 
+def _ends_differently(bug: Bug, new: Clues) -> bool:
+    """A node died with another exit code, signal or panic message."""
+    return any(known.ending and new.ending and known.ending != new.ending for known in bug)
+
+
+def _only_one_needs_a_fault(bug: Bug, new: Clues) -> bool:
+    """In a search, a violation under load alone is not the race that follows a fault."""
+    return bug[0].load_alone != new.load_alone
+
+
 def _has_its_mark(bug: Bug, new: Clues) -> bool:
     """The lock made the same mistake at the same place."""
     return share_a_mark([mark for known in bug for mark in known.marks], new.marks)
+
+
+def _is_its_lost_write(bug: Bug, new: Clues) -> bool:
+    """One fault of a cluster makes it unsafe. Which checks and calls notice a lost write depends on what comes next."""
+    if new.fault is None or not _is_unsafe_server(new):
+        return False
+    return any(known.fault == new.fault and _is_unsafe_server(known) for known in bug)
+
+
+def _is_unsafe_server(clues: Clues) -> bool:
+    return is_safety(clues.claim) and clues.mistake is None  # the well-known mistakes are those of clients
 
 
 def _has_its_own_place(bug: Bug, new: Clues) -> bool:
@@ -146,7 +172,7 @@ def _has_its_cause(bug: Bug, new: Clues) -> bool:
     """Another fault exposes the same cause, or one run of a cluster violates one claim on several locks."""
     first = bug[0]
     in_one_run = not first.runs.isdisjoint(new.runs)
-    return new.cause == first.cause or (new.on_cluster and new.claim == first.claim and in_one_run)
+    return new.cause == first.cause or (new.fault is not None and new.claim == first.claim and in_one_run)
 
 
 def _is_another_mistake(bug: Bug, new: Clues) -> bool:
@@ -221,7 +247,10 @@ SAME, DIFFERENT = True, False
 #: The first rule that applies decides. If none does, the bugs are different.
 WITHIN_A_TEST: tuple[tuple[Rule, bool], ...] = (
     (_is_another_race, DIFFERENT),
+    (_ends_differently, DIFFERENT),
+    (_only_one_needs_a_fault, DIFFERENT),
     (_has_its_mark, SAME),
+    (_is_its_lost_write, SAME),
     (_has_its_own_place, DIFFERENT),
     (_repeats_a_symptom, SAME),
     (_is_check_of_a_case, SAME),
@@ -312,9 +341,19 @@ def _names(marks: Iterable[Mark], basis: Basis) -> set[str]:
 # In a search
 
 
-def key_in_search(claim: str) -> str:
-    """Return what tells the bugs of a search apart. One lost write shows as any of the safety violations, by chance."""
+class SearchKey(NamedTuple):
+    family: str
+    situation: str
+
+
+def family_of(claim: str) -> str:
+    """Return what a search makes of a claim. One lost write shows as any of the safety violations, by chance."""
     return UNSAFE if is_safety(claim) else claim
+
+
+def key_in_search(claim: str, situation: str) -> SearchKey:
+    """Return what tells the bugs of a search apart. `situation` is that of the bug ID, such as the panic's message."""
+    return SearchKey(family_of(claim), situation)
 
 
 def key_of_entry(entry: BugEntry) -> Hashable:

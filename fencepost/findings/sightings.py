@@ -37,6 +37,7 @@ COMMIT_DIGITS = 12
 #: Selects only the basic checks of a test. Their own name, "try", is part of every "retry" too.
 BASIC_CHECKS = "basic-checks"
 _BASIC_CASES = "try."
+_COMBINED_CASES = "combined."
 _SKIPPED = "not exercised"
 #: The name of a rerun of a cluster's fault with one state of the lock.
 _ISOLATED = re.compile(r"(cluster\..+)\.[^.]+\.alone")
@@ -141,7 +142,13 @@ class Sighting:
             return not states and bool(test.get("left_out"))
         if states:
             return _SKIPPED in states
-        return not self._lacks_case(name, not_run)
+        has_the_bug = any(night.seen and night.build == self.build for night in finding.nights)
+        return not self._lacks_case(name, not_run) or (has_the_bug and self.may_not_have_drawn(example))
+
+    def may_not_have_drawn(self, example: RunFolder) -> bool:
+        """Return whether this test lacks the case of an `example`, which only some seeds may run."""
+        name = str(document(example.record).get("name", ""))
+        return bool(self._test) and name.startswith(_COMBINED_CASES) and not self._states(name.__eq__)
 
     def _states(self, selects: Callable[[str], object]) -> set[str]:
         return {case["state"] for case in self._test["cases"] if selects(case["name"])}

@@ -8,11 +8,14 @@ import os
 from pathlib import Path
 from typing import BinaryIO
 
+from checker import panics
 from cluster import redaction
 
 #: Enough for a traceback, and still readable in an error message.
 TAIL_LINES = 15
 TAIL_BYTES = 8_192
+#: How far a stack trace may have pushed the line of a panic from the end of a log.
+PANIC_BYTES = 131_072
 #: The largest capacity of a pipe without privileges, so one read empties it.
 PIPE_BYTES_MAX = 1024 * 1024
 
@@ -74,14 +77,17 @@ class NodeLog:
         try:
             with self.path.open("rb") as log:
                 size = log.seek(0, os.SEEK_END)
-                log.seek(max(self._start, size - TAIL_BYTES))
+                log.seek(max(self._start, size - PANIC_BYTES))
                 output = log.read() + b"".join(redactor.unfinished() for redactor in self._pipes.values())
-                lines = redaction.redact(output.decode(errors="replace")).splitlines()
         except OSError:
-            lines = []
+            output = b""
+        text = redaction.redact(output.decode(errors="replace"))
+        lines = text[-TAIL_BYTES:].splitlines()[-TAIL_LINES:]
         if not lines:
             return "it logged nothing"
-        return "its log ends:\n" + "\n".join(f"  {line}" for line in lines[-TAIL_LINES:])
+        if panics.header(lines) is None and (panic := panics.header(earlier := text.splitlines())):
+            lines = [*earlier[panic], "...", *lines]
+        return "its log ends:\n" + "\n".join(f"  {line}" for line in lines)
 
     def read(self, offset: int, bytes_max: int | None = None) -> tuple[bytes, int]:
         """Return up to `bytes_max` bytes of the log from `offset`, and the offset at which to continue.

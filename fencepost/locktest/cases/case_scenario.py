@@ -57,8 +57,8 @@ class Cause(NamedTuple):
     neither a fault nor an unusual way to use the lock. `fault` names the fault of a cluster case. `won_by` is the
     request with which a client got a held lock in free contention, where every race has the same `origin`.
 
-    In a cluster case, `circumstance` says whether the fault had begun and which role it hit, and `ending` how a node
-    died.
+    In a cluster case, `circumstance` says whether the fault had begun and which role it hit, `ending` how a node
+    died, and `panic` with which message.
     """
 
     claim: str
@@ -69,6 +69,7 @@ class Cause(NamedTuple):
     won_by: str = ""
     circumstance: str = ""
     ending: str = ""
+    panic: str = ""
 
     @property
     def safety(self) -> bool:

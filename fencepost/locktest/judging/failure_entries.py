@@ -55,7 +55,7 @@ def _rank(found: Found) -> tuple[object, ...]:
     complex_case = not found.runs, found.is_generated, not found.clues.faultless
     vague = cause.origin == CONTENTION, cause.late is None, cause.origin != NO_FAULT
     unrepeated = not any(run.confirms for run in found.runs)
-    names = cause.origin, cause.fault, cause.circumstance, cause.ending
+    names = cause.origin, cause.fault, triggers.details(cause)
     return worst_first(cause.claim), complex_case, vague, unrepeated, names
 
 

@@ -9,7 +9,6 @@ from checker.claims import node_exits
 from fencepost.diagnosis.blame import Blame
 from fencepost.findings import bug_marks
 from fencepost.findings.bug_marks import Basis, Mark
-from fencepost.locktest.cases import combined_cases
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.judging import root_causes
@@ -42,15 +41,15 @@ def of_failure(failure: Failure, blame: Blame, attempts: Iterable[Attempt]) -> t
     return tuple(marks)
 
 
-def of_search(claim: str, *, safety: bool) -> Mark:
-    """Return the mark of a failure under random faults. One race violates now this safety claim, now that one."""
-    return Mark(Basis.WEAKNESS, "random faults", "safety" if safety else claim)
+def of_search(claim: str, *, safety: bool, faultless: bool = False) -> Mark:
+    """Return the mark of a failure in a search. One race violates now this safety claim, now that one."""
+    return Mark(Basis.WEAKNESS, "load alone" if faultless else "random faults", "safety" if safety else claim)
 
 
 def is_repeatable(cause: Cause, example: Run, runs: Sequence[Run]) -> bool:
-    """Return whether a rerun repeated the failure, and one of its cases leaves nothing to chance or to the seed."""
+    """Return whether a rerun repeated the failure, and one of its cases is a script that leaves nothing to chance."""
     cases = (run.attempt.case for run in runs if not run.attempt.case.generated)
-    scripted = any(case.event != CONTENTION and not case.name.startswith(combined_cases.PREFIX) for case in cases)
+    scripted = any(case.event != CONTENTION for case in cases)
     return scripted and example.confirms is not None and cause.fault != RANDOM
 
 
@@ -58,11 +57,15 @@ def _of_cluster(cause: Cause, runs: Sequence[Run]) -> tuple[Mark, ...]:
     if cause.claim == node_exits.CLAIM:  # only how the node ended tells crashes apart, and that is in the ID
         return ()
     searched = of_search(cause.claim, safety=cause.safety)
+    without_faults = of_search(cause.claim, safety=cause.safety, faultless=True)
     if cause.fault == RANDOM:
-        return (searched,)
+        return (without_faults if cause.circumstance == root_causes.BEFORE_ANY_FAULT else searched,)
+    # A bug that needs no fault shows in a search both before and after its first fault.
+    needs_no_fault = cause.faultless or cause.circumstance == root_causes.BEFORE_THE_FAULT
+    entailed = (searched, without_faults) if needs_no_fault and cause.safety else (searched,)
     blames = (root_causes.blame_of(run.attempt, run.causes[cause]) for run in runs if cause in run.causes)
     own = (mark for blame in blames for mark in bug_marks.weakness(blame, cause.origin))
-    return (*dict.fromkeys(own), replace(searched, basis=Basis.ENTAILED))
+    return (*dict.fromkeys(own), *(replace(mark, basis=Basis.ENTAILED) for mark in entailed))
 
 
 def _function(failure: Failure) -> str:

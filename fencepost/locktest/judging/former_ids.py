@@ -30,6 +30,9 @@ def of_failure(failure: Found, all_found: Sequence[Found]) -> list[Named]:
     named = list(dict.fromkeys(_before_details(failure, all_found)))
     if triggers.details(cause):
         named.insert(0, (cause.claim, failure.plain_trigger))
+    if cause.panic:  # all exits with one code had one ID
+        without_panic = triggers.details(cause._replace(panic=""))
+        named.insert(0, (cause.claim, triggers.with_details(failure.plain_trigger, *without_panic)))
     return named
 
 

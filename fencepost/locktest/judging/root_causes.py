@@ -23,6 +23,9 @@ from nemesis.kinds import CLIENT_KILL
 from workloads.script_thread_mapping import STEP
 
 CLIENT_EXIT = "a client exited"
+NO_PANIC = "without a message"
+#: The circumstances of a safety violation in a search, and of a violation that precedes the fault of a cluster case.
+BEFORE_ANY_FAULT, AFTER_A_FAULT, BEFORE_THE_FAULT = "before any fault", "after a fault", "before the fault"
 #: The cases of these rows are variations of one event.
 _ALIKE = {PAUSED: DISCONNECTED, DISCONNECTED: DISCONNECTED, CLOCK_JUMP: CLOCK_JUMP}
 
@@ -143,7 +146,11 @@ def missed_fault(attempt: Attempt) -> bool:
 def precedes_faults(attempt: Attempt, finding: Finding) -> bool:
     """Return whether a violation was complete before the first fault of its run began."""
     first = min((one.start for one in attempt.evidence.timeline.faults), default=0)
-    return bool(finding.operations) and all(one.end is not None and one.end < first for one in finding.operations)
+    return _ended_before(finding, first)
+
+
+def _ended_before(finding: Finding, position: int) -> bool:
+    return bool(finding.operations) and all(one.end is not None and one.end < position for one in finding.operations)
 
 
 def _precedes_node_faults(attempt: Attempt, finding: Finding) -> bool:
@@ -170,10 +177,32 @@ def _cause(attempt: Attempt, finding: Finding) -> Cause:
         return _library_cause(attempt, finding)
     cause = cause_of(finding.claim, finding.key)
     if finding.claim == node_exits.CLAIM:
-        cause = cause._replace(ending=finding.data.get("ending", CLIENT_EXIT))
+        cause = _with_ending(cause, finding)
     if cause.circumstance and _precedes_node_faults(attempt, finding):
-        return cause._replace(circumstance="before the fault")
+        return cause._replace(circumstance=BEFORE_THE_FAULT)
     return cause
+
+
+def _with_ending(cause: Cause, finding: Finding) -> Cause:
+    if "ending" not in finding.data:
+        return cause._replace(ending=CLIENT_EXIT)
+    # An exit without a message needs a detail too. The ID without one is that of earlier releases, for any message.
+    return cause._replace(ending=finding.data["ending"], panic=finding.data.get("panic") or NO_PANIC)
+
+
+def in_search(attempt: Attempt, *, used_cluster: bool) -> dict[Cause, Finding]:
+    """Return the causes of a period. A `used_cluster` has had faults in earlier periods.
+
+    A lock that is unsafe under load alone has another bug than one that loses a race after a fault.
+    """
+    first = min((fault.start for fault in attempt.evidence.timeline.with_attempts().faults), default=None)
+    unsafe = (finding for finding in attempt.violations if is_safety(finding.claim))
+    faultless = not used_cluster and (first is None or any(_ended_before(finding, first) for finding in unsafe))
+    circumstance = BEFORE_ANY_FAULT if faultless else AFTER_A_FAULT
+    return {
+        cause._replace(circumstance=circumstance) if cause.safety else cause: finding
+        for cause, finding in causes_of(attempt).items()
+    }
 
 
 def is_stray_hang(finding: Finding) -> bool:

@@ -30,11 +30,16 @@ def plain(cause: Cause, requests: str, *, faultless: bool) -> Trigger:
 
 def details(cause: Cause) -> list[str]:
     """Return what tells apart the causes that one fault of a cluster exposes."""
-    return [detail for detail in (cause.circumstance, cause.ending) if detail]
+    return [detail for detail in (cause.circumstance, cause.ending, cause.panic) if detail]
 
 
 def with_details(trigger: Trigger, *added: str) -> Trigger:
     return replace(trigger, situation=", ".join([trigger.situation, *added]))
+
+
+def of_period(cause: Cause) -> Trigger:
+    """Return the whole trigger of a cause in a search, which blames no request."""
+    return with_details(plain(cause, "", faultless=cause.faultless), *details(cause))
 
 
 def of_longer_test(trigger: Trigger, cause: Cause, log: RunLog) -> Iterator[Trigger]:

@@ -16,7 +16,6 @@ from checker.verdict import name_fault
 from cluster.plurals import counted
 from fencepost.atomic_files import write_text
 from fencepost.console.progress import about
-from fencepost.findings.same_bug import key_in_search
 from fencepost.locktest.judging.attempt import Attempt, headline
 from fencepost.locktest.periods.reduction import Kinds, Reduction, listed
 from fencepost.locktest.periods.search_log import first_shown_s
@@ -41,7 +40,7 @@ def detailed(result: LockTestResult, searcher: Searcher, scenario: Scenario) -> 
 
     def with_details(failure: Failure) -> Failure:
         attempt = attempts[str(failure.folder).rpartition("/")[2]]
-        reduction = searcher.log.reductions[key_in_search(failure.claim)]
+        reduction = searcher.log.reduction_of(failure)
         usual_s = searcher.boot_s + reduction.usual_s(searcher.log.effort)
         replay = _replay(scenario, failure.claim, reduction.kinds, usual_s)
         replays.setdefault(attempt.outcome.folder.repro, {})[failure.claim] = replay

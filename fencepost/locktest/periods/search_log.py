@@ -13,12 +13,13 @@ from collections.abc import Hashable, Sequence
 from pathlib import Path
 
 from fencepost.atomic_files import masked_json
-from fencepost.findings.same_bug import key_in_search
-from fencepost.locktest.judging import confirmation, doubts
+from fencepost.findings.same_bug import SearchKey, family_of, key_in_search
+from fencepost.locktest.cases.case_scenario import Cause
+from fencepost.locktest.judging import confirmation, doubts, root_causes, triggers
 from fencepost.locktest.judging.attempt import Attempt, headline
-from fencepost.locktest.judging.root_causes import causes_of
 from fencepost.locktest.judging.run_log import Run, RunLog
 from fencepost.locktest.periods.reduction import Effort, Kinds, Reduction, listed
+from fencepost.locktest.results.result import Failure
 
 #: Has a line for each period with a violation, as soon as it is checked.
 SIGHTINGS = "sightings.jsonl"
@@ -29,9 +30,9 @@ class SearchLog:
         self._log = log
         self._folder = folder
         self._began_s = began_s
-        self.reductions: dict[str, Reduction] = {}
+        self.reductions: dict[SearchKey, Reduction] = {}
         #: The bugs that are failures.
-        self.confirmed: set[str] = set()
+        self.confirmed: set[SearchKey] = set()
         self.effort = Effort()
         #: How many periods were undecided until a repeat settled that.
         self.settled = 0
@@ -40,6 +41,14 @@ class SearchLog:
     @property
     def runs(self) -> list[Run]:
         return self._log.runs
+
+    def has_confirmed(self, claim: str) -> bool:
+        """Return whether a bug is confirmed that can show as a violation of this claim."""
+        return any(bug.family == family_of(claim) for bug in self.confirmed)
+
+    def reduction_of(self, failure: Failure) -> Reduction:
+        assert failure.trigger is not None
+        return self.reductions[key_in_search(failure.claim, failure.trigger.situation)]
 
     def add(self, attempt: Attempt, earlier: Sequence[str]) -> None:
         """Take a period. `earlier` has the kinds of fault that its cluster had before it, the latest first."""
@@ -79,26 +88,28 @@ class SearchLog:
 
     def _add_violation(self, attempt: Attempt, earlier: Sequence[str]) -> None:
         log = self._log
-        causes = causes_of(attempt)
+        causes = root_causes.in_search(attempt, used_cluster=bool(earlier))
         known = confirmation.by_cause(log)
         # A cluster gets no period after a violation, so this is a repetition on another one.
         repeated = [cause for cause in causes if cause in known and not cause.proves_itself]
         unconfirmed = [cause for cause in repeated if not confirmation.is_confirmed(log, cause)]
         run = Run(attempt, causes, confirms=next(iter(unconfirmed or repeated), None))
-        suspects = kinds_until(attempt, earlier, first_shown_s(attempt, attempt.violations[0].claim))
-        self._write_sighting(attempt, frozenset(suspects))
-        reduced = [
-            self._reduce(bug, run, suspects) for bug in dict.fromkeys(key_in_search(one.claim) for one in causes)
-        ]
+
+        def suspects(claim: str) -> list[str]:
+            return kinds_until(attempt, earlier, first_shown_s(attempt, claim))
+
+        self._write_sighting(attempt, frozenset(suspects(attempt.violations[0].claim)))
+        bugs = {_key(cause): cause.claim for cause in causes}
+        reduced = [self._reduce(bug, run, suspects(claim)) for bug, claim in bugs.items()]
         if any(reduced):
             log.prepend(run)
         elif unconfirmed or causes.keys() - known.keys() or self._is_news(attempt):
             log.append(run)
         else:
             _delete(attempt)
-        self.confirmed |= {key_in_search(cause.claim) for cause in causes if confirmation.is_confirmed(log, cause)}
+        self.confirmed |= {_key(cause) for cause in causes if confirmation.is_confirmed(log, cause)}
 
-    def _reduce(self, bug: str, run: Run, suspects: Sequence[str]) -> bool:
+    def _reduce(self, bug: SearchKey, run: Run, suspects: Sequence[str]) -> bool:
         """Count a sighting of a bug. Return whether it is the best example so far."""
         reduction = self.reductions.setdefault(bug, Reduction(run, suspects))
         reduction.sightings[frozenset(suspects)] += 1
@@ -123,6 +134,10 @@ class SearchLog:
         return any(bug not in self.confirmed or kinds < one.kinds for bug, one in self.reductions.items())
 
 
+def _key(cause: Cause) -> SearchKey:
+    return key_in_search(cause.claim, triggers.of_period(cause).situation)
+
+
 def kinds_until(attempt: Attempt, earlier: Sequence[str], time_s: float = float("inf")) -> list[str]:
     """Return the kinds of fault that the period's cluster had had at that time, the latest first."""
     faults = attempt.evidence.timeline.with_attempts().faults
@@ -132,14 +147,15 @@ def kinds_until(attempt: Attempt, earlier: Sequence[str], time_s: float = float(
 
 def first_shown_s(attempt: Attempt, claim: str) -> float:
     """Return when the bug that violates this claim first showed in a period."""
-    bug = key_in_search(claim)
     end_s = attempt.evidence.history.events[-1].time / 1e9
     times_s = []
     for finding in attempt.violations:
-        if key_in_search(finding.claim) == bug:
-            acquires = [one for one in finding.operations if one.f == "acquire"] or finding.operations
+        if family_of(finding.claim) == family_of(claim):
+            # Two grants show their violation at once. With one grant, a later call does.
+            acquires = [one for one in finding.operations if one.f == "acquire"]
+            calls = acquires if len(acquires) > 1 else finding.operations
             recorded_s = finding.data.get("exited_s", finding.data.get("read_s", end_s))
-            times_s.append(max((one.completed_s or one.invoked_s for one in acquires), default=recorded_s))
+            times_s.append(max((one.completed_s or one.invoked_s for one in calls), default=recorded_s))
     return min(times_s)
 
 

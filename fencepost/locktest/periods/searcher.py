@@ -24,7 +24,6 @@ from checker.severity import is_safety
 from cluster.errors import PlaceError
 from cluster.plurals import counted
 from fencepost.exits import Exit, UserError
-from fencepost.findings.same_bug import key_in_search
 from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.clusters import worker
 from fencepost.locktest.clusters.cases import Plan, cluster_of
@@ -129,7 +128,7 @@ class Searcher:
     def _has_its_bug(self) -> bool:
         if self.spec.keep_going:
             return False
-        return key_in_search(self.spec.until) in self.log.confirmed if self.spec.until else bool(self.log.confirmed)
+        return self.log.has_confirmed(self.spec.until) if self.spec.until else bool(self.log.confirmed)
 
     def _next_cluster(self) -> Cluster | None:
         number = self.totals.clusters + 1
