@@ -71,28 +71,38 @@ def _is_recent(fault: Fault, event: Event) -> bool:
 
 
 def _limit_after(fault: Fault, event: Event) -> str | None:
+    if _node(event) not in fault.targets:
+        return None
     if fault.kind in ("disk-full", "disk-error", "disk-stall") and _is_recent(fault, event):
         return FAILED_DISK
     return UNFIT_NODE if traits(fault.kind).group in ("files", "members") else None
+
+
+def _node(event: Event) -> str:
+    return str((event.value or {})["node"])
 
 
 def _has_outlived(fault: Fault, event: Event, events: Sequence[Event], timeline: Timeline) -> bool:
     """Return whether a node had served a client since a fault ended, or was still running at its next fault."""
     if fault.end is None or fault.end > event.index:
         return False
-    node = (event.value or {})["node"]
-    since = [one for one in events if fault.end < one.index < event.index]
-    called = set()
-    for one in since:
-        if one.type == "invoke" and one.node == node:
-            called.add(one.process)
-        elif one.type == "invoke":
-            called.discard(one.process)
-        elif one.type == "ok" and one.process in called:
-            return True
+    node = _node(event)
+    since = [one for one in events if fault.end < one.index <= event.index]
     # A node that has already given up does so again at each start.
-    ended = next(one.index for one in exits([*since, event]) if (one.value or {})["node"] == node)
-    return any(node in later.targets and fault.end < later.start < ended for later in timeline.faults)
+    gave_up = next(one.index for one in exits(since) if _node(one) == node)
+    had_next_fault = any(node in later.targets and fault.end < later.start < gave_up for later in timeline.faults)
+    return had_next_fault or _served(node, since)
+
+
+def _served(node: str, events: Iterable[Event]) -> bool:
+    """Return whether a call to the node both began and succeeded among the events."""
+    called = {}
+    for event in events:
+        if event.type == "invoke":
+            called[event.process] = event.node
+        elif event.type == "ok" and called.get(event.process) == node:
+            return True
+    return False
 
 
 def _exemption(event: Event, events: Sequence[Event], timeline: Timeline) -> Excused | None:
@@ -106,12 +116,11 @@ def _exemption(event: Event, events: Sequence[Event], timeline: Timeline) -> Exc
         message = f"{_account(event)[0]} at {at_s:.1f} s, {why}"
         return Excused(limit, message, None, (event.index,), at_s, at_s, start_s, end_s)
 
-    for fault in (fault for fault in faults if value["node"] in fault.targets):
+    for fault in faults:
         limit = _limit_after(fault, event)
         if limit is None or _has_outlived(fault, event, events, timeline):
             continue
-        ends = limit == FAILED_DISK and fault.end_s is not None
-        end_s = (fault.end_s or 0) + GIVING_UP_S if ends else None
+        end_s = None if limit == UNFIT_NODE or fault.end_s is None else fault.end_s + GIVING_UP_S
         return excused(limit, f"which it may after {fault.kind}", fault.start_s, end_s)
     if value.get("clean") and value.get("restarted") and (faults or value.get("earlier_faults")):
         why = "after a fault, and was restarted as its restart policy demands"
@@ -121,14 +130,14 @@ def _exemption(event: Event, events: Sequence[Event], timeline: Timeline) -> Exc
 
 def _last_fault(event: Event, timeline: Timeline) -> Fault | None:
     faults = _earlier(event, timeline)
-    own = [fault for fault in faults if (event.value or {})["node"] in fault.targets]
+    own = [fault for fault in faults if _node(event) in fault.targets]
     # A node that dies as it starts owes that to what ended it, not to a partition that began meanwhile.
     ended = [fault for fault in own if traits(fault.kind).may_end_process and _is_recent(fault, event)]
     return next(reversed(ended or own or faults), None)
 
 
 def _finding(event: Event, timeline: Timeline) -> Finding:
-    node = (event.value or {})["node"]
+    node = _node(event)
     how, log = _account(event)
     last = _last_fault(event, timeline)
     restarted = last is not None and node in last.targets and traits(last.kind).may_end_process

@@ -155,9 +155,13 @@ class Finding:
         return entry.shown_with(*(("Also", vocabulary.plain(row)) for row in rows))
 
     @property
+    def broken_builds(self) -> set[str]:
+        return {night.build for night in self.nights if night.seen}
+
+    @property
     def always_shows(self) -> bool:
         """Whether its example is repeatable, and no suite run has missed it on code that has the bug."""
-        broken = {night.build for night in self.nights if night.seen}
+        broken = self.broken_builds
         return self.repeatable and not any(one.runs and not one.seen and one.build in broken for one in self.nights)
 
     @property

@@ -112,6 +112,10 @@ class Sighting:
         exercised = entry.status in _VERDICTS and not below_floor(entry.results) and not entry.planted
         return exercised and entry.name in finding.scenarios and self.lock[1] == finding.signature.library
 
+    def counts_for(self, finding: Finding, example: RunFolder) -> bool:
+        """Return whether this run would have shown a finding, whose stored `example` names its case."""
+        return self.would_show(finding) and not self.left_out(finding, example)
+
     def would_show(self, finding: Finding) -> bool:
         """Return whether the finding would have been noticed here: its claim was judged, and no violation left out."""
         if finding.repeatable and not self._test and self._reproduced() not in finding.signatures:
@@ -142,7 +146,7 @@ class Sighting:
             return not states and bool(test.get("left_out"))
         if states:
             return _SKIPPED in states
-        has_the_bug = any(night.seen and night.build == self.build for night in finding.nights)
+        has_the_bug = self.build in finding.broken_builds
         return not self._lacks_case(name, not_run) or (has_the_bug and self.may_not_have_drawn(example))
 
     def may_not_have_drawn(self, example: RunFolder) -> bool:

@@ -112,7 +112,7 @@ def _counts(finding: Finding, seen: Sequence[Seen], others: Sequence[Sighting], 
     """Return how often a suite run showed a finding. The `others` are all its runs of the finding's scenarios."""
     showing = [sighting for sighting, _ in seen]
     trials = {sighting.trial for sighting in showing}
-    able = [other for other in others if other.would_show(finding) and not other.left_out(finding, example)]
+    able = [other for other in others if other.counts_for(finding, example)]
     witnesses = showing or others
     release, revision, server = accepted.newest([witness.run for witness in witnesses])
     build = witnesses[0].build

@@ -1,10 +1,22 @@
 """A symptom that comes back is a bug, unless the machine or a fault explains it."""
 
+from types import SimpleNamespace
+from unittest import mock
+
 import pytest
 
+from fencepost.audit import verification
+from fencepost.locktest.results import result as results
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.outcome import Status
+from fencepost.suites.lock_test_failures import _whole
+from tests.fencepost.findings.recorded_nights import runs_of
+from tests.fencepost.locktest import replay
 from tests.fencepost.locktest.judging.test_false_passes import on_cluster, on_redis
+from tests.fencepost.locktest.judging.test_planted_symptoms import FIRST, call
 from tests.fencepost.locktest.periods.test_search import search
 from tests.fencepost.locktest.stories import LATE, TERMS, Story, accepting, nemesis, without_docker  # noqa: F401
+from tests.fencepost.suites.made_up_runs import night
 
 # The wait of the last acquire makes the story allow for the 20 s of the hang.
 LATER = "1 acquire k2 lease_ms=3000 wait_ms=1000\n1 ok\n1 release k2\n1 ok\n"
@@ -73,3 +85,22 @@ def test_a_hang_in_a_search_is_never_cleared(hits, code):
 def test_symptoms_on_a_starved_machine_never_add_up_in_a_search(symptom, every, code):
     result, _ = search(lambda number, kinds: kinds and number % every == 0 and Story(after=symptom), periods=14)
     assert (result.exit_code, result.failures) == (code, [])
+
+
+def test_a_hang_becomes_a_finding_and_passes_the_check_of_an_audit(tmp_path):
+    recording = replay.load("GetThenDelete")
+    grant = {"grant": FIRST}
+    asked, abandoned = call(0, "release", grant, "info", error="abandoned")
+    events = [*call(0, "acquire", {"lease_ms": 9000, "wait_ms": 0}, value=grant), asked]
+    events.append((abandoned[0], 20 * 10**9 // replay.TICK_NS))
+    for lines, steps in (run["history"] for run in recording["runs"] if run["case"] == "overrun"):
+        lines[-1:-1] = [event for event, _ in events]
+        steps[-1:-1] = [ticks for _, ticks in events]
+    with mock.patch.object(replay, "load", return_value=recording):
+        (run,) = runs_of("GetThenDelete", tmp_path, only=("overrun",))
+    (finding,) = night(tmp_path, run)[1].known
+    assert ("release hung" in finding.shown.sentence, bool(finding.steps)) == (True, True)
+
+    test, checked = _whole(run), SimpleNamespace(problems=[], facts=[])
+    assert verification._recheck_test(RunFolder(test), results.read(test), "test", checked) is Status.VIOLATION
+    assert not checked.problems
