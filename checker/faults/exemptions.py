@@ -68,8 +68,8 @@ UNCERTAIN_CAUSES = {
     UNSEEN_FAILOVER: "only a failover would explain the lost lock, and none was seen; add a `leader` probe or, if the"
     " servers are independent, add failover to the promise `survives`",
     NO_EXPIRY: "a fault may have undone a release, but without an expiry that cannot be told from a stuck lock",
-    SLOW_REQUESTS: "the call's requests were slow, which may explain this; repeat the test on a less busy machine",
-    STARVATION: "CPU starvation may explain this result; repeat the run on a less busy machine",
+    SLOW_REQUESTS: "the call's requests were slow, which may explain this; repeat with less running beside it",
+    STARVATION: "CPU starvation may explain this result; repeat the run with less running beside it",
 }
 
 
