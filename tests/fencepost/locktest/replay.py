@@ -42,6 +42,7 @@ from cluster.libraries.runtime import line_trace
 from fencepost.atomic_files import document, write_json
 from fencepost.diagnosis import client_traces
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
+from fencepost.locktest.cases import combined_cases, contention_cases
 from fencepost.locktest.clusters import worker
 from fencepost.locktest.clusters.cases import Plan, cluster_of
 from fencepost.locktest.judging.attempt import Attempt
@@ -288,6 +289,21 @@ def _cluster_for(lock):
     return started
 
 
+@contextlib.contextmanager
+def _only_recorded_kinds(recorded):
+    """Plan no case of a kind that the replay would deselect as a whole. Planning takes longer than most replays."""
+    kinds = (
+        (generation, "covering", (actions.PREFIX,)),
+        (combined_cases, "cases", (combined_cases.PREFIX, "mixed-leases")),
+        (contention_cases, "cases", ("contend-", "threads-")),
+    )
+    with contextlib.ExitStack() as stack:
+        for module, planner, prefixes in kinds:
+            if not any(case.startswith(prefixes) for case in recorded):
+                stack.enter_context(mock.patch.object(module, planner, return_value=()))
+        yield
+
+
 def replayed(name, folder, tolerance=None, only=None):
     """Return the result of the recording `name`, or of its cases `only`. `folder` becomes the test's directory."""
     recording, offered = load(name), set()
@@ -296,7 +312,6 @@ def replayed(name, folder, tolerance=None, only=None):
     executor, test_state = Replay(recording, folder), LockTestState()
     thorough, lease_ms, seed = recording["options"]
     selected = LockTestSpec(only=only or ()).selects
-    has_sequences = any(case.startswith(actions.PREFIX) and selected(case) for case in executor.recorded)
 
     def selects(_, case):
         offered.add(case)
@@ -313,8 +328,7 @@ def replayed(name, folder, tolerance=None, only=None):
             mock.patch.object(LockTestSpec, "selects", selects),
             mock.patch.object(worker, "started", _cluster_for(lock)),
             mock.patch.object(Plan, "no_disks", None),
-            # Choosing the sequences takes longer than most replays, and those that were not recorded are deselected.
-            mock.patch.object(generation, "covering", generation.covering if has_sequences else lambda _: ()),
+            _only_recorded_kinds(list(filter(selected, executor.recorded))),
             mock.patch("cluster.places.networks.privileges.unsupported", return_value=None),
         ):
             asyncio.run(run())

@@ -1,18 +1,20 @@
 """The workflows that `fencepost new ci` writes."""
 
+import functools
 import os
 import shutil
 import ssl
 import subprocess
 import sys
 from pathlib import Path
+from unittest import mock
 
 import pytest
 import yaml
 
 from cluster.places.docker import image_build
 from cluster.venvs.installer import index_settings
-from fencepost.ci import gitlab_pipeline, workflow
+from fencepost.ci import gitlab_pipeline, install_source, workflow
 from fencepost.ci.workflow import SUITE, WORKFLOWS
 from fencepost.exits import UserError
 from tests.docker_engine import engine
@@ -22,6 +24,12 @@ from tests.fencepost.typed import fencepost
 from tests.needed import needs_program
 
 pytestmark = pytest.mark.usefixtures("compose_once")
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _one_wheel():
+    with mock.patch.object(install_source, "wheel", functools.cache(install_source.wheel)):
+        yield
 
 
 def job(folder, provider):
