@@ -15,13 +15,14 @@ from checker import severity
 from checker.claims import catalog
 from checker.explain import renewals
 from checker.faults import unseen_syncs
-from checker.history import Event
+from checker.history import Event, History
 from checker.operations import OPEN
 from checker.options import Options
 from checker.promises import EVERYTHING, Promises
 from checker.timeline import Timeline
 from checker.verdict import Finding, Verdict
 from cluster.wire.log import Record
+from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.report import isolation, missing_calls, node_logs, plot_data, suspect_slow_calls
 from fencepost.report.call_pairing import Call, Ending
 from fencepost.report.history_view import HistoryView
@@ -129,6 +130,8 @@ class _ExplanationBuilder:
     #: The renewal that succeeded after its lock was lost, and the time at which the lease before it had ended.
     late: tuple[Call, int] | None = None
     steps: list[tuple[Step, int]] = field(default_factory=list)
+    #: The node that decided a call, by the call's index, where that need not be the node that its client was given.
+    servers: Mapping[int, str | None] = field(default_factory=dict)
 
     def add_step(self, time: int, what: str, more: str = "", about: int = -1) -> None:
         """Add a step. `about` is the index of the event that starts the step's bar on the timeline."""
@@ -218,6 +221,7 @@ def _explain_calls(
         view.timeline,
         claim == "alone",
     )
+    scene.servers = _servers(view, cited | {call.index for grant in scene.grants.values() for call in grant.renewals})
     if scene.self_recorded:  # what matters is how long the programs kept working
         for grant in scene.grants.values():
             grant.in_force_until = grant.believed
@@ -305,6 +309,16 @@ def _nearest(faults: Sequence[plot_data.Fault], start: int, end: int, moment: in
     return sorted(within, key=lambda one: one not in shown)
 
 
+def _servers(view: HistoryView, indexes: Collection[int]) -> dict[int, str | None]:
+    """Return the node that decided each of these calls, if the clients chose their own nodes; else nothing."""
+    cluster = Cluster(History(view.events, view.operations, {}), view.options.promises)
+    if cluster.pinned or len(cluster.nodes) < 2 or not (cluster.timeline.leaders or cluster.roams):
+        return {}
+    servers = {call.index: cluster.server(call) for call in view.operations if call.index in indexes}
+    # While a deposed leader is cut off, the node that a client was given is the best guess, unless it is known to roam.
+    return {index: node for index, node in servers.items() if node is not None or cluster.roams}
+
+
 def _add_renewals(scene: _ExplanationBuilder, finding: Finding, calls: Sequence[Call]) -> None:
     """Add the renewals that kept each cited grant in force until the last one was seen, or confirmed it after that."""
     named = {one.index for one in finding.operations if one.f in ("acquire", "inspect")}
@@ -333,7 +347,8 @@ def _renewal_step(scene: _ExplanationBuilder, call: Call, grant: Grant) -> None:
     """Add the step of a successful renewal: the node that confirmed it, and what was wrong at that moment."""
     time, lease_ms = _ended(call), call.asked("lease_ms")
     reply = call.completion or call.invoke
-    node, late = reply.node or call.invoke.node, scene.late is not None and call is scene.late[0]
+    node = scene.servers.get(call.invoke.index, reply.node or call.invoke.node)
+    late = scene.late is not None and call is scene.late[0]
     what = f"Client {call.client} renews {grant.key}{' after losing it' * late}"
     more = "" if lease_ms is None else f", for {_seconds(lease_ms * 1_000_000)}"
     more += f", and {node} confirms it" if node else ", and the renewal succeeds"
@@ -398,8 +413,8 @@ def _operations(scene: _ExplanationBuilder, finding: Finding, both: tuple[int, i
             continue
         lease = "" if grant.lease is None else f", for {_seconds(grant.lease)}"
         where = ""
-        if grant.node:
-            where = f" ({grant.node})" if scene.self_recorded else f" from {grant.node}"
+        if node := scene.servers.get(grant.index, grant.node):
+            where = f" ({node})" if scene.self_recorded else f" from {node}"
         again = both is not None and earlier is not None and not scene.late and grant.start <= both[0]
         number = f" It is token {grant.token}." if grant.fenced else ""
         still = ""
@@ -513,6 +528,7 @@ def _client_rows(scene: _ExplanationBuilder, numbers: Mapping[int, int]) -> list
     for call in sorted(scene.calls, key=lambda call: _begins(scene, call)):
         invoke = call.invoke
         node = invoke.node or (call.completion.node if call.completion is not None else None)
+        node = None if invoke.index in scene.servers else node
         where.setdefault(call.client, f"{'' if scene.self_recorded else 'at '}{node}" if node else "")
         grant, step = scene.grants.get(invoke.index), numbers.get(invoke.index)
         if grant is not None:

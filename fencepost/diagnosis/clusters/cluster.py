@@ -7,6 +7,7 @@ from collections.abc import Collection
 from functools import cached_property
 
 from checker import History, Promises
+from checker.faults.fault_scope import PROBE_NS
 from checker.faults.traits import Effect, Topology, traits
 from checker.history import OPEN, Operation
 from checker.timeline import NANOSECONDS, Leader, Timeline
@@ -14,7 +15,7 @@ from checker.verdict import Fault
 from nemesis.kinds import MEMBERSHIP, TRANSFER
 
 #: The monitor polls, so a node may have led for this long before the history says so.
-LEADER_LAG_S = 1.0
+LEADER_LAG_S = PROBE_NS / NANOSECONDS
 #: No cluster replaces a failed leader sooner.
 FAILOVER_MIN_S = 0.15
 

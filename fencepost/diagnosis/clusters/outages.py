@@ -72,7 +72,7 @@ def no_leader(incident: Incident) -> Diagnosis | None:
     """A fault took out the leader, and from then on no other was seen and no lock was granted."""
     cluster, failed = incident.cluster, _failed_call(incident)
     end = incident.finding.data.get("index") if failed is None else (failed.completion or failed.invoke).index
-    if incident.finding.claim not in _CLAIMS or end is None or (leader := cluster.leader_at(end)) is None:
+    if not _is_of_nodes(incident) or end is None or (leader := cluster.leader_at(end)) is None:
         return None
     fault = _last_failure_of(leader, cluster, end)
     # Once the fault is over, its leader may lead again without the monitor noting a change.
@@ -106,9 +106,14 @@ def _may_lead_again(incident: Incident, fault: Fault, end: int) -> bool:
     return not restarts(fault) or any(leader.term is None for leader in incident.cluster.timeline.leaders)
 
 
+def _is_of_nodes(incident: Incident) -> bool:
+    """Return whether a violation is an outage, and not one of a few clients whose nodes served others."""
+    return incident.finding.claim in _CLAIMS and "clients" not in incident.finding.data
+
+
 def _failed_call(incident: Incident) -> Operation | None:
     """Return the last call of an outage, if it got an error or no answer. A refusal comes from a node that serves."""
-    if incident.finding.claim not in _CLAIMS or not incident.cited or is_answered(incident.cited[-1]):
+    if not _is_of_nodes(incident) or not incident.cited or is_answered(incident.cited[-1]):
         return None
     return incident.cited[-1]
 

@@ -9,7 +9,7 @@ import checker
 from checker import History, Options, Promises
 from checker.verdict import CitedOperation
 from fencepost.diagnosis import clusters
-from fencepost.report import bug_entry, request_diagram
+from fencepost.report import bug_entry, explanation, request_diagram
 from fencepost.report.bug_entry import BugEntry
 from fencepost.report.history_view import HistoryView
 from tests.checker import script
@@ -183,6 +183,14 @@ def test_the_diagram_has_a_lane_for_each_node_and_none_for_a_bystander():
     assert (drawn.nodes, drawn.clients) == (list(NODES), ["client 1", "client 3"])
     about_nodes = [(row.nodes, row.leading, row.faulty) for row in drawn.rows if row.nodes]
     assert about_nodes == [((0,), (0,), ()), ((0,), (), (0,)), ((2,), (2,), (0,)), ((2,), (2,), (0,))]
+
+
+@pytest.mark.parametrize(("promises", "node"), [(PINNED, "n2"), (ROAMING, "n1")])
+def test_the_steps_name_the_leader_if_the_client_chose_its_own_node(promises, node):
+    run = history(leader(0, "n1"), grant(5, 2), *FAILOVER[2:])
+    finding = finding_of(run, "mutual-exclusion", promises)
+    told = explanation.explain_finding(finding.claim, finding, run.events, Options(promises=promises))
+    assert f"from {node}" in told.steps[0].more
 
 
 def test_an_entry_keeps_its_diagnosis_and_an_earlier_one_still_opens(tmp_path):
