@@ -64,7 +64,7 @@ def _mutual_exclusion(case: Case) -> ClaimResult:
 def _recovery(case: Case) -> ClaimResult:
     options = case.options
     if options.across_keys:
-        result = case.time.judge(partial(outages.check, case.history, case.narrator, options=options))
+        result = outages.check(case.history, case.narrator, case.time, options)
     else:
         result = recovery.check(
             case.timeline, seconds_max=options.recovery_s_max, leader_changes_max=options.leader_changes_max

@@ -7,6 +7,8 @@ A workload that drops a key at its first error never fails twice on one key, so 
    fault may break a connection again, so the bound starts again after it.
 2. A walk of faults records each wait that it gives up. If the calls prove no violation, for example because none
    ended, the result is `unknown`. A wait during a fault counts only if the lock promises to survive a node's loss.
+3. CPU starvation may explain an outage only if it hit each silent node for over half of that time. Under full load
+   some server is always short of CPU, but one that keeps serving is no reason for another's silence.
 
 A node that has exited is a matter for the claim `crashes`.
 """
@@ -14,7 +16,7 @@ A node that has exited is a matter for the claim `crashes`.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby, pairwise
 from typing import NamedTuple
@@ -23,13 +25,13 @@ from checker.bounds import FAILURES_MIN, LONG_NS
 from checker.claims import node_exits, recovery
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder
-from checker.faults.disturbed_time import DisturbedTime
+from checker.faults.disturbed_time import DisturbedTime, covered_ns
 from checker.faults.exemptions import STARVATION, doubted
 from checker.faults.fault_scope import FOREVER, nanoseconds
 from checker.history import NEMESIS, Event, History, Operation
 from checker.intervals import between
 from checker.options import Options
-from checker.timeline import NANOSECONDS, Timeline
+from checker.timeline import BUSY, NANOSECONDS, Timeline
 from checker.verdict import ClaimResult, Finding, Verdict
 
 #: The events of a walk that gave up: the nodes outside a fault granted no lock; some nodes or clients were not served
@@ -65,7 +67,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, optio
         return probed
     findings = list(_violations(history, narrator, time, nanoseconds(options.recovery_s_max)))
     if not findings and probed.verdict is not Verdict.INVALID:
-        findings = [_doubt(event, timeline) for event in history.events if _had_to_serve(event, time)][:1]
+        findings = [_doubt(event, history, timeline) for event in history.events if _had_to_serve(event, time)][:1]
     verdict = Verdict.worst([probed.verdict, *(finding.verdict for finding in findings)])
     return replace(probed, verdict=verdict, findings=(*findings, *probed.findings))
 
@@ -90,11 +92,13 @@ def _violations(history: History, narrator: FindingBuilder, time: DisturbedTime,
     }
     if nodes:
         names = sorted(map(str, nodes))
-        yield _finding(f"{', '.join(names)} granted no lock", nodes, narrator, bound_ns, {"nodes": names})
+        finding = _finding(f"{', '.join(names)} granted no lock", nodes, narrator, bound_ns, {"nodes": names})
+        yield _judged(finding, nodes.values(), history)
     elif clients := _outages_by(client, calls, time, bound_ns):
         names = sorted(map(str, clients), key=int)
         who = f"client {names[0]} was" if len(names) == 1 else f"clients {', '.join(names)} were"
-        yield _finding(f"{who} granted no lock", clients, narrator, bound_ns, {"clients": list(map(int, names))})
+        finding = _finding(f"{who} granted no lock", clients, narrator, bound_ns, {"clients": list(map(int, names))})
+        yield _judged(finding, clients.values(), history)
 
 
 def _is_telling(call: Operation, history: History) -> bool:
@@ -115,7 +119,7 @@ def _outages_by(
     for name, own in series.items():
         for granted, group in groupby(own, lambda call: call.outcome == "ok"):
             for outage in () if granted else _between_faults(list(group), time, bound_ns):
-                if _asked_ns(outage, time) >= bound_ns:
+                if _asked_ns(outage) >= bound_ns:
                     found.setdefault(name, outage)
     return found
 
@@ -135,16 +139,38 @@ def _between_faults(failures: Sequence[Operation], time: DisturbedTime, bound_ns
         start = max(start, delivered)
 
 
-def _asked_ns(outage: _Outage, time: DisturbedTime) -> int:
-    """Return how long the outage lasted, without suspected stalls and without long pauses between the calls."""
-    last = outage.last
+def _asked_ns(outage: _Outage) -> int:
+    """Return how long the outage lasted, without long pauses between the calls."""
     idle_ns = 0
     asked_until = outage.start
     for earlier, later in pairwise(outage.calls):
         asked_until = max(asked_until, earlier.last_time)
         idle_ns += max(0, later.invoke.time - asked_until - LONG_NS)
-    # Clients retry, so their own stalls do not explain failures.
-    return last.last_time - outage.start - idle_ns - time.suspected_ns(last, outage.start, last.last_time)
+    return outage.last.last_time - outage.start - idle_ns
+
+
+def _judged(finding: Finding, outages: Collection[_Outage], history: History) -> Finding:
+    """Return the finding as a doubt if starved servers may explain all its outages. Clients retry after a stall."""
+    for outage in outages:
+        start, end = outage.start, outage.last.last_time
+        if not _starved_node(history, outage.last.node, start, end):
+            return finding
+    return doubted(finding, STARVATION)
+
+
+def _starved_node(history: History, node: str | None, start: int, end: int) -> bool:
+    """Return whether starvation may explain why a node granted no lock between two times."""
+    during = between(history.operations, start, end, lambda call: call.invoke.time)
+    serving = {call.node for call in during if (call.f, call.outcome) == ("acquire", "ok") and call.last_time < end}
+    if node in serving:  # so only some of its clients failed
+        return False
+    stalls = [
+        (event.time - event.value["ms"] * 1_000_000, event.time)
+        for event in history.events
+        if event.f == BUSY and event.value and "node" in event.value
+        if event.value["node"] == node or not serving
+    ]
+    return 2 * covered_ns(stalls, start, end) > end - start
 
 
 def _finding(
@@ -168,7 +194,7 @@ def _had_to_serve(event: Event, time: DisturbedTime) -> bool:
     return not during_fault or not {"failover", "minority"}.isdisjoint(time.exemptions.promises.survives)
 
 
-def _doubt(event: Event, timeline: Timeline) -> Finding:
+def _doubt(event: Event, history: History, timeline: Timeline) -> Finding:
     value = event.value or {}
     nodes = ", ".join(value.get("nodes", ()))
     waited_ns = value.get("ms", 0) * 1_000_000
@@ -181,6 +207,7 @@ def _doubt(event: Event, timeline: Timeline) -> Finding:
         message = f"{nodes} granted no lock {waited}, although healed"
     finding = Finding(recovery.CLAIM, Verdict.UNKNOWN, message, data={"kind": OUTAGE, "index": event.index})
     since = event.time - waited_ns
-    stalls = (*timeline.busy, *timeline.starved)
-    starved_ns = sum(max(0, min(end, event.time) - max(start, since)) for start, end in stalls)
-    return doubted(finding, STARVATION) if 2 * starved_ns > waited_ns else finding
+    silent = [None] if event.f == NO_FAILOVER else value.get("nodes", [None])
+    starved = all(_starved_node(history, node, since, event.time) for node in silent)
+    clients_starved = 2 * timeline.busy_ns(since, event.time) > waited_ns
+    return doubted(finding, STARVATION) if starved or clients_starved else finding

@@ -305,6 +305,6 @@ class Steady:
         return not busy or now >= self._end_ns + 2 * CHALLENGES_NS
 
     def _is_in_roll_call(self, client: _Client) -> bool:
-        """Return whether to wait for the client's grant. One that hangs in an earlier call is judged for that."""
-        hangs = client.calling and not client.answering
-        return client.awaited and not hangs and client.calls != self._spec.operations
+        """Return whether to wait for the client's grant. A rival's earlier acquire may rightly block for a lease."""
+        may_block = client.is_rival and client.calling and not (client.answering or client.holds)
+        return client.awaited and not may_block and client.calls != self._spec.operations

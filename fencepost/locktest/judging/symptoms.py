@@ -16,7 +16,7 @@ from dataclasses import replace
 
 from checker import Finding, Verdict
 from checker.bounds import SETTLE_NS
-from checker.claims import acquire_timeouts
+from checker.claims import acquire_timeouts, outages
 from checker.error_reasons import Reason
 from checker.faults.disturbed_time import covered_ns
 from checker.faults.fault_scope import FOREVER
@@ -55,7 +55,8 @@ def lacked_cpu(stalls_ns: int, evidence: Evidence) -> bool:
 
 def starvation_explains(finding: Finding, evidence: Evidence, recovery_ns: int) -> bool:
     """Return whether a lack of CPU may have caused a violation. One that cites no call lasted for `recovery_ns`."""
-    if proves_itself(finding.claim) or is_hang(finding):  # `unexplained_hang` has ruled starvation out
+    # `unexplained_hang` has ruled starvation out for a hang, and the checker for an outage.
+    if proves_itself(finding.claim) or is_hang(finding) or finding.data.get("kind") == outages.OUTAGE:
         return False
     stalls_ns = stalled_ns(evidence.timeline)
     if stalls_ns <= STARVED_NS:

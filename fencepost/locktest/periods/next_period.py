@@ -46,6 +46,7 @@ class Cluster:
     is_trial: bool
     abandoned: AbandonedKeys
     booting: bool = True
+    is_ending: bool = False
     #: The kinds that it has had, the latest first, and the last calls of its previous period.
     had: list[str] = field(default_factory=list)
     last_calls: Sequence[Event] = ()

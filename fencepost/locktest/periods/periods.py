@@ -36,6 +36,8 @@ from workloads.behaviours import steady
 PERIOD_S = 20
 #: The length of a period without faults, and the least that is worth starting.
 SHORTEST_S = 2
+#: The calls a second before abandoned keys are demanded. Starved servers would make a stuck lock a doubt.
+QUIET_RATE = 200
 #: The share of the kept locks that are abandoned instead, until each writer has abandoned one.
 ABANDONED_SHARE = 0.1
 CLIENTS_PER_NODE = 8
@@ -144,7 +146,7 @@ def draw(
 
 def quiet(plan: Plan, draws: random.Random, bounds: Bounds, lease_ms: int) -> Scenario:
     """Return a period without faults, whose final phase can wait for abandoned keys with leases up to this one."""
-    period = _on_used_cluster(plan, draw(plan, (), draws, bounds, SHORTEST_S), bounds)
+    period = _on_used_cluster(plan, draw(plan, (), draws, bounds, SHORTEST_S, rate=QUIET_RATE), bounds)
     workload = replace(period.workload, lease_ms=max(lease_ms, period.workload.lease_ms))
     late_ns = (period.late_ns or GRACE_NS) + to_ns(bounds.late_s)
     return replace(period, workload=workload, late_ns=late_ns)

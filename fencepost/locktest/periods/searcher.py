@@ -155,8 +155,11 @@ class Searcher:
         return self._chooser.rotation.lag_s(self._kinds, self._plain_kinds()) > LAG_S
 
     def _gives_way(self, cluster: Cluster) -> bool:
-        """Return whether the cluster should end, so that one with faulty disks and links can start."""
-        return cluster is self.clusters[-1] and self._costly_themes_starve()
+        """Return whether the cluster should end: for lack of CPU, or so that one with faulty disks can start."""
+        staying = [one for one in self.clusters if not one.is_ending]
+        if len(staying) > 1 and self._executor.load.has_too_many(len(staying)):
+            return True
+        return cluster is staying[-1] and self._costly_themes_starve()
 
     def _wants_costly(self, number: int) -> bool:
         if self._costly_themes_starve():
@@ -187,6 +190,7 @@ class Searcher:
                 self._refusals = 0
                 self._chooser.boot_s = self.boot_s or time.monotonic() - began_s
                 await self._run_periods(cluster, process)
+                cluster.is_ending = True
         except PlaceError as problem:
             self._refused(cluster, str(problem))
         finally:

@@ -67,9 +67,19 @@ def test_a_few_failures_far_apart_may_be_stale_connections():
     assert recovery(fault(1, 3), calls((4,), 60, every_s=15)).verdict is Verdict.VALID
 
 
-def test_starved_servers_make_an_outage_a_doubt():
-    starved = [(30, nemesis("busy", ms=20_000, node="n1"))]
-    assert recovery(fault(1, 3), calls(EVERYONE, 40), starved).verdict is Verdict.UNKNOWN
+@pytest.mark.parametrize(
+    ("failing", "node", "seconds", "verdict"),
+    [
+        (EVERYONE, "n1", 25, Verdict.UNKNOWN),
+        (EVERYONE, "n1", 12, Verdict.INVALID),
+        (NODE_2, "n2", 25, Verdict.UNKNOWN),
+        (NODE_2, "n1", 25, Verdict.INVALID),
+        ((4,), "n2", 25, Verdict.INVALID),
+    ],
+)
+def test_only_a_server_that_starved_for_long_and_did_not_serve_makes_an_outage_a_doubt(failing, node, seconds, verdict):
+    starved = [(30, nemesis("busy", ms=1000 * seconds, node=node))]
+    assert recovery(fault(1, 3), calls(failing, 40), starved).verdict is verdict
 
 
 def test_a_node_that_has_exited_is_not_blamed_twice():

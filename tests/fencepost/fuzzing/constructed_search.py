@@ -23,11 +23,8 @@ from tests.fencepost.locktest import stories
 LOAD = "".join(stories.turn(number % 3, f"s{number}") for number in range(30))
 
 
-def fuzz(adapter, story, *options, kinds=("kill", "power-cut"), text_of=stories.text_of, started=None):
-    """Return the output of `fuzz --json`. `story` gets a period's kinds of fault, and returns what happens in it.
-
-    `started` replaces `worker.started` instead, for periods that are not told as stories.
-    """
+def fuzz(adapter, story, *options, kinds=("kill", "power-cut"), text_of=stories.text_of):
+    """Return the output of `fuzz --json`. `story` gets a period's kinds of fault, and returns what happens in it."""
 
     async def record(scenario, folder, **_):
         drawn = [kind for spec in scenario.nemesis for kind in spec.named_kinds]
@@ -38,15 +35,27 @@ def fuzz(adapter, story, *options, kinds=("kill", "power-cut"), text_of=stories.
         return happens.failure
 
     @contextlib.asynccontextmanager
-    async def told(*_):
+    async def started(*_):
         yield SimpleNamespace(start=mock.AsyncMock(), record=record)
 
+    with searching(started, kinds):
+        done = typed.fencepost("fuzz", adapter, *options, "--json", "--store", Path(tempfile.mkdtemp()))
+    assert done.stdout, done.stderr
+    document = json.loads(done.stdout)
+    assert "engine      cluster search" in done.stderr
+    assert document["exit_code"] == done.returncode
+    return document
+
+
+@contextlib.contextmanager
+def searching(started, kinds):
+    """Let any command search a cluster with these kinds of fault. `started` replaces `worker.started`."""
     with (
         mock.patch.object(runner, "_prepare", return_value=None),
         mock.patch.object(strategies, "Service", return_value=mock.Mock(system=mock.Mock(tokens_span_keys=False))),
         mock.patch.object(case_directories, "record_subject", lambda _, folder, __: folder.code.mkdir()),
         mock.patch.object(worker, "forks", contextlib.nullcontext),
-        mock.patch.object(worker, "started", started or told),
+        mock.patch.object(worker, "started", started),
         mock.patch.object(Plan, "no_disks", None),
         mock.patch.object(periods, "usable_kinds", return_value=list(kinds)),
         mock.patch.object(periods, "is_costly", return_value=False),  # the first cluster gets every kind
@@ -54,9 +63,4 @@ def fuzz(adapter, story, *options, kinds=("kill", "power-cut"), text_of=stories.
         mock.patch.object(Executor, "coverage", return_value=[]),
         mock.patch.object(case_directories, "write_reports"),
     ):
-        done = typed.fencepost("fuzz", adapter, *options, "--json", "--store", Path(tempfile.mkdtemp()))
-    assert done.stdout, done.stderr
-    document = json.loads(done.stdout)
-    assert "engine      cluster search" in done.stderr
-    assert document["exit_code"] == done.returncode
-    return document
+        yield

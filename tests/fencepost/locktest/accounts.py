@@ -7,10 +7,19 @@ from checker.explain.finding_messages import FINDINGS_MAX
 from fencepost.locktest.results.result import State
 from fencepost.runs.results.stored_run import StoredRun
 from tests.fencepost.locktest import second_opinion
-from tests.fencepost.locktest.second_opinion import EXIT, NO_GRANT, OVERLAP, TOKEN
+from tests.fencepost.locktest.second_opinion import EXIT, HANG, NO_GRANT, NOT_BACK, OUTAGE, OVERLAP, TOKEN
 
 FAILURE, DOUBT, LIMIT, CLEARED = "failure", "doubt", "limit", "cleared by another run"
-CLAIMS = {OVERLAP: EXCLUSION, TOKEN: ("fencing",), EXIT: ("crashes",), NO_GRANT: ("available", "recovery", "progress")}
+UNAVAILABLE = "available", "recovery", "progress"
+CLAIMS = {
+    OVERLAP: EXCLUSION,
+    TOKEN: ("fencing",),
+    EXIT: ("crashes",),
+    NO_GRANT: UNAVAILABLE,
+    OUTAGE: UNAVAILABLE,
+    HANG: (*UNAVAILABLE, "timely", "errors"),  # it may end in an exception
+    NOT_BACK: (*UNAVAILABLE, "crashes"),
+}
 
 
 def items_of(attempt, promises):
@@ -18,12 +27,14 @@ def items_of(attempt, promises):
         return []
     # The live test measured how long the service takes to boot, which a replay cannot.
     recorded_s = StoredRun(attempt.outcome.folder).planned_rules.options.recovery_s_max
-    return second_opinion.read(
-        attempt.outcome.folder.history,
+    patience_s = max(recorded_s, attempt.case.scenario.recovery_ns / 1e9)
+    history = attempt.outcome.folder.history
+    return second_opinion.read_silences(history, patience_s=patience_s) + second_opinion.read(
+        history,
         permits=promises.permits,
         expires=promises.lease == "ends",
         tokens=promises.tokens != "none" and not promises.several,
-        patience_s=max(recorded_s, attempt.case.scenario.recovery_ns / 1e9),
+        patience_s=patience_s,
     )
 
 
@@ -32,8 +43,8 @@ def account(item, attempt, result, folder):
     claims = CLAIMS[item.kind]
     (row,) = (row for row in result.runs if row.folder == attempt.relative_to(folder))
 
-    def among(test_state):
-        return any(finding.claim in claims and finding.key in (item.key, None) for finding in test_state)
+    def among(findings):
+        return any(one.claim in claims and (None in (one.key, item.key) or one.key == item.key) for one in findings)
 
     def contains(excused):
         same = excused.key == item.key if item.kind == NO_GRANT else set(item.events) & set(excused.events)

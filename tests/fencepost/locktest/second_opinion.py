@@ -10,6 +10,9 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 OVERLAP, TOKEN, EXIT, NO_GRANT = "overlap", "token", "exit", "no grant"
+HANG, OUTAGE, NOT_BACK = "hang", "outage", "not back"
+#: A call that takes this long without a fault, beyond its wait, has hung.
+HUNG_S = 15
 #: Clocks differ, so only this share of a lease is certain.
 CERTAIN = 0.95
 
@@ -96,3 +99,46 @@ def read(path, *, permits, expires, tokens, patience_s):
         if "grant" in value:
             named[key, value["grant"]] = new
     return items
+
+
+def read_silences(path, *, patience_s):
+    """Return the hung calls, the outages of a node or client across keys, and the nodes that did not return."""
+    items, faults, calls, keys, failing_since = [], set(), {}, set(), {}
+    clients, calm_s = math.inf, 0
+    for event in map(json.loads, path.read_text().splitlines()):
+        now_s = event["time"] / 1e9
+        value = event.get("value") or {}
+        if not isinstance(event["process"], int):
+            clients = value.get("clients", clients) if event["f"] == "phase" else clients
+            if event["f"] == "ready" and "error" in value:
+                items.append(Item(NOT_BACK, None, [event["index"]], now_s - value["seconds"], now_s))
+            elif value.get("action") == "inject":
+                faults.add(value["fault"])
+                failing_since.clear()
+            elif value.get("action") in ("healed", "skipped"):
+                faults.discard(value["fault"])
+                calm_s = now_s
+        elif event["type"] == "invoke":
+            calls[event["process"]] = event, event["key"] not in keys
+            keys.add(event["key"])
+        elif event["f"] != "lost" and not faults:
+            call, is_new = calls[event["process"]]
+            items += _hang(call, now_s, calm_s, is_new=is_new)
+            callers = (call.get("node"), event["process"] % clients) if event["f"] == "acquire" else ()
+            items += _outages(callers, failing_since, now_s, patience_s, granted=event["type"] == "ok", is_new=is_new)
+    return items
+
+
+def _hang(call, now_s, calm_s, *, is_new):
+    due_s = max(calm_s, call["time"] / 1e9 + (call.get("value") or {}).get("wait_ms", 0) / 1000)
+    may_block = call["f"] == "acquire" and not is_new
+    if now_s - due_s > HUNG_S and not may_block:
+        yield Item(HANG, call["key"], [call["index"]], due_s, now_s)
+
+
+def _outages(callers, failing_since, now_s, patience_s, *, granted, is_new):
+    for caller in callers:
+        if granted:
+            failing_since.pop(caller, None)
+        elif is_new and now_s - failing_since.setdefault(caller, now_s) > patience_s:
+            yield Item(OUTAGE, None, [], failing_since.pop(caller), now_s)

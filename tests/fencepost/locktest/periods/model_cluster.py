@@ -20,6 +20,7 @@ from fencepost.runs import event_loop
 from fencepost.runs.final_phase import FinalPhase
 from fencepost.runs.walk_driver import WalkDriver
 from nemesis.injector import Fault
+from tests.fencepost.locktest import second_opinion
 from workloads import kinds
 from workloads.interpreter import Interpreter
 from workloads.scripted_steps import SIGNAL
@@ -61,6 +62,9 @@ class Model:
     def healed(self, fault):
         pass
 
+    def elected(self):
+        pass
+
     async def elect(self):
         while True:
             up = list(filter(self.is_up, NODES))
@@ -72,6 +76,7 @@ class Model:
                 self.leader, self.term, self.election_s = self.draws.choice(up), self.term + 1, math.inf
                 for lock in self.locks.values():
                     lock.end_s = max(lock.end_s, self.expiry_s(lock.lease_s) + self.timeout_s)
+                self.elected()
                 self.report_leader()
             await asyncio.sleep(0.1)
 
@@ -106,7 +111,7 @@ class Model:
             if key not in self.locks or self.locks[key].end_s < self.now_s:
                 lease_s, token = lease_ms / 1000, next(self.tokens)
                 self.locks[key] = SimpleNamespace(token=token, lease_s=lease_s, end_s=self.expiry_s(lease_s))
-                return Outcome("ok", {"token": token})
+                return Outcome("ok", {"token": token, "grant": token})
             if self.now_s >= deadline_s:
                 return Outcome("fail", error="held")
 
@@ -168,8 +173,11 @@ class Model:
         record(NEMESIS, "info", "phase", value={"name": "end"})
 
 
-def workers(model, cut_off_s=None):
-    """Return a replacement for `worker.started`. With `cut_off_s`, the first period with faults never ends."""
+def workers(model, noticed, cut_off_s=None):
+    """Return a replacement for `worker.started`. The set `noticed` gets the kinds of item of the second opinion.
+
+    With `cut_off_s`, the search ends that far into its first period with faults.
+    """
     numbers = itertools.count(1)
 
     @contextlib.asynccontextmanager
@@ -180,6 +188,10 @@ def workers(model, cut_off_s=None):
             limit_s = cut_off_s if scenario.nemesis else None
             with ThreadPoolExecutor(1) as pool:  # a thread runs only one event loop
                 pool.submit(event_loop.run, cluster.period(scenario, folder, earlier, limit_s), VirtualLoop).result()
+            patience_s = scenario.recovery_ns / 1e9
+            items = second_opinion.read(folder.history, permits=1, expires=True, tokens=True, patience_s=math.inf)
+            items += second_opinion.read_silences(folder.history, patience_s=patience_s)
+            noticed.update(item.kind for item in items)
             if limit_s is not None:
                 raise asyncio.CancelledError
 

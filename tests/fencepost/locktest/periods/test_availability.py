@@ -1,15 +1,21 @@
-"""The command `fuzz` on models of broken and correct clusters."""
+"""One table of broken and correct clusters, against each command that searches. The clusters are models."""
 
+import asyncio
+import itertools
+import json
 import math
+from pathlib import Path
 from unittest import mock
 
 import pytest
 
 from fencepost.locktest.periods import reduction
 from fencepost.locktest.periods.searcher import EXPIRY
+from tests.fencepost import typed
 from tests.fencepost.fuzzing import constructed_search
 from tests.fencepost.locktest.periods.model_cluster import Model, workers
 from tests.fencepost.locktest.periods.test_search import adapter
+from tests.fencepost.locktest.second_opinion import HANG, OUTAGE, OVERLAP, TOKEN
 from tests.fencepost.locktest.stories import without_docker  # noqa: F401
 
 
@@ -79,52 +85,99 @@ class NeverExpires(Model):
 
 
 class ElectionLosesLeases(Model):
-    def report_leader(self):
-        if self.term != getattr(self, "reported", 1):
-            for lock in self.locks.values():
-                lock.end_s = math.inf
-        self.reported = self.term
-        super().report_leader()
+    def elected(self):
+        for lock in self.locks.values():
+            lock.end_s = math.inf
 
 
-def fuzz(model, periods=1, cut_off_s=None):
-    options = "--seeds", f"1..{periods}"
-    return constructed_search.fuzz(adapter(), None, *options, kinds=("kill",), started=workers(model, cut_off_s))
+class ElectionLosesGrants(Model):
+    def elected(self):
+        self.locks.clear()
 
 
-@pytest.mark.parametrize("model", [Model, SlowFailover, SlowFailoverWithoutProbe])
-def test_a_correct_cluster_passes_and_is_seen_to_expire_its_locks(model):
-    result = fuzz(model, periods=3)
-    assert (result["exit_code"], result["not_tested"]) == (0, {})
+class ElectionRepeatsTokens(Model):
+    def elected(self):
+        self.tokens = itertools.count(1)
 
 
-@pytest.mark.parametrize(
-    ("model", "periods", "claim"),
-    [
-        (NodeNeverReturns, 1, "recovery"),
-        (CircuitBreaker, 1, "recovery"),
-        (OneClientNeverReconnects, 1, "recovery"),
-        (RecoversEverMoreSlowly, 3, "recovery"),
-        (NeverExpires, 1, "available"),
-        (ElectionLosesLeases, 1, "available"),
-    ],
-)
-def test_a_broken_cluster_fails(model, periods, claim):
-    result = fuzz(model, periods)
-    assert result["exit_code"] == 1
-    assert [(bug["claim"], bug["also"]) for bug in result["failures"]] == [(claim, [])]
+class ReleaseHangs(Model):
+    """One release in each cluster never returns."""
+
+    has_hung = False
+
+    async def release(self, node, client, key, token):
+        if self.term > 1 and not self.has_hung:
+            self.has_hung = True
+            await asyncio.sleep(3600)
+        return await super().release(node, client, key, token)
 
 
-def test_an_outage_that_no_other_cluster_repeats_is_no_pass():
-    with mock.patch.object(reduction, "TRIALS_MAX", 1):
-        assert fuzz(NodeOnceNeverReturns)["exit_code"] == 2
+#: A cluster, the periods that it gets, the claims that it violates, and what the second opinion notices.
+TABLE = [
+    (Model, 2, set(), set()),
+    (SlowFailover, 3, set(), set()),
+    (SlowFailoverWithoutProbe, 3, set(), set()),
+    (NodeNeverReturns, 1, {"recovery"}, {OUTAGE}),
+    (CircuitBreaker, 1, {"recovery"}, {OUTAGE}),
+    (OneClientNeverReconnects, 1, {"recovery"}, {OUTAGE}),
+    (RecoversEverMoreSlowly, 3, {"recovery"}, {OUTAGE}),
+    (NeverExpires, 1, {"available"}, set()),
+    (ElectionLosesLeases, 1, {"available"}, set()),
+    (ElectionLosesGrants, 2, {"mutual-exclusion"}, {OVERLAP}),
+    (ElectionRepeatsTokens, 2, {"fencing"}, {TOKEN}),
+    (ReleaseHangs, 2, {"available"}, {HANG}),
+]
+ROWS = pytest.mark.parametrize(("model", "periods", "claims", "items"), TABLE, ids=[row[0].__name__ for row in TABLE])
+
+
+def run(model, *command, cut_off_s=None):
+    """Return the command's process, and what the second opinion has noticed in its periods."""
+    noticed = set()
+    with (
+        constructed_search.searching(workers(model, noticed, cut_off_s), ["kill"]),
+        mock.patch.object(reduction, "TRIALS_MAX", 1),
+    ):
+        return typed.fencepost(*command), noticed
+
+
+def fuzz(model, store, periods=1, cut_off_s=None):
+    options = "--seeds", f"1..{periods}", "--json", "--store", store
+    done, noticed = run(model, "fuzz", adapter(), *options, cut_off_s=cut_off_s)
+    return json.loads(done.stdout), noticed
+
+
+@ROWS
+def test_fuzz(model, periods, claims, items, tmp_path):
+    result, noticed = fuzz(model, tmp_path / "store", periods)
+    assert {part["claim"] for bug in result["failures"] for part in (bug, *bug["also"])} == claims
+    assert (result["exit_code"], noticed) == (1 if claims else 0, items)
+    assert EXPIRY not in result["not_tested"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ["suite", "audit"])
+@ROWS
+def test_suites_and_audits_agree(command, model, periods, claims, items, tmp_path):
+    lock = Path(adapter())
+    scenario = lock.with_name("search.yaml")
+    scenario.write_text(json.dumps({"library": lock.name, "seed": 1, "test": {"search": {"periods": periods}}}))
+    arguments = {
+        "suite": ("suite", scenario, "--store", tmp_path / "store"),
+        "audit": ("audit", "run", scenario, "--subject", lock.parent, "--out", tmp_path / "audit"),
+    }
+    done, noticed = run(model, *arguments[command])
+    assert (done.returncode, noticed) == (1 if claims else 0, items), done.stdout + done.stderr
+
+
+def test_an_outage_that_no_other_cluster_repeats_is_no_pass(tmp_path):
+    assert fuzz(NodeOnceNeverReturns, tmp_path / "store")[0]["exit_code"] == 2
 
 
 @pytest.mark.parametrize(
     ("model", "cut_off_s", "code"),
     [(SlowFailoverWithoutProbe, 45, 0), (NodeNeverReturns, 25, 0), (NodeNeverReturns, 37, 2)],
 )
-def test_a_period_that_is_cut_off_is_overdue_only_if_its_current_wait_is(model, cut_off_s, code):
-    result = fuzz(model, cut_off_s=cut_off_s)
+def test_a_period_that_is_cut_off_is_overdue_only_if_its_current_wait_is(model, cut_off_s, code, tmp_path):
+    result, _ = fuzz(model, tmp_path / "store", cut_off_s=cut_off_s)
     assert result["exit_code"] == code
     assert EXPIRY in result["not_tested"]

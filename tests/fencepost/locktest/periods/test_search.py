@@ -55,6 +55,7 @@ class Executor:
         kinds = [kind for spec in case.scenario.nemesis for kind in spec.named_kinds]
         number = len(self.periods)
         self.periods.append(case.name)
+        await asyncio.sleep(0)  # other clusters run meanwhile
         story = self.story(number, kinds) or Story()
         walked = replace(case.scenario, nemesis=tuple(FaultSpec(kind, ("n1",)) for kind in kinds))
         text = stories.text_of(replace(case, scenario=walked), replace(story, before=self.calls + story.before))
@@ -86,7 +87,14 @@ def adapter():
 
 
 def search(
-    story=lambda *_: None, *, seed=0, load=LOAD, first_token=lambda number: 1 + 1000 * number, start=None, **spec
+    story=lambda *_: None,
+    *,
+    room=None,
+    seed=0,
+    load=LOAD,
+    first_token=lambda number: 1 + 1000 * number,
+    start=None,
+    **spec,
 ):
     """Return the result of a search, and the names of its periods."""
 
@@ -103,6 +111,7 @@ def search(
         scenario = replace(for_test(adapter(), test), seed=seed)
         lock, test_state = subject_of(scenario), LockTestState()
         executor = Executor(lock.promises, story, load, first_token)
+        vars(executor.load).update(room(executor.periods) if room else {})
         searcher = Searcher(lock, executor, test_state, time.monotonic())
         asyncio.run(searcher.run())
         ended = searcher.conclude(hurried=False)
@@ -124,6 +133,25 @@ def test_a_long_search_that_passes_keeps_its_clusters_and_hardly_any_periods():
     assert result.search.clusters <= 4  # those without faulty disks give way, so that the disks get their share
     assert set(result.search.faults) == set(KINDS)
     assert len(result.runs) == len(list(Path(result.folder).glob("c*/*"))) <= 3
+
+
+def test_clusters_end_until_the_machine_carries_the_others():
+    def room(names):
+        def limit():
+            return 3 if len(names) < 6 else 1
+
+        async def wait(_):
+            await asyncio.sleep(0)
+
+        return {
+            "has_room_for_search": lambda running, _: running < limit(),
+            "has_too_many": lambda running: running > limit(),
+            "wait": wait,
+        }
+
+    result, names = search(periods=10, room=room)
+    clusters = [name.split(".")[1] for name in names]
+    assert (result.exit_code, len(set(clusters[:6])), len(set(clusters[-3:]))) == (0, 3, 1)
 
 
 @pytest.mark.parametrize("needed", [(), ("pause",), ("kill", "partition")])
