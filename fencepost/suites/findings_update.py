@@ -6,7 +6,7 @@ import contextlib
 import json
 import subprocess
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -138,10 +138,7 @@ def conclude(
     update = storage.update(findings, entries, now.strftime("%Y-%m-%dT%H:%M:%SZ"), journal, announce=announce)
     known = [update.known[one] for one in sorted(update.counted)]
     tolerated = frozenset(accepted.of(update.known.values(), decided, now.date()))
-    matched = accepted.matched(list(update.known.values()), decided)
-    split = ((name, old) for name, ids in update.once_part_of.items() for old in sorted(ids & decided.keys()))
-    notes = (*_notes(known, matched), *(accepted.split_off(name, old) for name, old in split if name not in matched))
-    found = SuiteFindings(known, tolerated, update.problem, notes)
+    found = SuiteFindings(known, tolerated, update.problem, _notes_on_ids(update, known, decided))
     in_force = accepted.in_force(list(update.known.values()), decided, now.date())
 
     def is_known(shown: storage.Shown) -> bool:
@@ -151,29 +148,47 @@ def conclude(
 
     marked = list(entries)
     failing: set[str] = set()
-    claims: defaultdict[str, list[str]] = defaultdict(list)
     for place, shown in update.shown.items():
         names = dict.fromkeys(one.finding for one in shown if is_known(one))
         counting = {one.finding for one in shown if not is_known(one) and (is_safety(one.claim) or not only_safety)}
         if names and not counting:
             marked[place] = replace(entries[place], known=", ".join(names))
         failing |= counting
-        for one in shown:
-            claims[one.finding].append(one.claim)
     if only_safety:
-        marked = [tolerance.safety_only(entry) for entry in marked]
+        marked = list(map(tolerance.safety_only, marked))
+    found = _with_leads(found, update, entries, findings, failing)
+    distrust = (*sanity_checks.problems(entries), *tolerance.doubts(marked))
+    return Summary(name, tuple(marked), distrust, _problems(update, entries), interrupted), found
+
+
+def _with_leads(
+    found: SuiteFindings, update: storage.Update, entries: Sequence[Entry], findings: Path, failing: Collection[str]
+) -> SuiteFindings:
+    """Return the findings with a lead for each that the suite has shown. Those that are `failing` or new are urgent."""
     filed = {place: [one.finding for one in shown] for place, shown in update.shown.items()}
     leads = []
-    for finding in (one for one in found.listed if one.id in claims):
-        folders = (entries[place].folder for place, names in filed.items() if finding.id in names)
-        urgent = finding.id in failing or found.state(finding) is State.NEW
-        leads.append(Lead.of(finding, findings, [RunFolder(one) for one in folders if one], urgent=urgent))
-    found = replace(found, leads=leads, filed=filed)
+    for finding in found.listed:
+        if folders := [entries[place].folder for place, names in filed.items() if finding.id in names]:
+            urgent = finding.id in failing or found.state(finding) is State.NEW
+            leads.append(Lead.of(finding, findings, [RunFolder(one) for one in folders if one], urgent=urgent))
+    return replace(found, leads=leads, filed=filed)
+
+
+def _problems(update: storage.Update, entries: Sequence[Entry]) -> tuple[str, ...]:
+    """Return the worst claim of each finding that the suite has shown, and the claims of runs without a finding."""
+    claims: defaultdict[str, list[str]] = defaultdict(list)
+    for shown in update.shown.values():
+        for one in shown:
+            claims[one.finding].append(one.claim)
     problems = [min(violated_by_one, key=worst_first) for violated_by_one in claims.values()]
     unfiled = (one for place, one in enumerate(entries) if one.status is Status.VIOLATION and place not in update.shown)
-    problems += [claim for entry in unfiled for claim in violated(entry)]
-    distrust = (*sanity_checks.problems(entries), *tolerance.doubts(marked))
-    return Summary(name, tuple(marked), distrust, tuple(problems), interrupted), found
+    return *problems, *(claim for entry in unfiled for claim in violated(entry))
+
+
+def _notes_on_ids(update: storage.Update, known: Sequence[Finding], decided: Mapping[str, Accepted]) -> tuple[str, ...]:
+    matched = accepted.matched(list(update.known.values()), decided)
+    split = ((name, old) for name, ids in update.once_part_of.items() for old in sorted(ids & decided.keys()))
+    return *_notes(known, matched), *(accepted.split_off(name, old) for name, old in split if name not in matched)
 
 
 def _notes(findings: Sequence[Finding], entries: Mapping[str, Accepted]) -> Iterator[str]:
