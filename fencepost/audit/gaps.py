@@ -47,21 +47,23 @@ def untested(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> list[st
 
     A group of faults is named as a whole if none of its kinds took effect.
     """
-    results = [results_of(entry.results) for entry in entries]
-    decided = {
-        name
-        for one in results
-        for name, claim in one.claims.items()
-        if claim.verdict in (Verdict.VALID, Verdict.INVALID)
-    }
+    return [*_undecided_checks(scenarios, entries), *_missed_faults(scenarios, entries)]
+
+
+def _undecided_checks(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> list[str]:
+    checked = (item for entry in entries for item in results_of(entry.results).claims.items())
+    decided = {name for name, claim in checked if claim.verdict in (Verdict.VALID, Verdict.INVALID)}
+    claims = {claim for scenario in scenarios for claim in _claims(scenario)}
+    return [f"the check {name}" for name in sorted(claims - decided)]
+
+
+def _missed_faults(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> list[str]:
     took_effect = {kind for entry in entries for kind in _injected_kinds(entry)}
     took_effect.update(*[alike for alike in _ALIKE if alike & took_effect])
     injected = {group for group, names in FAULT_KINDS.items() if took_effect.intersection(names)}
-    claims = {claim for scenario in scenarios for claim in _claims(scenario)}
     faults = {one for scenario in scenarios for one in _faults(scenario)}
     missed = {kind for group, kind in faults if group in injected} - took_effect
     return [
-        *(f"the check {name}" for name in sorted(claims - decided)),
         *sorted(_FAULT_NAMES.get(group, group) for group in {group for group, _ in faults} - injected),
         *(f"the fault {kind}" for kind in sorted(missed)),
     ]

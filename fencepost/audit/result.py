@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -149,11 +149,14 @@ class Result:
             return f"showed no safety violation, but availability problems in {counted(len(violating), 'run')}"
         if self.open_bugs:
             return f"showed {counted(len(self.open_bugs), 'known open bug')}"
-        unsupported = dict.fromkeys(kind for scope in self.scopes for kind in scope.unsupported)
-        weaknesses = [f"this machine could not inject {', '.join(unsupported)}"] if unsupported else []
+        weaknesses = " and ".join(self._weaknesses())
+        return f"showed no violation, but {weaknesses}" if weaknesses else "showed no violation"
+
+    def _weaknesses(self) -> Iterator[str]:
+        if unsupported := dict.fromkeys(kind for scope in self.scopes for kind in scope.unsupported):
+            yield f"this machine could not inject {', '.join(unsupported)}"
         if any(scope.starved for scope in self.scopes):
-            weaknesses.append("cases lacked CPU")
-        return "showed no violation" + (f", but {' and '.join(weaknesses)}" if weaknesses else "")
+            yield "cases lacked CPU"
 
     def predicate(self) -> dict[str, Any]:
         """Return the fields of the in-toto statement that are derived from the runs.

@@ -51,33 +51,21 @@ def run(
 
     The arguments are validated before anything is written.
     """
-    if out.exists() and (not out.is_dir() or any(out.iterdir())):
-        raise UserError(f"{out}: already exists; an audit needs a new or empty directory")
-    if key is not None and not (key.is_file() and shutil.which("ssh-keygen")):
-        raise UserError(f"--sign: {key} must be an SSH key file, and ssh-keygen must be installed")
+    _check_output(out, key)
     subject, reference = release_artefacts.identify(artefact)
     before = [] if baseline is None else _baseline(baseline)
-    # A planted bug may be an old, broken release, which the subject must not replace.
-    collected = suite.collect(paths, seed)
-    planned = [one if one.planted else replace(one, subject=reference, previous=previous) for one in collected]
+    planned = _with_subject(suite.collect(paths, seed), reference, previous)
     scenarios = _scenarios(planned)
-    if previous is not None and not any(not one.fuzz and upgrades.is_tested(scenario) for one, scenario in scenarios):
-        raise UserError(f"--from: no entry would upgrade from {previous}; add a `test` of {upgrades.NEEDS}")
-    planted = {one.file for one, scenario in scenarios if one.planted or scenario.mutant}
-    store = out / audit_folder.RUNS
-    try:
-        audit_folder.expect_outside(out)
-        store.mkdir(parents=True)
-    except OSError as problem:
-        raise UserError(f"{out}: cannot be created: {problem.strerror or problem}") from None
+    if previous is not None:
+        _check_upgrade(scenarios, previous)
+    store = _create_store(out)
     entries = runner.run(Plan(planned, seed=seed), Journal(None, seed), store, console, jobs, split_tests=False)
     entries = [tolerance.safety_only(entry) if only_safety else entry for entry in entries]
     (store / "latest").unlink(missing_ok=True)
     if not keep_data:
         server_data.discard_in_store(store)
     subject = _as_built(subject, entries)
-    result = Result([AuditedRun.of(entry, str(subject.sha256), planted=entry.file in planted) for entry in entries])
-    real = [one.entry for one in result.runs if not one.planted]
+    result = _result(entries, subject, scenarios)
     after = index.runs(store, keep=False)
     audit = Audit(
         subject,
@@ -87,13 +75,55 @@ def run(
         None if baseline is None else _describe(baseline, before),
         seed,
         sorted({f"{one.label} at {one.place}" for one in after if one.label}),
-        gaps.untested([scenario for one, scenario in scenarios if not one.planted], real),
+        _untested(result, scenarios),
         only_safety,
     )
+    return _write(audit, out, after, key)
+
+
+def _check_output(out: Path, key: Path | None) -> None:
+    if out.exists() and (not out.is_dir() or any(out.iterdir())):
+        raise UserError(f"{out}: already exists; an audit needs a new or empty directory")
+    if key is not None and not (key.is_file() and shutil.which("ssh-keygen")):
+        raise UserError(f"--sign: {key} must be an SSH key file, and ssh-keygen must be installed")
+
+
+def _with_subject(entries: Sequence[SuiteEntry], reference: str, previous: str | None) -> list[SuiteEntry]:
+    # A planted bug may be an old, broken release, which the subject must not replace.
+    return [one if one.planted else replace(one, subject=reference, previous=previous) for one in entries]
+
+
+def _check_upgrade(scenarios: Sequence[tuple[SuiteEntry, Scenario]], previous: str) -> None:
+    if not any(not one.fuzz and upgrades.is_tested(scenario) for one, scenario in scenarios):
+        raise UserError(f"--from: no entry would upgrade from {previous}; add a `test` of {upgrades.NEEDS}")
+
+
+def _create_store(out: Path) -> Path:
+    store = out / audit_folder.RUNS
+    try:
+        audit_folder.expect_outside(out)
+        store.mkdir(parents=True)
+    except OSError as problem:
+        raise UserError(f"{out}: cannot be created: {problem.strerror or problem}") from None
+    return store
+
+
+def _result(entries: Sequence[Entry], subject: Subject, scenarios: Sequence[tuple[SuiteEntry, Scenario]]) -> Result:
+    planted = {one.file for one, scenario in scenarios if one.planted or scenario.mutant}
+    return Result([AuditedRun.of(entry, str(subject.sha256), planted=entry.file in planted) for entry in entries])
+
+
+def _untested(result: Result, scenarios: Sequence[tuple[SuiteEntry, Scenario]]) -> list[str]:
+    real = [one.entry for one in result.runs if not one.planted]
+    return gaps.untested([scenario for one, scenario in scenarios if not one.planted], real)
+
+
+def _write(audit: Audit, out: Path, runs: Sequence[index.Run], key: Path | None) -> Audit:
+    """Write the page, the certificates and the statement. Return the audit with the files that name the home."""
     write_text(out / audit_folder.PAGE, audit.page())
     audit = replace(audit, private=home_paths.remove(out))
-    for one in after:
-        _certify(RunFolder(store / one.folder))
+    for one in runs:
+        _certify(RunFolder(out / audit_folder.RUNS / one.folder))
     write_json(out / audit_folder.STATEMENT, audit.statement(checksums.write_sums(out)))
     home_paths.remove(out, audit_folder.STATEMENT)
     if key is not None:

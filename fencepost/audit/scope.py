@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -10,7 +10,7 @@ from cluster import systems
 from cluster.plurals import counted
 from fencepost.locktest.cases.server_cases import is_clustered
 from fencepost.locktest.clusters.faults import FAULTS
-from fencepost.locktest.results.result import BASICS, State
+from fencepost.locktest.results.result import BASICS, CaseResult, LockTestResult, State
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun
@@ -53,24 +53,19 @@ class Scope:
             return None
         scenario = StoredRun(RunFolder(entry.folder)).scenario
         cases = [case for case in test.cases if case.fault != BASICS]
-        tried = {case.fault for case in cases}
-        # The table of guarantees has a row for a fault of the cluster only if one of its cases ran.
-        faults = dict.fromkeys(
-            [*test.guarantees, *test.left_out, *(fault.row for fault in FAULTS if has_cluster(scenario))]
-        )
-        decided = {case.fault for case in cases if case.state in (State.HELD, State.NOT_PROMISED, State.BROKEN)}
+        untried, exercised = _faults(test, cases, scenario)
         scope = Scope(
             entry.name,
             scenario.test.only if scenario.test else (),
             bool(scenario.test and scenario.test.thorough),
             len(cases),
             sum(case.state is State.NOT_EXERCISED for case in cases),
-            tuple(fault for fault in faults if fault not in tried),
+            untried,
             tuple(test.unexercised),
             sum(map(len, test.left_out.values())),
             len(test.cases),
             any(case.starved for case in cases),
-            tuple(fault for fault in faults if fault in decided and fault not in test.unexercised),
+            exercised,
             test.unsupported,
         )
         if test.search is None:
@@ -110,6 +105,20 @@ class Scope:
             "faultsNotTried": list(self.untried),
             "faultsNotExercised": list(self.unexercised),
         }
+
+
+def _faults(
+    test: LockTestResult, cases: Sequence[CaseResult], scenario: Scenario
+) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the faults for which no case ran, and those with a case that reached a verdict."""
+    tried = {case.fault for case in cases}
+    decided = {case.fault for case in cases if case.state in (State.HELD, State.NOT_PROMISED, State.BROKEN)}
+    # The table of guarantees has a row for a fault of the cluster only if one of its cases ran.
+    faults = dict.fromkeys(
+        [*test.guarantees, *test.left_out, *(fault.row for fault in FAULTS if has_cluster(scenario))]
+    )
+    untried = tuple(fault for fault in faults if fault not in tried)
+    return untried, tuple(fault for fault in faults if fault in decided and fault not in test.unexercised)
 
 
 def has_cluster(scenario: Scenario) -> bool:

@@ -133,38 +133,11 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
         ("evidence", f"runs checked again: {len(runs)}; verdicts proved by certificate: {found.certified}")
     )
     if stated.runs is None:
-        if any(RunFolder(store / run.folder).subject() for run in runs):
-            found.problems.append(f"{audit_folder.STATEMENT}: its list of runs is missing")
-        found.facts += [("not tested", ", ".join(stated.untested))] if stated.untested else []
-        derived = {"result": _legacy_result(stated, runs, entries, found)}
-        found.facts.append(
-            ("result", f"{derived['result']}: in this older format, the release is not tied to the runs")
-        )
+        derived = {"result": _derive_legacy(store, stated, runs, entries, found)}
     else:
-        audited = []
-        for listed in stated.runs:
-            entry = entries.pop(listed.folder or "", None) or Entry(Path(), listed.name, Status.NOT_RUN)
-            if entry.status is not listed.status and {entry.status, listed.status} & {Status.PASSED, Status.VIOLATION}:
-                found.problems.append(
-                    f"{listed.name}: the statement says {listed.status}, but its run gives {entry.status}"
-                )
-            entry = tolerance.safety_only(entry) if stated.fail_on == "safety" else entry
-            try:
-                audited.append(AuditedRun.of(entry, subject.digest.get("sha256", ""), planted=listed.planted))
-            except (ScenarioError, UserError) as problem:
-                found.problems.append(f"{listed.name}: cannot be verified: {problem}")
-        # Only a run without a verdict is ever retried, and so left out of the list.
-        found.problems += [
-            f"{name}: the statement omits this run ({entry.status})"
-            for name, entry in entries.items()
-            if entry.status is not Status.UNKNOWN and entry.results is not None
-        ]
-        result = Result(audited)
+        result = Result(_listed_runs(stated, subject, entries, found))
         derived = result.predicate()
-        found.facts += [("planted", run.entry.name) for run in audited if run.planted]
-        found.facts += [("open bug", name) for name in result.open_bugs]
-        _add_scope(result, stated, found)
-        found.facts.append(("result", f"{result.value}: {result.headline(subject.name)}"))
+        _add_result(result, stated, subject, found)
     predicate = document(folder / audit_folder.STATEMENT)["predicate"]
     found.problems += [
         f"the runs contradict the statement: its {name} is {predicate.get(name)}, but the runs give {value}"
@@ -173,13 +146,61 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
     ]
 
 
-def _add_scope(result: Result, stated: _Predicate, found: Verification) -> None:
-    """Record in `found` what the runs covered, their caveats, and whether the statement claims another scope."""
+def _derive_legacy(
+    store: Path, stated: _Predicate, runs: list[index.Run], entries: Mapping[str, Entry], found: Verification
+) -> str:
+    """Return the result of an audit whose statement lists no runs."""
+    if any(RunFolder(store / run.folder).subject() for run in runs):
+        found.problems.append(f"{audit_folder.STATEMENT}: its list of runs is missing")
+    found.facts += [("not tested", ", ".join(stated.untested))] if stated.untested else []
+    result = _legacy_result(stated, runs, entries, found)
+    found.facts.append(("result", f"{result}: in this older format, the release is not tied to the runs"))
+    return result
+
+
+def _listed_runs(
+    stated: _Predicate, subject: _Resource, entries: dict[str, Entry], found: Verification
+) -> list[AuditedRun]:
+    """Return the runs that the statement lists, and record in `found` where the stored ones differ."""
+    audited = []
+    for listed in stated.runs or ():
+        entry = entries.pop(listed.folder or "", None) or Entry(Path(), listed.name, Status.NOT_RUN)
+        if entry.status is not listed.status and {entry.status, listed.status} & {Status.PASSED, Status.VIOLATION}:
+            found.problems.append(
+                f"{listed.name}: the statement says {listed.status}, but its run gives {entry.status}"
+            )
+        entry = tolerance.safety_only(entry) if stated.fail_on == "safety" else entry
+        try:
+            audited.append(AuditedRun.of(entry, subject.digest.get("sha256", ""), planted=listed.planted))
+        except (ScenarioError, UserError) as problem:
+            found.problems.append(f"{listed.name}: cannot be verified: {problem}")
+    # Only a run without a verdict is ever retried, and so left out of the list.
+    found.problems += [
+        f"{name}: the statement omits this run ({entry.status})"
+        for name, entry in entries.items()
+        if entry.status is not Status.UNKNOWN and entry.results is not None
+    ]
+    return audited
+
+
+def _add_result(result: Result, stated: _Predicate, subject: _Resource, found: Verification) -> None:
+    found.facts += [("planted", run.entry.name) for run in result.runs if run.planted]
+    found.facts += [("open bug", name) for name in result.open_bugs]
+    _add_scope(result, stated, found)
+    found.facts.append(("result", f"{result.value}: {result.headline(subject.name)}"))
+
+
+def _add_caveats(result: Result, found: Verification) -> None:
     for run in result.runs:
         # A test is not judged again as a whole, so its caveats are the stored ones.
         stored = run.scope and run.entry.folder and caveats(document(RunFolder(run.entry.folder).results))
         lines = (("caveat", f"{run.entry.name}: {line}") for line in stored or run.entry.caveats)
         found.facts += [line for line in lines if line not in found.facts]
+
+
+def _add_scope(result: Result, stated: _Predicate, found: Verification) -> None:
+    """Record in `found` what the runs covered, their caveats, and whether the statement claims another scope."""
+    _add_caveats(result, found)
     found.facts += [("scope", line) for line in result.extent]
     of_tests = tuple(f"{scope.name}: " for scope in result.scopes)
     in_no_run = ", ".join(one for one in stated.untested if not one.startswith(of_tests))
@@ -235,6 +256,12 @@ def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
     return entry_of(run.scenario, outcome, 0.0)
 
 
+def _contradicts(stated: State, verdict: str | None) -> bool:
+    if stated is State.HELD:
+        return verdict != "valid"
+    return stated is not State.UNKNOWN and (stated is State.BROKEN) != (verdict == "invalid")
+
+
 def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verification) -> Status:
     """Check each case of a `fencepost test` again, and return the status of the whole test.
 
@@ -251,9 +278,7 @@ def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verifi
                 continue  # only several runs together decide a hang
             if verdict == "invalid" and stated is State.NOT_PROMISED:
                 found.facts.append(("note", f"{name}: {case.title}: known limit, {claim} is listed as not promised"))
-            elif (stated is State.HELD and verdict != "valid") or (
-                stated is not State.UNKNOWN and (stated is State.BROKEN) != (verdict == "invalid")
-            ):
+            elif _contradicts(stated, verdict):
                 found.problems.append(
                     f"{name}: {case.name} states {claim} as {stated}, but its history gives {verdict}"
                 )

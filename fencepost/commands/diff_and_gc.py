@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Annotated
@@ -56,6 +56,15 @@ def diff(
         bug_entry.show(bug_entry.wrapped("note    ", note), console)
     all_new = [bug for row in rows for bug in row.new]
     bug_entry.show(["", *(line for row in rows for line in _bug_lines(row, all_new))], console)
+    console.print(_table(rows, before, after), soft_wrap=True)
+    if as_json:
+        print_json({"rows": [row.to_dict() for row in rows], **subjects, "notes": notes})
+    if any(row.change is Change.WORSE for row in rows):
+        raise Finished(Exit.VIOLATED)
+    raise Finished(Exit.UNKNOWN if undecided or all(row.change is Change.MISSING for row in rows) else Exit.VALID)
+
+
+def _table(rows: Sequence[comparison.Row], before: str, after: str) -> Table:
     table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False, header_style="dim")
     for column in ("scenario", "change", f"violated in {before}", f"in {after}"):
         table.add_column(Text(column), overflow="fold")
@@ -63,12 +72,7 @@ def diff(
     for row in rows:
         change = Text(row.change, styles.get(row.change, "yellow"))
         table.add_row(Text(row.scenario), change, row.before.describe(), row.after.describe())
-    console.print(table, soft_wrap=True)
-    if as_json:
-        print_json({"rows": [row.to_dict() for row in rows], **subjects, "notes": notes})
-    if any(row.change is Change.WORSE for row in rows):
-        raise Finished(Exit.VIOLATED)
-    raise Finished(Exit.UNKNOWN if undecided or all(row.change is Change.MISSING for row in rows) else Exit.VALID)
+    return table
 
 
 def _bug_lines(row: comparison.Row, all_new: list[Bug]) -> Iterator[str]:

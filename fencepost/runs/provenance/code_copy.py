@@ -74,12 +74,7 @@ class CodeCopy:
         for file in files:
             name = _name(part, root, file)
             why = None if file == main else project.objection(file, wanted=declared or file in named)
-            if file == main:
-                secret = secret_files.suspicious_content(file)
-            elif why is None or file.stat().st_size <= SUSPECT_BYTES_MAX:
-                secret = secret_files.suspicion(file, self.password_files)
-            else:
-                secret = None
+            secret = self._secret(file, is_main=file == main, is_stored=why is None)
             if secret is not None:
                 self.secrets[name] = secret
             elif why is not None:
@@ -93,6 +88,13 @@ class CodeCopy:
         (self.folder.code / part).mkdir(parents=True, exist_ok=True)
         source_files.copy(kept, root, self.folder.code / part)
         return kept
+
+    def _secret(self, file: Path, *, is_main: bool, is_stored: bool) -> str | None:
+        """Return why a file must not be published, or None."""
+        if is_main:
+            return secret_files.suspicious_content(file)
+        is_searched = is_stored or file.stat().st_size <= SUSPECT_BYTES_MAX
+        return secret_files.suspicion(file, self.password_files) if is_searched else None
 
     def add_wheel(self, part: str, wheel: Path) -> None:
         """Copy a wheel to `code/part`, unless it contains a secret. Raises OSError."""

@@ -83,6 +83,19 @@ def _relative(value: Any, root: Path | None, key: str = "") -> Any:
     return value
 
 
+def _changes(old: Mapping[str, Mapping[str, Any]], new: Mapping[str, Mapping[str, Any]]) -> dict[str, list[str]]:
+    """Return each change of a setting, with the services that have it."""
+    changes: dict[str, list[str]] = {}
+    for service in sorted(old.keys() | new.keys()):
+        if service not in old or service not in new:
+            changes.setdefault("the service is " + ("new" if service in new else "gone"), []).append(service)
+            continue
+        for name in sorted(old[service].keys() | new[service].keys()):
+            if (before := old[service].get(name, "unset")) != (after := new[service].get(name, "unset")):
+                changes.setdefault(f"{name} is {after} instead of {before}", []).append(service)
+    return changes
+
+
 def differences(scenario: Scenario, earlier: RunFolder, now: RunFolder) -> Iterator[str]:
     """Yield a warning for each way in which the containers of `now` differ from those of `earlier`."""
     if scenario.deployment is None:
@@ -96,14 +109,7 @@ def differences(scenario: Scenario, earlier: RunFolder, now: RunFolder) -> Itera
     old, new = _settings(earlier), _settings(now)
     if not old or not new:
         return
-    changes: dict[str, list[str]] = {}
-    for service in sorted(old.keys() | new.keys()):
-        if service not in old or service not in new:
-            changes.setdefault("the service is " + ("new" if service in new else "gone"), []).append(service)
-            continue
-        for name in sorted(old[service].keys() | new[service].keys()):
-            if (before := old[service].get(name, "unset")) != (after := new[service].get(name, "unset")):
-                changes.setdefault(f"{name} is {after} instead of {before}", []).append(service)
+    changes = _changes(old, new)
     for change, services in list(changes.items())[:DIFFERENCES_MAX]:
         yield f"the containers differ from what was recorded: {', '.join(services)}: {change}"
     if len(changes) > DIFFERENCES_MAX:

@@ -44,17 +44,24 @@ def _references(file: Path, root: Path, shadowed: set[str]) -> Iterator[Path]:
     except (SyntaxError, ValueError):
         return
     for node in ast.walk(tree):
-        base, names = root, []
         if isinstance(node, ast.Import):
-            names = [alias.name for alias in node.names]
+            yield from _module_files(root, [alias.name for alias in node.names], shadowed)
         elif isinstance(node, ast.ImportFrom):
-            base = file.parents[min(node.level, len(file.parents)) - 1] if node.level else root
-            names = [node.module or "", *(f"{node.module or ''}.{alias.name}" for alias in node.names)]
+            yield from _imported_from(node, file, root, shadowed)
         elif isinstance(node, ast.Constant) and isinstance(text := node.value, str) and _is_script(text):
             yield file.parent / text
-        for parts in (name.split(".") for name in names):
-            if base != root or parts[0] not in shadowed:
-                yield from (Path(f"{base.joinpath(*parts)}.py"), base.joinpath(*parts, "__init__.py"))
+
+
+def _imported_from(node: ast.ImportFrom, file: Path, root: Path, shadowed: set[str]) -> Iterator[Path]:
+    base = file.parents[min(node.level, len(file.parents)) - 1] if node.level else root
+    names = [node.module or "", *(f"{node.module or ''}.{alias.name}" for alias in node.names)]
+    yield from _module_files(base, names, shadowed if base == root else set())
+
+
+def _module_files(base: Path, names: Iterable[str], shadowed: set[str]) -> Iterator[Path]:
+    for parts in (name.split(".") for name in names):
+        if parts[0] not in shadowed:
+            yield from (Path(f"{base.joinpath(*parts)}.py"), base.joinpath(*parts, "__init__.py"))
 
 
 def _is_script(text: str) -> bool:

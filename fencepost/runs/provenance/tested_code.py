@@ -123,19 +123,22 @@ class Provenance:
             file = Path(inspect.getfile(inspect.getmodule(type(system)) or type(system))).resolve()
             self._system_files = self._store(SYSTEM, source_files.of_module(file, root, ("cluster", "checker")), root)
         if isinstance(system, Server) and self.scenario.place == "local":
-            if (program := shutil.which(system.installed() or "")) is not None:
-                # A program given by its path is the user's own build; one found by name or version is only context.
-                if "/" in (self.scenario.server_version or (system.program if root else "")):
-                    self._program = Subject.of_path("program", Path(program), system.name)
-                    if root is not None and self.scenario.server_version:
-                        self._watch_launches(system)
-                else:
-                    self._program = Subject("server", name, sha256=code_identity.digest(Path(program)))
+            self._add_server_program(system, is_own=root is not None)
         elif not registry.is_own(name) and (sources := getattr(system, "source_folder", None)) is not None:
             self._program = Subject("server", name, sha256=code_identity.digest(sources))
         elif self._system_files:
             code = code_identity.combined((one.name, one.sha256 or "") for one in self._system_files)
             self._program = replace(self._system_files[0], kind="server", name=name, sha256=code)
+
+    def _add_server_program(self, system: Server, *, is_own: bool) -> None:
+        if (program := shutil.which(system.installed() or "")) is not None:
+            # A program given by its path is the user's own build; one found by name or version is only context.
+            if "/" in (self.scenario.server_version or (system.program if is_own else "")):
+                self._program = Subject.of_path("program", Path(program), system.name)
+                if is_own and self.scenario.server_version:
+                    self._watch_launches(system)
+            else:
+                self._program = Subject("server", self.scenario.system, sha256=code_identity.digest(Path(program)))
 
     def add_place(self, place: object) -> None:
         """Store the configuration of the user's containers, if the place runs any. Raises OSError."""
@@ -205,6 +208,13 @@ def differences(scenario: Scenario, folder: RunFolder) -> Iterator[str]:
     if earlier is None:
         return
     yield from containers.differences(scenario, earlier, folder)
+    yield from _other_versions(earlier, folder)
+    yield from lacking(scenario)
+    if adapters.uses_stored_code(scenario) and not Path.cwd().is_relative_to(earlier.path.resolve()):
+        yield f"this run tested the code stored in {earlier.code}, not a working copy"
+
+
+def _other_versions(earlier: RunFolder, folder: RunFolder) -> Iterator[str]:
     recorded = {(one.kind == "server", one.name): one for one in earlier.components()}
     for now in folder.components():
         then = recorded.get((now.kind == "server", now.name))
@@ -215,9 +225,6 @@ def differences(scenario: Scenario, folder: RunFolder) -> Iterator[str]:
     for name in sorted(old.keys() & new.keys()):
         if old[name] != new[name] and (False, name) not in recorded:
             yield f"the environment differs from what was recorded: {name} {new[name]} ran instead of {old[name]}"
-    yield from lacking(scenario)
-    if adapters.uses_stored_code(scenario) and not Path.cwd().is_relative_to(earlier.path.resolve()):
-        yield f"this run tested the code stored in {earlier.code}, not a working copy"
 
 
 def fingerprint(folder: RunFolder) -> set[tuple[str, str]]:

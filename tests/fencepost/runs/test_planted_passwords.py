@@ -134,7 +134,7 @@ def test_a_suite_discloses_no_password(output: Path) -> None:
 @needs_program("redis-server")
 def test_a_lock_test_discloses_no_password(output: Path) -> None:
     _plant(output.parent)
-    options = ("-k", "release", "--for", "20s", "-v", "--html", "report.html", *REPORTS)
+    options = ("-k", "release", "--for", "30s", "-v", "--html", "report.html", *REPORTS)
     done = everyones_lock.fencepost("test", "../dsn_lock.py", *options, cwd=output)
     assert done.returncode == 1, done.stdout + done.stderr
     assert "calls.py" in (output / "report.html").read_text()
