@@ -24,6 +24,11 @@ def expect_outside(path: Path) -> None:
         raise OSError(errno.EROFS, f"the audit {audit} must not change; choose a place outside it")
 
 
+def is_store(store: Path) -> bool:
+    """Return whether a store is that of an audit, which may still be running."""
+    return store.name == RUNS and (store.parent / SUMS).is_file()
+
+
 def runs_of(path: Path) -> Path:
     """Return the store of an audit, or else `path`."""
     return path / RUNS if (path / STATEMENT).is_file() and (path / RUNS).is_dir() else path

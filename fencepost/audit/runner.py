@@ -103,6 +103,7 @@ def _create_store(out: Path) -> Path:
     try:
         audit_folder.expect_outside(out)
         store.mkdir(parents=True)
+        (out / audit_folder.SUMS).touch()  # by this, the runs know that they are part of an audit
     except OSError as problem:
         raise UserError(f"{out}: cannot be created: {problem.strerror or problem}") from None
     return store

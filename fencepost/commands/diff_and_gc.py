@@ -14,7 +14,6 @@ from rich.text import Text
 from cluster.plurals import counted
 from cluster.quantities import parse_duration_ns
 from fencepost import audit_folder
-from fencepost.command_hints import command
 from fencepost.commands.app import EPILOG, JsonOption, StoreOption, expect_outside_audits, make_console, print_json
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.maintenance import retention
@@ -82,18 +81,13 @@ def _bug_lines(row: comparison.Row, all_new: list[Bug]) -> Iterator[str]:
             continue
         stored = (entry for entry in bug_entry.read(bug.run.path) if bug.name in (entry.id, entry.claim))
         entry = next(stored, bug_entry.BugEntry(bug.claim, bug.sentence))
-        yield from entry.shown_with(("In", row.scenario), replay=_replay(bug)).lines("NEW  ")
+        replay = bug_entry.replay_command(bug.name if bug.cases else str(bug.repro), bug.run.path.parents[1], bug.repro)
+        yield from entry.shown_with(("In", row.scenario), replay=replay).lines("NEW  ")
     for label, bugs in (("Known: ", row.known), ("Fixed: ", row.fixed), ("Not seen again: ", row.unseen)):
         for bug in bugs:
             yield from bug_entry.wrapped(label, f"{bug.sentence} ({bug.name}, in {row.scenario})")
     if any(row.bugs.values()):
         yield ""
-
-
-def _replay(bug: Bug) -> str:
-    if audit_folder.containing(bug.run.path) is not None:
-        return command(["repro", str(bug.repro)])
-    return bug_entry.replay_command(bug.name if bug.cases else str(bug.repro), bug.run.path.parents[1])
 
 
 def _runs(of: str, store: Path) -> list[Run]:

@@ -18,7 +18,7 @@ from rich.text import Text
 
 from checker.severity import is_safety
 from checker.timeline import NANOSECONDS
-from fencepost import vocabulary
+from fencepost import audit_folder, vocabulary
 from fencepost.atomic_files import write_json
 from fencepost.command_hints import NAME, command
 from fencepost.diagnosis.clusters import Diagnosis
@@ -145,8 +145,13 @@ def write(folder: Path, entries: Iterable[BugEntry]) -> None:
     write_json(folder / FILE, msgspec.to_builtins([replace(entry, replay="") for entry in entries]))
 
 
-def replay_command(target: str, store: Path) -> str:
-    """Return the command that replays a bug ID, or a directory, of a store."""
+def replay_command(target: str, store: Path, path: Path | None = None) -> str:
+    """Return the command that replays a bug ID, or a directory, of a store.
+
+    A replay must not be stored in an audit, so there the bug is named by its `path`.
+    """
+    if audit_folder.is_store(store):
+        return command(["repro", str(path or target)])
     elsewhere = [] if store.absolute() == Path("store").absolute() else ["--store", str(store)]
     return command(["repro", target, *elsewhere])
 

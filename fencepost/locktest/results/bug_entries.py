@@ -61,7 +61,8 @@ def shown(failure: Failure, result: LockTestResult, *, drawn: bool = False) -> B
     if failure.folder is None:
         replay = command(["try", result.library]) + (f"  # bug ID {failure.id}" if failure.id else "")
     else:
-        replay = replay_command(failure.id or str(folder / failure.folder), folder.parent.parent)
+        case = folder / failure.folder
+        replay = replay_command(failure.id or str(case), folder.parent.parent, case)
     tolerated = (("Status", f"{part.id} is tolerated ({part.tolerated})") for part in failure.parts if part.tolerated)
     return entry.shown_with(*tolerated, replay=replay)
 

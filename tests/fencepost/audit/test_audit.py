@@ -12,6 +12,7 @@ import subprocess
 import pytest
 
 from fencepost.audit import checksums, home_paths
+from fencepost.report import bug_entry
 from fencepost.runs.results import node_evidence
 from tests.fencepost.typed import fencepost
 
@@ -85,6 +86,17 @@ def test_no_command_changes_an_audit(audits, command, code):
     before = contents(audits / "good")
     assert fencepost(*command.split(), cwd=audits).returncode == code
     assert contents(audits / "good") == before
+
+
+def test_a_running_audit_names_a_bug_by_its_path(audits, tmp_path, monkeypatch):
+    replays = []
+
+    def while_running(run, *_):
+        replays.append(bug_entry.replay_command("f0000001", run.parents[1], run))
+
+    monkeypatch.setattr(node_evidence, "collect", while_running)
+    fencepost("audit", "load.yaml", "--subject", "release.whl", "--out", tmp_path, cwd=audits)
+    assert [shlex.split(replay)[2:] for replay in replays] == [[str(*tmp_path.glob("runs/load/*"))]]
 
 
 @pytest.mark.parametrize("options", [[], ["--keep-data"]])
