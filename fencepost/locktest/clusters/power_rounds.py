@@ -67,7 +67,7 @@ class PowerRound(Round):
         for key in self.keys:  # the key's own three callers are on the target and the two nodes after it
             key.holder, key.rival = self._lane_at(self._partners[0]), key.holder
             key.witness = key.rival
-        self.warm = tuple(key.warm_up(self._previous) for key in (*self.keys, spare))
+        self.warm = self._warm_up([*self.keys, spare])
         self._isolation = self._id("isolation")
         self.struck = self._catch_up(outage) if outage.catching_up else self._serve(outage)
         served = spare.turns("served", spare.witness, self.struck, retry_s=script.majority_s)

@@ -47,6 +47,8 @@ SNAPSHOT_TURNS = 60
 SNAPSHOT_S = 1.2
 #: The keys that share the turns for a snapshot. One alone would need half a minute if the service commits on a timer.
 WRITERS = 5
+#: The keys that warm up at once. A caller's first call opens its connections, and dozens of those starve the servers.
+CONNECTING_KEYS = 4
 #: The writes stop after this long if a node is cut off meanwhile, which may make each wait for a timeout.
 LAG_S = 8
 #: A lease is over this long after its nominal end, on all but the slowest servers.
@@ -278,7 +280,7 @@ class Round:
         fault = self.fault
         self.keys = [Key(self, one, placements[:place].count(one)) for place, one in enumerate(placements, 1)]
         spare = Key(self, None, 1)
-        self.warm = tuple(key.warm_up(self._previous) for key in (*self.keys, spare))
+        self.warm = self._warm_up([*self.keys, spare])
         early = self._add_early_faults()
         if fault.restarts:
             self._write_for_snapshot(spare, lagging=bool(early))
@@ -302,6 +304,14 @@ class Round:
             spare.turns("begin", spare.rival, prepared)
         self._recover(spare, self._outlast(spare), healed)
         self._strike(prepared, delay_s)
+
+    def _warm_up(self, keys: Sequence[Key]) -> tuple[str, ...]:
+        """Add stage 1, and return the last step of each key."""
+        ends: list[str] = []
+        for place, key in enumerate(keys):
+            after = self._previous if place < CONNECTING_KEYS else (ends[place - CONNECTING_KEYS],)
+            ends.append(key.warm_up(after))
+        return tuple(ends)
 
     def _add_early_faults(self) -> list[str]:
         """Add the faults that are in effect while the locks are set up, and return their ids."""

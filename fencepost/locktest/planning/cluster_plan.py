@@ -17,9 +17,12 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
+from checker import Finding
 from checker.claims import acquire_timeouts
 from checker.claims.catalog import EXCLUSION
+from checker.faults.exemptions import STARVATION
 from checker.faults.known_limits import POWER_LOSS
+from checker.severity import is_safety
 from cluster.errors import PlaceError
 from cluster.places.base import SHAPING
 from cluster.plurals import counted
@@ -433,5 +436,11 @@ def _may_have_damaged(fault: ClusterFault, attempt: Attempt, failover: Failover 
     excused = state is State.NOT_PROMISED and (fault.shifts_clock or long)
     excused |= any(claim not in EXCLUSION or one.limit == POWER_LOSS for claim, one in attempt.excused)
     stuck = state is State.NOT_EXERCISED and not (fault.optional and failover and math.isfinite(failover.seconds))
-    unclear = any(one.claim != acquire_timeouts.CLAIM for one in attempt.doubts)  # a late answer damages nothing
+    unclear = not all(_is_harmless(fault, doubt) for doubt in attempt.doubts)
     return fault.upgrades or excused or stuck or unclear or bool(attempt.violated or attempt.error)
+
+
+def _is_harmless(fault: ClusterFault, doubt: Finding) -> bool:
+    """Return whether a doubt is no sign of damage: a late answer, or a call that starved without any fault."""
+    starved = doubt.data.get("kind") == STARVATION and not is_safety(doubt.claim)
+    return doubt.claim == acquire_timeouts.CLAIM or (starved and fault is faults.NONE)

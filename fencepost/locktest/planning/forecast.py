@@ -39,12 +39,12 @@ class Forecast:
         # The cluster cases come first, because the request cases wait for the required ones.
         for on_cluster in sorted({job.on_cluster for job in (*waiting, *running)}, reverse=True):
             begun = [job for job in planned if job.on_cluster is on_cluster and job.name in self._began_s]
-            if not self._is_measured(begun):
-                return
             queue = [job for job in waiting if job.on_cluster is on_cluster]
+            if not self._is_measured(begun, queue):
+                return
             if on_cluster:
                 ends = self._cluster_ends(begun, queue, sum(job.on_cluster for job in running))
-                agenda.required_s = max((end_s for job, end_s in ends if job.required), default=0)
+                agenda.required_s = max((end_s for job, end_s in ends if job.comes_first), default=0)
             else:
                 ends = self._request_ends(begun, queue)
             ends_s += (end_s for _, end_s in ends)
@@ -68,10 +68,11 @@ class Forecast:
             return self._rate(later)
         return REQUESTS_PER_CORE * len(os.sched_getaffinity(0))
 
-    def _is_measured(self, begun: Sequence[Job]) -> bool:
-        """Return whether a case has ended, and none still runs on whose result the plan or its durations depend."""
+    def _is_measured(self, begun: Sequence[Job], queue: Sequence[Job]) -> bool:
+        """Return whether a case has ended, and none is open on whose result the plan or its durations depend."""
         unfinished = [job for job in begun if job.name in self._agenda.open]
-        measuring = any(job.value is Value.URGENT for job in unfinished)
+        failovers = [job for job in queue if job.required and job.question is None]
+        measuring = any(job.value is Value.URGENT for job in (*unfinished, *failovers))
         return self._agenda.complete and len(unfinished) < len(begun) and not measuring
 
     def _left_s(self, begun: Job) -> float:

@@ -73,6 +73,11 @@ class Job:
     recency: int = 0
 
     @property
+    def comes_first(self) -> bool:
+        """Whether the other cases wait for it to start. A quiet repeat runs after them instead."""
+        return self.required and not self.quiet
+
+    @property
     def precedence(self) -> tuple[Value, int]:
         """A sort key. No case gives way without which the test would be incomplete."""
         gives_way = self.recency and self.value is Value.USUAL and not self.case.essential

@@ -185,7 +185,7 @@ class Scheduler:
         """Return the jobs that need not wait for a required fault to start."""
         elsewhere = self._load.dask is not None and self._can_overlap()
         can_go_first = self._can_overlap() or self._server.can_stop
-        if elsewhere or not can_go_first or not any(job.required and not job.quiet for job in waiting):
+        if elsewhere or not can_go_first or not any(job.comes_first for job in waiting):
             return waiting
         return [job for job in waiting if job.value <= Value.REQUIRED]
 

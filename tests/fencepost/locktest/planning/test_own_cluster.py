@@ -17,7 +17,7 @@ import yaml
 
 from cluster import places
 from fencepost.exits import Exit
-from fencepost.locktest.clusters import faults, lock_states, pool, worker
+from fencepost.locktest.clusters import faults, lock_states, pool, rounds, worker
 from fencepost.locktest.clusters.cases import Plan, Planned, cluster_of
 from fencepost.locktest.clusters.pace import Failover, Pace
 from fencepost.locktest.judging.tolerance import Tolerance
@@ -28,7 +28,7 @@ from fencepost.locktest.running import case_executor, fixed_addresses
 from fencepost.run_folder import RunFolder
 from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
 from fencepost.scenario.reader import for_test
-from tests.fencepost.locktest.scripted_lock import FINE, SLOW, TWO_HOLDERS, attempt, schedule
+from tests.fencepost.locktest.scripted_lock import FINE, SLOW, TWO_HOLDERS, FixedLoad, attempt, schedule
 
 PROJECT = Path(__file__).parents[1] / "deployments" / "pysyncobj"
 BOOT_S, FAILOVER_S, CLUSTER_CASE_S, REQUEST_CASE_S = 28, 12, 40, 8
@@ -78,7 +78,7 @@ class World:
         seconds = CLUSTER_CASE_S if case.name.startswith("cluster.") else REQUEST_CASE_S
         await asyncio.sleep(seconds)
         span.end_s = now()
-        starved = case.name in self.fragile and self.beside(span, self.runs)
+        starved = case.name in self.fragile and (self.beside(span, self.runs) or len(self.beside(span, self.sets)) > 1)
         path = self.folder.path / str(self.runs.index(span))
         return replace(attempt(case, STARVED if starved else FINE, path), seconds=seconds)
 
@@ -153,6 +153,23 @@ def test_the_required_faults_come_first_and_are_sized_by_the_first_failover(test
     last_s = max(span.end_s for span in world.runs if span.name in REQUIRED)
     assert (seen_s, required_s < needed_s) == (pytest.approx(kill.end_s, abs=2), True)
     assert required_s == pytest.approx(last_s - seen_s, rel=0.5)
+
+
+def test_on_one_cluster_the_forecast_awaits_the_failover_and_ignores_a_late_repeat(tested, monkeypatch):
+    monkeypatch.setattr(FixedLoad, "has_room_for_cluster", lambda _, running, *__, **___: not running)
+    world, _ = tested(fragile=("cluster.no-fault",))
+    seen_s, required_s, _ = world.estimates[0]
+    first, repeat = world.of("cluster.no-fault")
+    last_s = max(span.end_s for span in world.runs if span.name in REQUIRED and span is not repeat)
+    assert seen_s >= world.of(FAILOVERS[0])[0].end_s > first.end_s
+    assert required_s == pytest.approx(last_s - seen_s, rel=0.3)
+
+
+def test_only_a_few_callers_open_their_connections_at_once(lock):
+    threaded = replace(lock, adapter=replace(lock.adapter, safe_for=("thread",)))
+    steps = Plan(threaded, cluster_of(threaded)).shared(Planned(faults.NONE, None), {}).script.steps
+    first_calls = [step for step in steps if step.id.endswith("warm-up1")]
+    assert sum(not step.after for step in first_calls) == rounds.CONNECTING_KEYS < len(first_calls)
 
 
 @pytest.mark.parametrize(("limit_s", "code"), [(240, Exit.VALID), (120, Exit.COVERAGE)])
