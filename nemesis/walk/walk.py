@@ -140,7 +140,7 @@ class Walk:
         return True
 
     async def _step(self, *, settled: bool) -> None:
-        self._start_background()
+        await self._start_background()
         node = self._victim()
         kind = self._kind(Part.OUTAGE) if self._may_lead else self._kind(Part.OUTAGE, Part.HINDRANCE)
         self._may_lead = set() if node == self._watch.leader else self._may_lead - {node}
@@ -259,14 +259,18 @@ class Walk:
             return moves.draw(kind, (node,), self._draws)
         return moves.draw(kind, (node,), self._draws, name=self._draws.choice(self._terrain.commands))
 
-    def _start_background(self) -> None:
+    async def _start_background(self) -> None:
+        """Let a background fault take effect before the step's own fault can take its node away."""
         kind = self._kind(Part.BACKGROUND)
         if kind is not None and (self._background is None or self._background.done()):
-            spec = moves.draw(kind, (self._victim(),), self._draws)
-            self._background = self._tasks.create_task(self._last(spec, self._draws.uniform(1, BRIEF_S)))
+            fault = await self._inject(moves.draw(kind, (self._victim(),), self._draws))
+            self._background = self._tasks.create_task(self._heal_after(fault, self._draws.uniform(1, BRIEF_S)))
+            await self._pause(2)
 
     async def _last(self, spec: FaultSpec, seconds: float) -> None:
-        fault = await self._inject(spec)
+        await self._heal_after(await self._inject(spec), seconds)
+
+    async def _heal_after(self, fault: Fault | None, seconds: float) -> None:
         await asyncio.sleep(seconds)
         await self._heal(fault)
 

@@ -152,3 +152,8 @@ def test_each_kind_comes_once_before_any_is_repeated():
     kinds = "kill", "pause", "partition"
     for seed in range(5):
         assert {spec.fault for spec in Cluster().walked(kinds, 30, seed, "single").specs[:3]} == set(kinds)
+
+
+def test_a_clock_jumps_before_a_kill_takes_its_node_away():
+    for seed in range(5):
+        assert [spec.fault for spec in Cluster().walked(("kill", "clock"), 5, seed).specs[:2]] == ["clock", "kill"]
