@@ -128,7 +128,8 @@ RANDOM = "random"
 #: The `pace` of a random fault that `nemesis.walk` runs.
 CLUSTER_PACE = "cluster"
 #: Its values of `steps`, which `nemesis.walk.gaits` defines.
-MIXED, SINGLE, LEADERS, RELAYS, FAILOVERS = STEPS = "mixed", "single", "leaders", "relays", "failovers"
+STEPS = "mixed", "single", "all", "leaders", "relays", "failovers"
+MIXED, SINGLE, ALL_NODES, LEADERS, RELAYS, FAILOVERS = STEPS
 
 DROPS = (DROP_REQUEST, DROP_REPLY)
 HOLDS = (HOLD_REQUEST, HOLD_REPLY)
@@ -501,8 +502,8 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                 "steps": Parameter(
                     Form.CHOICE,
                     choices=STEPS,
-                    about="with `pace: cluster`: faults of `single` nodes, mostly of `leaders`, `relays` from node to "
-                    "node, whole `failovers` only, or by default all of these `mixed`",
+                    about="with `pace: cluster`: faults of `single` nodes, crashes of `all`, mostly of `leaders`, "
+                    "`relays` from node to node, whole `failovers` only, or by default all of these `mixed`",
                 ),
             },
             about="The seed selects about half of the kinds that the place supports, and their severity. Link faults "

@@ -12,6 +12,7 @@ from checker.bounds import CALL_S
 from checker.claims.outages import NO_FAILOVER as NO_FAILOVER
 from checker.claims.outages import NO_RECOVERY
 from checker.history import NEMESIS, Event
+from fencepost.runs.results import judging
 from fencepost.scenario import Scenario, adapters, fault_plan
 from nemesis.nemesis import Nemesis
 from nemesis.spec import FaultSpec
@@ -48,6 +49,7 @@ class WalkDriver:
             commands=fault_plan.commands(scenario),
             other_services=[service for tier in tiers if tier.takes_faults for service in tier.services],
             fixed_quorum=promises is not None and promises.quorum == "fixed",
+            has_leader=judging.fails_over(scenario.system) is not False,
         )
 
         walk = Walk(

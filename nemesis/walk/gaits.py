@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from nemesis.kinds import FAILOVERS, LEADERS, MIXED, RELAYS, SINGLE
+from nemesis.kinds import ALL_NODES, FAILOVERS, LEADERS, MIXED, RELAYS, SINGLE
 
 
 @dataclass(frozen=True, slots=True)
@@ -16,6 +16,8 @@ class Gait:
     leader: float = 0.4
     #: A crash hits several nodes, or a partition leaves some route between all.
     wide: float = 0.3
+    #: Such a crash hits all nodes.
+    total: float = 1 / 3
     #: An outage ends before the other nodes have served.
     cut_short: float = 0.4
     #: It is followed by the next before all nodes serve.
@@ -29,6 +31,7 @@ class Gait:
 GAITS: Mapping[str, Gait] = {
     MIXED: Gait(),
     SINGLE: Gait(wide=0, relay=0, absent=0),
+    ALL_NODES: Gait(wide=1, total=1, hasty=0, relay=0, absent=0),
     LEADERS: Gait(leader=0.8, cut_short=0.25, relay=0, absent=0.25),
     RELAYS: Gait(cut_short=0.15, relay=0.9),
     # Every election is over before the healing, so the walk is safe while a failover's duration is not known.

@@ -54,6 +54,8 @@ class Terrain:
     other_services: Sequence[str] = ()
     #: Whether any majority is known to suffice. Some services need a majority of the nodes that last served together.
     fixed_quorum: bool = False
+    #: Whether one node may lead the others. Independent servers are all alike.
+    has_leader: bool = True
 
 
 class Walk:
@@ -93,7 +95,7 @@ class Walk:
         #: The kinds that have not been drawn yet, and the nodes of which one must be lost to measure a failover.
         self._unused = set(spec.named_kinds)
         measures = self._steps_name == kinds.FAILOVERS and any(MOVES[kind].part is Part.OUTAGE for kind in self._unused)
-        self._may_lead = set(terrain.nodes if measures else ())
+        self._may_lead = set(terrain.nodes if measures and terrain.has_leader else ())
         #: When each active fault that drops packets began, and until when connections may stay silent after one.
         self._began_s: dict[str, float] = {}
         self._silent_until_s = 0.0
@@ -243,7 +245,7 @@ class Walk:
         if kind in (kinds.KILL, kinds.PAUSE) and self._terrain.other_services and self._chance(0.2):
             return replace(spec, target=(draws.choice(self._terrain.other_services),))
         if MOVES[kind].several and self._chance(self._gait.wide):
-            size = draws.choice((max(2, minority(count)), majority(count), count))
+            size = count if self._chance(self._gait.total) else draws.choice((max(2, minority(count)), majority(count)))
             others = [other for other in self._queue if other != node]
             return replace(spec, target=(node, *others[: size - 1]))
         if kind == kinds.PARTITION and self._chance(self._gait.wide):

@@ -32,7 +32,7 @@ RANDOM_FAULTS = "random faults"
 CLUSTER_PERIODS_MAX = 25
 #: Abandoned keys that expire soon are demanded after every so many periods, and the others after the last.
 DEMAND_EVERY = 8
-#: The length of a period that measures a failover or has a short lease for the sake of its abandoned keys.
+#: The length of a period that measures a failover, has a short lease, or opens a theme.
 OPENING_S = 10
 #: A cluster gives way to one with faulty disks and links once their themes are this far behind.
 LAG_S = 2 * periods.PERIOD_S
@@ -76,6 +76,8 @@ class Chooser:
         self._expires = promises.lease != "never" and promises.permits == 1 and availability.CLAIM in plan.base.checks
         self._has_shown_expiry = False
         self._has_stuck_key = False
+        #: The themes that have had their opening.
+        self._opened: set[str] = set()
         #: The theme of the latest period with a violation, which trials repeat.
         self._suspect: Theme | None = None
 
@@ -96,7 +98,7 @@ class Chooser:
     ) -> Period:
         """Return a period of at most `seconds`. It prefers kinds not yet `tried`, and has those to try `again`."""
         draws = self._draws(cluster, number)
-        theme = (self._suspect if cluster.is_trial else None) or self.rotation.next_theme(cluster.kinds)
+        theme = self._next_theme(cluster)
         given = cluster.is_trial or self._replays
         drawn = cluster.kinds if given else (*theme.draw_kinds(cluster.kinds, draws, tried), *again)
         named = [kind for kind in cluster.kinds if kind in drawn]
@@ -104,7 +106,7 @@ class Chooser:
         if measures and not given:
             named = outages(named)
         brief_lease = number == 1 and self._seeks_expiry(cluster)
-        seconds = min(seconds, OPENING_S) if measures or brief_lease else seconds
+        seconds = min(seconds, OPENING_S) if measures or brief_lease or theme.steps == theme.opening else seconds
         scenario = periods.draw(
             self._plan,
             named,
@@ -120,6 +122,15 @@ class Chooser:
             return _without_faults(scenario)
         self.rotation.spend(theme, periods.PERIOD_S)  # or clusters that start together would all take one theme
         return Period(Case(RANDOM_FAULTS, f"random faults ({', '.join(named)})", scenario, cause_of=_cause), theme)
+
+    def _next_theme(self, cluster: Cluster) -> Theme:
+        if cluster.is_trial and self._suspect is not None:
+            return self._suspect
+        theme = self.rotation.next_theme(cluster.kinds)
+        if theme.opening is None or theme.name in self._opened or not self.measurements.has_failover:
+            return theme
+        self._opened.add(theme.name)
+        return replace(theme, steps=theme.opening, extras=())
 
     def demand(self, cluster: Cluster, number: int) -> Period | None:
         """Return the period that demands the keys abandoned up to period `number`; None if none are due."""

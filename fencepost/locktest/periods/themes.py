@@ -22,12 +22,16 @@ RATES = (5000, 200, 5000, 5000, 30)
 
 @dataclass(frozen=True, slots=True)
 class Theme:
-    """A period has two of the `main` kinds of fault, and often one of the `extras`. `steps` is its walk's gait."""
+    """A period has two of the `main` kinds of fault, and often one of the `extras`. `steps` is its walk's gait.
+
+    If there is an `opening` gait, the theme begins with a brief period of that, and of only its main kinds.
+    """
 
     name: str
     steps: str
     main: tuple[str, ...]
     extras: tuple[str, ...] = ()
+    opening: str | None = None
 
     def fits(self, usable: Collection[str]) -> bool:
         return any(kind in usable for kind in self.main)
@@ -54,7 +58,13 @@ THEMES = (
         (kinds.TRANSFER, kinds.MEMBERSHIP, kinds.CLIENT_PAUSE, kinds.DELAY),
     ),
     Theme("clocks", kinds.LEADERS, (kinds.CLOCK,), (kinds.KILL, kinds.PAUSE, kinds.TRANSFER)),
-    Theme("relays", kinds.RELAYS, (kinds.KILL,), (kinds.COMMAND, kinds.PARTITION, kinds.PAUSE, kinds.STARVE)),
+    Theme(
+        "relays",
+        kinds.RELAYS,
+        (kinds.KILL,),
+        (kinds.COMMAND, kinds.PARTITION, kinds.PAUSE, kinds.STARVE),
+        opening=kinds.ALL_NODES,  # one such crash shows a lock that is kept only in memory
+    ),
     Theme(
         "disks",
         kinds.MIXED,

@@ -95,6 +95,12 @@ class ElectionLosesGrants(Model):
         self.locks.clear()
 
 
+class KeepsLocksInMemory(Model):
+    def healed(self, fault):
+        if len(fault.targets) == 3:
+            self.locks.clear()
+
+
 class ElectionRepeatsTokens(Model):
     def elected(self):
         self.tokens = itertools.count(1)
@@ -124,6 +130,7 @@ TABLE = [
     (NeverExpires, 1, {"available"}, set()),
     (ElectionLosesLeases, 1, {"available"}, set()),
     (ElectionLosesGrants, 2, {"mutual-exclusion"}, {OVERLAP}),
+    (KeepsLocksInMemory, 2, {"mutual-exclusion", "answers"}, {OVERLAP}),
     (ElectionRepeatsTokens, 2, {"fencing"}, {TOKEN}),
     (ReleaseHangs, 2, {"available"}, {HANG}),
 ]
