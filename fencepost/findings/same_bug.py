@@ -71,6 +71,7 @@ class Clues:
     #: The step that completed the violation, and the exception that its calls ended with.
     step: str | None = None
     raised: str | None = None
+    hangs: bool = False
     short_lease: bool = False
     outwaited_lease: bool = False
 
@@ -185,7 +186,8 @@ def _needs_the_same_change(bug: Bug, new: Clues) -> bool:
     first = bug[0]
     # An earlier rule has compared the lines. A library has one exit hook, however many sequences lead to it.
     has_place = bool(first.line and new.line) or first.hint == OWN_LOCKS_ONLY
-    if has_place and first.hint and first.hint == new.hint:
+    is_hang = new.hangs and first.claim == new.claim  # a call that never returns may leave no line
+    if (has_place or is_hang) and first.hint and first.hint == new.hint:
         return True
     # The claims must agree, since one line of waiting can both overrun a limit and miss a wake-up.
     return first.telling_line is not None and first.telling_line == new.telling_line and first.claim == new.claim

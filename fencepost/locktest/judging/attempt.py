@@ -110,7 +110,12 @@ class Attempt:
         return [*found, *(doubted(finding, STARVATION) for finding in self._starved_in_search)]
 
     def starvation_explains(self, violation: Finding) -> bool:
-        return symptoms.starvation_explains(violation, self.evidence, self.case.scenario.recovery_ns)
+        recovery_ns = self.case.scenario.recovery_ns
+        return symptoms.starvation_explains(violation, self.evidence, recovery_ns, in_search=self._is_period)
+
+    @property
+    def _is_period(self) -> bool:
+        return any(spec.fault == RANDOM for spec in self.case.scenario.nemesis)
 
     @cached_property
     def _proven(self) -> list[Finding]:
@@ -118,9 +123,7 @@ class Attempt:
 
     @cached_property
     def _starved_in_search(self) -> list[Finding]:
-        if all(spec.fault != RANDOM for spec in self.case.scenario.nemesis):
-            return []
-        return list(filter(self.starvation_explains, self._proven))
+        return list(filter(self.starvation_explains, self._proven)) if self._is_period else []
 
     @cached_property
     def _hangs(self) -> dict[int, Finding]:

@@ -50,6 +50,8 @@ def _settles(repeat: Attempt, doubted: Attempt, doubt: Finding) -> bool:
         return False
     if any(again.claim == doubt.claim for again in repeat.doubts):
         return False
+    if doubt.data.get("kind") == surprises.UNPROVOKED:
+        return bool(repeat.violations)  # a clean repeat is only another sample, but a violation says what is wrong
     exercised = repeat.gap is None
     if not is_safety(doubt.claim):
         return exercised or doubted.gap is not None  # a lock may be unable to reach the case's situation

@@ -31,16 +31,16 @@ def entries(log: RunLog, folder: Path, root: Path) -> tuple[list[Failure], list[
             found.append(failures.of_check(check, log, folder, root))
 
     confirmed = []
-    for bug in _bugs([failure for failure in found if failure.confirmed]):
+    for bug in _bugs([failure for failure in found if failure.confirmed], log):
         first, *others = (_with_other_ids(part, bug[:place], found, log) for place, part in enumerate(bug))
         confirmed.append(replace(first, also=tuple(others)))
     unconfirmed = [_with_other_ids(failure, (), found, log) for failure in found if not failure.confirmed]
     return confirmed, unconfirmed
 
 
-def _bugs(found: Sequence[Found]) -> list[list[Found]]:
+def _bugs(found: Sequence[Found], log: RunLog) -> list[list[Found]]:
     bugs: list[list[Found]] = []
-    for failure in sorted(found, key=_rank):
+    for failure in sorted(found, key=lambda failure: _rank(failure, log)):
         place = same_bug.within_a_test([[part.clues for part in bug] for bug in bugs], failure.clues)
         if place is None:
             bugs.append([failure])
@@ -49,10 +49,12 @@ def _bugs(found: Sequence[Found]) -> list[list[Found]]:
     return bugs
 
 
-def _rank(found: Found) -> tuple[object, ...]:
+def _rank(found: Found, log: RunLog) -> tuple[object, ...]:
     """Return a sort key that puts first the failure that says most: one with a run, the simplest, with a request."""
     cause = found.cause
-    complex_case = not found.runs, found.is_generated, not found.clues.faultless
+    # A symptom that only recurred by chance has no rerun with the lines of the lock's code, and a hang may have none.
+    by_chance = bool(found.runs) and not (cause.proves_itself or confirmation.is_repeated(log, cause))
+    complex_case = not found.runs, by_chance, found.clues.hangs, found.is_generated, not found.clues.faultless
     vague = cause.origin == CONTENTION, cause.late is None, cause.origin != NO_FAULT
     unrepeated = not any(run.confirms for run in found.runs)
     names = cause.origin, cause.fault, triggers.details(cause)

@@ -23,7 +23,7 @@ from fencepost.findings.same_bug import Clues
 from fencepost.locktest.cases.baseline_cases import NO_FAULT, RARE
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.cases.contention_cases import CONTENTION
-from fencepost.locktest.judging import confirmation, failure_marks, root_causes, triggers
+from fencepost.locktest.judging import confirmation, failure_marks, root_causes, symptoms, triggers
 from fencepost.locktest.judging.attempt import Attempt, headline
 from fencepost.locktest.judging.run_log import BasicCheck, Run, RunLog
 from fencepost.locktest.results.result import BASICS, Failure
@@ -235,6 +235,7 @@ def _with_run_clues(clues: Clues, runs: Sequence[Run], blame: Blame) -> Clues:
         shape=blame.shape,
         step=blame.cited[-1].value.get(STEP) if blame.cited else None,
         raised=next((message_kind(error) for error in errors if error), None),
+        hangs=symptoms.is_hang(blame.finding),
         short_lease=blame.short_lease is not None,
         outwaited_lease=blame.outwaited_lease,
     )

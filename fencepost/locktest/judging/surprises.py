@@ -9,7 +9,7 @@ The checker reads only the history, so it cannot know that a step had to succeed
 4. its case tries something that an adapter need not offer, or it blocked and the lock does not promise `timely`.
 
 Any other is a doubt. If the step asked a cluster for as long as a recovery may take, that is an *outage*: rules 3 and 4
-do not explain it, and no repeat settles it. Nor does a repeat settle a step that kept failing before any fault.
+do not explain it, and no repeat settles it. Nor does a clean repeat settle a step that kept failing before any fault.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from fencepost.locktest.cases.requirements import Evidence, Unserved
 from fencepost.locktest.judging import symptoms
 
 #: The kinds of doubt, as `data["kind"]` of a finding.
-FAILED_STEP, OUTAGE = "failed-step", "outage"
+FAILED_STEP, UNPROVOKED, OUTAGE = "failed-step", "unprovoked", "outage"
 
 
 def failed_steps(case: Case, evidence: Evidence, explained: Collection[str | None]) -> Iterator[Finding]:
@@ -84,7 +84,12 @@ def _doubt(evidence: Evidence, step: Unserved, *, outage: bool) -> Finding:
         roles.insert(0, (first, "the first attempt"))
     # CPU starvation for most of that time is a cause that a repeat can lack.
     starved = 2 * symptoms.stalled_ns(evidence.timeline, first.invoke.time, last.last_time) > _asked_ns(step)
-    data = {"kind": OUTAGE if (outage or _is_unprovoked(evidence, step)) and not starved else FAILED_STEP}
+    if outage and not starved:
+        data = {"kind": OUTAGE}
+    elif _is_unprovoked(evidence, step) and not starved:
+        data = {"kind": UNPROVOKED}
+    else:
+        data = {"kind": FAILED_STEP}
     narrator = FindingBuilder(evidence.timeline)
     return narrator.finding(availability.CLAIM, Verdict.UNKNOWN, headline, roles, key=last.key, data=data)
 

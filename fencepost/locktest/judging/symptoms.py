@@ -53,7 +53,7 @@ def lacked_cpu(stalls_ns: int, evidence: Evidence) -> bool:
     return stalls_ns > max(STARVED_NS, STARVED_SHARE * end_ns)
 
 
-def starvation_explains(finding: Finding, evidence: Evidence, recovery_ns: int) -> bool:
+def starvation_explains(finding: Finding, evidence: Evidence, recovery_ns: int, *, in_search: bool) -> bool:
     """Return whether a lack of CPU may have caused a violation. One that cites no call lasted for `recovery_ns`."""
     # `unexplained_hang` has ruled starvation out for a hang, and the checker for an outage.
     if proves_itself(finding.claim) or is_hang(finding) or finding.data.get("kind") == outages.OUTAGE:
@@ -61,8 +61,10 @@ def starvation_explains(finding: Finding, evidence: Evidence, recovery_ns: int) 
     stalls_ns = stalled_ns(evidence.timeline)
     if stalls_ns <= STARVED_NS:
         return False
-    if finding.claim == acquire_timeouts.CLAIM and lacked_cpu(stalls_ns, evidence):
-        return True
+    if finding.claim == acquire_timeouts.CLAIM and in_search and lacked_cpu(stalls_ns, evidence):
+        return True  # among thousands of calls, the latest is far later than the measured stalls
+    if (finding.data.get("late_s") or 0) > 0:
+        return bool(2 * stalls_ns > finding.data["late_s"] * NANOSECONDS)
     calls = _calls(finding, evidence)
     if not calls:
         return 2 * stalls_ns > recovery_ns

@@ -6,6 +6,7 @@ from unittest import mock
 import pytest
 
 from fencepost.audit import verification
+from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.results import result as results
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
@@ -70,8 +71,12 @@ def test_a_repeat_may_clear_a_call_that_hung_mostly_during_its_fault():
 
 @pytest.mark.parametrize("who", [{}, {"node": "n1"}], ids=["clients", "server"])
 def test_late_answers_on_a_starved_machine_are_no_bug_of_a_test(who):
-    late = Story(after=stalled(LATE, 8000, **who))
+    late = Story(after=stalled(LATE, 11_000, **who))
     assert on_redis(dict.fromkeys(CASES, late), CASES).exit_code == 2
+
+
+def test_a_short_stall_does_not_explain_a_long_delay():
+    assert on_redis(once(stalled(LATE, 5000)), CASES).exit_code == 1
 
 
 @pytest.mark.parametrize(("hits", "code"), [({1}, 2), ({1, 4, 7}, 1)])
@@ -104,3 +109,13 @@ def test_a_hang_becomes_a_finding_and_passes_the_check_of_an_audit(tmp_path):
     test, checked = _whole(run), SimpleNamespace(problems=[], facts=[])
     assert verification._recheck_test(RunFolder(test), results.read(test), "test", checked) is Status.VIOLATION
     assert not checked.problems
+
+
+def test_only_a_repeat_with_a_violation_settles_a_step_that_failed_before_any_fault(tmp_path):
+    def open_doubts(folder):
+        runs = replay.replayed("redis_py_498", folder, only=("wait-11s",)).runs
+        return sum(bool(run.doubts) for run in runs if run.name == "wait-11s")
+
+    assert open_doubts(tmp_path / "violated") == 0
+    with mock.patch.object(Attempt, "violations", []), mock.patch.object(replay.accounts, "lacking", return_value=[]):
+        assert open_doubts(tmp_path / "clean") == 1
