@@ -61,6 +61,7 @@ class Scheduler:
         self._reserved_s = self._half_of_the_time_s()
         #: Whether a run has lacked CPU.
         self._starved = False
+        self._used_a_cluster = False
         self._forecast = Forecast(state.agenda)
         #: Whether the basic checks have yet to start.
         self._unchecked = any(map(subject.spec.selects, ("try", BASIC_CHECKS))) and not state.log.basics
@@ -243,7 +244,7 @@ class Scheduler:
             requests_s = spare_s - self._reserved_s
         else:
             requests_s = spare_s
-        return TimeLeft(spare_s, requests_s, boot_s, self._starved).fitting(waiting)
+        return TimeLeft(spare_s, requests_s, boot_s, self._starved, self._used_a_cluster).fitting(waiting)
 
     def _startable(self, waiting: Sequence[Job]) -> list[Job]:
         """Return the jobs that may start now if the machine has room."""
@@ -281,6 +282,7 @@ class Scheduler:
             ready = [job for job in jobs if job.on_cluster and is_free(job)]
             if (chosen := self._clusters.admit(ready, clusters, beside_server=self._server.runs)) is not None:
                 start(chosen)
+                self._used_a_cluster = True
                 clusters += 1
         for job in (one for one in jobs if not one.on_cluster):
             if not self._load.has_room(len(running) - clusters, clusters):

@@ -1,10 +1,12 @@
 """Decides which of the waiting jobs may still start under a test's time limit.
 
-A run that lacked CPU has no result until it has been repeated alone, so the end of the time is kept for such repeats:
+An unclear run blocks the verdict until it has been repeated, alone if it lacked CPU. So time is kept for repeats:
 
-1. No first run starts that would take the time of the repeats that are already waiting.
-2. Once any run has lacked CPU, a first run starts only if its own repeat would fit as well.
-3. When no job is left that passes those rules, one that fits without a repeat runs alone.
+1. No first run takes the time of a waiting repeat that needs a cluster, or the whole machine.
+2. A first run starts only if its own repeat would fit as well. For the cheap request cases, this applies once any run
+   has lacked CPU.
+3. When no job passes those rules, one that fits without a repeat runs alone. A cluster case does so only if it would be
+   the first, because faults leave more runs unclear than a lack of CPU does.
 
 Reruns, and the jobs on which the verdict or other cases depend, only have to fit themselves.
 """
@@ -26,13 +28,18 @@ class TimeLeft:
     boot_s: float
     #: Whether a run of this test has lacked CPU.
     starved: bool
+    #: Whether a cluster case has started.
+    used_a_cluster: bool
 
     def fitting(self, waiting: Sequence[Job]) -> list[Job]:
         """Return the jobs that may start, in their order."""
         possible = [job for job in waiting if self._fits(job)]
-        kept_s = sum(self._repeat_s(job) for job in possible if job.quiet)
+        kept_s = sum(self._repeat_s(job) for job in possible if _is_costly_repeat(job))
         safe = [job for job in possible if _is_needed(job) or self._leaves_time(job, kept_s)]
-        return safe or [replace(job, quiet=True) for job in possible[:1]]
+        if safe:
+            return safe
+        last = [job for job in possible if not (job.on_cluster and self.used_a_cluster)]
+        return [replace(job, quiet=True) for job in last[:1]]
 
     def _left_s(self, job: Job) -> float:
         return self.clusters_s if job.on_cluster else self.requests_s
@@ -47,9 +54,13 @@ class TimeLeft:
         return job.seconds + (self.boot_s if job.on_cluster else 0)
 
     def _leaves_time(self, job: Job, kept_s: float) -> bool:
-        if self.starved:
+        if self.starved or job.on_cluster:
             kept_s += self._repeat_s(job)
         return not kept_s or job.seconds + kept_s < self._left_s(job)
+
+
+def _is_costly_repeat(job: Job) -> bool:
+    return job.quiet or (job.on_cluster and job.question is not None and job.confirms is None)
 
 
 def _is_needed(job: Job) -> bool:

@@ -3,10 +3,12 @@
 import contextlib
 import json
 import os
+import shutil
 import subprocess
 import sys
 
 import pytest
+import yaml
 
 from bench import clusters as black_box
 from fencepost.locktest.clusters import faults, lock_states
@@ -58,6 +60,26 @@ def test_a_failure_on_the_shared_cluster_is_confirmed_alone(tmp_path):
     (fencing,) = (one for one in parts if one["claim"] == "fencing")
     assert fencing["cases"] == ["cluster.restart-all"]
     assert fencing["folder"].endswith(".alone")
+
+
+@pytest.mark.slow
+def test_with_fixed_addresses_the_shared_server_makes_way_for_a_required_fault_and_returns(tmp_path):
+    project = yaml.safe_load((black_box.PROJECT / "compose.yaml").read_text())
+    project["networks"] = {"default": {"ipam": {"config": [{"subnet": "172.29.78.0/24"}]}}}
+    for number, service in enumerate(project["services"].values(), 11):
+        service["networks"] = {"default": {"ipv4_address": f"172.29.78.{number}"}}
+    (tmp_path / "compose.yaml").write_text(yaml.safe_dump(project))
+    shutil.copy(f"{ADAPTER}.py", tmp_path)
+    cases = ["cluster.restart-all", "overrun", "cluster.clients-apart"]
+    command = [sys.executable, "-m", "fencepost", "test", "lockd_client", "--json", "--quiet"]
+    with black_box.image(compose_engine(), black_box.CORRECT) as image:
+        variables = {**os.environ, "LOCKD_IMAGE": image}
+        only = [f"--only={case}" for case in cases]
+        done = subprocess.run([*command, *only], cwd=tmp_path, env=variables, stdout=subprocess.PIPE, check=False)
+    result = json.loads(done.stdout)
+    ended = {case: (tmp_path / result["folder"] / "cases" / case / "history.jsonl").stat().st_mtime for case in cases}
+    assert (done.returncode, sorted(cases, key=ended.get)) == (0, cases)
+    assert not any("would start" in note for note in result["notes"])
 
 
 @pytest.mark.slow

@@ -1,0 +1,40 @@
+"""Which jobs may start near the end of a time limit."""
+
+import pytest
+
+from fencepost.locktest.planning.next_cases import Job, Value
+from fencepost.locktest.planning.time_limit import TimeLeft
+
+BOOT_S = 30
+JOBS = {
+    "required": Job("required", None, "", 40, Value.REQUIRED, on_cluster=True),
+    "cluster": Job("cluster", None, "", 40, Value.NEW_FAULT, on_cluster=True),
+    "repeat": Job("repeat", None, "", 40, Value.RERUN, on_cluster=True, question="gap"),
+    "request": Job("request", None, "", 5),
+    "alone": Job("alone", None, "", 20, Value.QUIET, question="starvation", quiet=True),
+}
+
+
+@pytest.mark.parametrize(
+    ("waiting", "left_s", "starved", "admitted"),
+    [
+        ("required cluster request", 120, False, "required cluster request"),
+        ("required cluster request", 100, False, "required request"),
+        ("required cluster request", 30, False, "request"),
+        ("cluster repeat request", 190, False, "cluster repeat request"),
+        ("cluster repeat request", 170, False, "repeat request"),
+        ("cluster repeat request", 70, False, "repeat"),
+        ("request alone", 35, True, "request alone"),
+        ("request alone", 28, True, "alone"),
+        ("cluster", 100, False, ""),
+    ],
+)
+def test_time_is_kept_for_repeats(waiting, left_s, starved, admitted):
+    time_left = TimeLeft(left_s, left_s, BOOT_S, starved, used_a_cluster=True)
+    assert [job.name for job in time_left.fitting([JOBS[name] for name in waiting.split()])] == admitted.split()
+
+
+@pytest.mark.parametrize(("name", "left_s"), [("cluster", 50), ("request", 8)])
+def test_a_job_without_time_for_its_repeat_runs_alone(name, left_s):
+    (job,) = TimeLeft(left_s, left_s, BOOT_S, starved=True, used_a_cluster=False).fitting([JOBS[name]] * 2)
+    assert job.quiet
