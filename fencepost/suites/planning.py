@@ -9,8 +9,9 @@ Without a time budget, each entry runs once, in order. With one, the important w
 4. The search: `fuzz` entries, and then repeats with fresh seeds in proportion to the weights, while a run still fits.
    A test is not repeated if a `fuzz` entry searches its adapter. One search lasts up to half an hour.
 
-A search starts only when the tests of its adapter have ended, and skips the cases that the suite has run. A test that
-did not fit into earlier suite runs starts with the cases that those left out (`case_ledger`).
+A search starts only when the tests of its adapter have ended, and skips the cases that the suite has run. So two
+searches of one library never overlap; those of a cluster may. A test that did not fit into earlier suite runs starts
+with the cases that those left out (`case_ledger`).
 
 A `fuzz` entry is for the time that is left, so the suite is complete without it if a test has run. All choices are
 drawn from the suite's seed.
@@ -81,6 +82,7 @@ class _Outline(NamedTuple):
     is_continuous: bool = False
     #: The settings besides the library on which the result of a case depends.
     conditions: Hashable = None
+    searches_cluster: bool = False
 
 
 class Plan:
@@ -115,6 +117,7 @@ class Plan:
         self._tests = self._where(lambda one: one.is_test)
         self._searches = {place for place, one in self._entries.items() if one.fuzz}
         self._continuous = self._where(lambda one: one.is_continuous)
+        self._library_searches = self._where(lambda one: one.is_continuous and not one.searches_cluster)
         known = examples if examples and budget_s is not None else {}
         self._examples = {place: known[one.name] for place, one in self._outlines.items() if known.get(one.name)}
         self._overhead_s = OVERHEAD_S
@@ -178,24 +181,26 @@ class Plan:
         Return None if no job is left, or none fits into the remaining time budget.
         """
         left_s = float("inf") if self._budget_s is None else self._budget_s - spent_s
-        ready = (place for place in self._first if not self._awaits_test(place))
+        ready = (place for place in self._first if not self._must_wait(place))
         fitting = next((place for place in ready if self._fits(place, left_s)), None)
         if fitting is not None:
             return self._job(fitting, self._seeded(fitting), left_s)
         if self._budget_s is None or self._first:
             return None
-        again = [place for place in self._repeated if self._needs_s(place) <= left_s and self._expected_s[place]]
+        free = (place for place in self._repeated if not self._must_wait(place))
+        again = [place for place in free if self._needs_s(place) <= left_s and self._expected_s[place]]
         if not again:
             return None
         draws = self._draws()
         place = min(again, key=lambda one: (self._runs[one] / self._weight(one), draws.random()))
         return self._job(place, replace(self._entries[place], seed=draws.randint(0, SEED_MAX)), left_s)
 
-    def _awaits_test(self, place: int) -> bool:
-        """Return whether the entry is a search that would repeat the cases of a test that has not ended."""
+    def _must_wait(self, place: int) -> bool:
+        """Return whether the entry is a search that would repeat the cases of a run that has not ended."""
         if place not in self._continuous:
             return False
-        unfinished = (one for one in self._tests if self._running[one] or one in self._first)
+        running = {one for one in self._tests | self._library_searches if self._running[one]}
+        unfinished = running | self._tests.intersection(self._first)
         return any(self._outlines[one].library == self._outlines[place].library for one in unfinished)
 
     def _seeded(self, place: int) -> SuiteEntry:
@@ -309,4 +314,5 @@ def _outline(one: SuiteEntry) -> _Outline:
     lease_ms = scenario.test and scenario.test.lease_ms
     servers = scenario.system, scenario.server_version, scenario.place, scenario.nodes, repr(scenario.deployment)
     conditions = scenario.version, scenario.python, lease_ms, servers
-    return _Outline(scenario.name, usual_s, scenario.library, is_test, is_continuous, conditions)
+    searches_cluster = is_continuous and seeded_runs.searches_cluster(scenario)
+    return _Outline(scenario.name, usual_s, scenario.library, is_test, is_continuous, conditions, searches_cluster)

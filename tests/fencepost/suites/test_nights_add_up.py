@@ -63,6 +63,7 @@ def test_a_search_waits_for_its_test_and_gets_its_cases(tmp_path, budget_s):
     plan.took(test, 200)
     plan.tested(test.place, result("ab"))
     assert plan.next(200).entry.load().test.done == {"a", "b"}
+    assert plan.next(201) is None, "a second search would repeat the cases that the test left to the first"
 
 
 def test_a_search_does_not_wait_for_another_lock_or_skip_the_cases_of_another_lease(tmp_path):
