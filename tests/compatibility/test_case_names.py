@@ -7,6 +7,7 @@ import pytest
 
 from fencepost.scenario.lock_test import LockTestSpec
 from tests.compatibility.commands import ROOT, STORED
+from tests.fencepost.locktest.replay import replayed
 
 GET, PUT = "GET-apis-v1-namespaces-leases", "PUT-api-v1-namespaces-configmaps-2"
 
@@ -41,3 +42,8 @@ def test_every_released_name_selects_a_case():
     today = re.findall(r"(?m)^\| `([^`]+)`", (ROOT / "docs/reference/cases.md").read_text("utf-8"))
     released = json.loads((STORED / "6f05697c/interface.json").read_text())["cases"]
     assert [name for name in released if not any(map(LockTestSpec(only=(name,)).selects, today))] == []
+
+
+def test_the_former_name_of_a_kubernetes_request_finds_its_bug(tmp_path):
+    done = replayed("k8s-error-page", tmp_path, only=("hold.data.error-page",))
+    assert [case for one in done.parts for case in one.cases] == [f"hold.{GET}.error-page"]
