@@ -31,16 +31,17 @@ def entries(log: RunLog, folder: Path, root: Path) -> tuple[list[Failure], list[
             found.append(failures.of_check(check, log, folder, root))
 
     confirmed = []
-    for bug in _bugs([failure for failure in found if failure.confirmed], log):
+    for bug in _bugs([failure for failure in found if failure.confirmed]):
+        bug.sort(key=lambda part: _only_recurred(part, log))
         first, *others = (_with_other_ids(part, bug[:place], found, log) for place, part in enumerate(bug))
         confirmed.append(replace(first, also=tuple(others)))
     unconfirmed = [_with_other_ids(failure, (), found, log) for failure in found if not failure.confirmed]
     return confirmed, unconfirmed
 
 
-def _bugs(found: Sequence[Found], log: RunLog) -> list[list[Found]]:
+def _bugs(found: Sequence[Found]) -> list[list[Found]]:
     bugs: list[list[Found]] = []
-    for failure in sorted(found, key=lambda failure: _rank(failure, log)):
+    for failure in sorted(found, key=_rank):
         place = same_bug.within_a_test([[part.clues for part in bug] for bug in bugs], failure.clues)
         if place is None:
             bugs.append([failure])
@@ -49,12 +50,15 @@ def _bugs(found: Sequence[Found], log: RunLog) -> list[list[Found]]:
     return bugs
 
 
-def _rank(found: Found, log: RunLog) -> tuple[object, ...]:
+def _only_recurred(found: Found, log: RunLog) -> bool:
+    """Return whether no rerun has repeated a symptom. It then lacks the lines of the lock's code, and is no example."""
+    return bool(found.runs) and not (found.cause.proves_itself or confirmation.is_repeated(log, found.cause))
+
+
+def _rank(found: Found) -> tuple[object, ...]:
     """Return a sort key that puts first the failure that says most: one with a run, the simplest, with a request."""
     cause = found.cause
-    # A symptom that only recurred by chance has no rerun with the lines of the lock's code, and a hang may have none.
-    by_chance = bool(found.runs) and not (cause.proves_itself or confirmation.is_repeated(log, cause))
-    complex_case = not found.runs, by_chance, found.clues.hangs, found.is_generated, not found.clues.faultless
+    complex_case = not found.runs, found.clues.hangs, found.is_generated, not found.clues.faultless
     vague = cause.origin == CONTENTION, cause.late is None, cause.origin != NO_FAULT
     unrepeated = not any(run.confirms for run in found.runs)
     names = cause.origin, cause.fault, triggers.details(cause)
@@ -66,6 +70,7 @@ def _with_other_ids(found: Found, earlier_parts: Sequence[Found], all_found: Seq
     cause = found.cause
     others = former_ids.of_failure(found, all_found)
     others += ((cause.claim, wider) for wider in triggers.of_longer_test(found.plain_trigger, cause, log))
-    if found.is_generated:  # a new seed finds other routes to an accepted bug, which must not fail the test
+    # A new seed, or chance, finds other routes to an accepted bug, which must not fail the test.
+    if found.is_generated or found.clues.hangs or _only_recurred(found, log):
         others += ((part.failure.claim, part.failure.trigger) for part in earlier_parts if part.failure.trigger)
     return replace(found.failure, former=tuple(others))
