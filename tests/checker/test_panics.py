@@ -14,7 +14,7 @@ LOGS = [
     "panic: no snapshot [recovered]\n\tpanic: no snapshot" + GO_TRACE,
     "fatal error: concurrent map writes" + GO_TRACE,
     "thread 'main' panicked at src/raft.rs:{n}:5:\nterm {n} is stale\nnote: run with `RUST_BACKTRACE=1`",
-    "thread 'main' panicked at src/raft.rs:{n}:5:\nthe log has a gap\nnote: run with `RUST_BACKTRACE=1`",
+    "thread 'main' panicked at src/raft.rs:{n}:5:\nthe log has a gap\nstack backtrace:" + "\n  {n}: raft::step" * 20,
     'Exception in thread "main" java.io.IOException: epoch {n} is old\n\tat Peer.load(Peer.java:{n})',
     "Traceback (most recent call last):\n  File 'node.py', line {n}\nKeyError: 'k{n}'",
     '{{"level":"fatal","ts":"{n}","msg":"cannot open the WAL","error":"segment {n}"}}',

@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import re
 from pathlib import Path
 from typing import BinaryIO
 
-from checker import panics
 from cluster import redaction
 
 #: Enough for a traceback, and still readable in an error message.
@@ -16,6 +16,8 @@ TAIL_LINES = 15
 TAIL_BYTES = 8_192
 #: How far a stack trace may have pushed the line of a panic from the end of a log.
 PANIC_BYTES = 131_072
+#: The lines that `checker.panics` reads. Hosts that run this module have no checker.
+_PANIC = re.compile(r'(?:\b(?:panic|fatal error): |\bpanicked at (?:\S+:\n)?|Exception in thread "main" ).+')
 #: The largest capacity of a pipe without privileges, so one read empties it.
 PIPE_BYTES_MAX = 1024 * 1024
 
@@ -85,8 +87,8 @@ class NodeLog:
         lines = text[-TAIL_BYTES:].splitlines()[-TAIL_LINES:]
         if not lines:
             return "it logged nothing"
-        if panics.header(lines) is None and (panic := panics.header(earlier := text.splitlines())):
-            lines = [*earlier[panic], "...", *lines]
+        if (panics := _PANIC.findall(text)) and not _PANIC.search("\n".join(lines)):
+            lines = [*panics[-1].splitlines(), "...", *lines]
         return "its log ends:\n" + "\n".join(f"  {line}" for line in lines)
 
     def read(self, offset: int, bytes_max: int | None = None) -> tuple[bytes, int]:

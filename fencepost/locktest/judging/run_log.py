@@ -43,6 +43,8 @@ class Run:
     @property
     def unexplained(self) -> dict[Cause, Hashable]:
         """The symptom of each cause that needs a second occurrence, unless CPU starvation may explain it."""
+        if self.attempt.error:  # a harness failure, such as a fault that was never healed, explains any symptom
+            return {}
         unproven = ((cause, finding) for cause, finding in self.causes.items() if not cause.proves_itself)
         starved = self.attempt.starvation_explains
         return {cause: symptoms.identity(finding) for cause, finding in unproven if not starved(finding)}

@@ -92,6 +92,8 @@ class SearchLog:
         known = confirmation.by_cause(log)
         # A cluster gets no period after a violation, so this is a repetition on another one.
         repeated = [cause for cause in causes if cause in known and not cause.proves_itself]
+        if attempt.error:  # an unhealed fault explains any symptom
+            repeated = []
         unconfirmed = [cause for cause in repeated if not confirmation.is_confirmed(log, cause)]
         run = Run(attempt, causes, confirms=next(iter(unconfirmed or repeated), None))
 

@@ -571,7 +571,6 @@ def test_fuzz_doubts_a_single_late_answer(fuzz):
     assert fuzz(Story(after=LATE), seeds=(0, 0)) == 1
 
 
-@pytest.mark.parametrize("fuzz", [fuzz_per_seed], indirect=True)
 def test_fuzz_does_not_blame_the_lock_for_a_late_answer_after_an_unhealed_fault(fuzz):
     assert fuzz(Story(after=LATE, failure="the kill of n1 could not be healed"), seeds=(0, 0)) == 255
 
