@@ -9,7 +9,7 @@ from __future__ import annotations
 import shutil
 import time
 from collections import Counter
-from collections.abc import Hashable, Sequence
+from collections.abc import Collection, Hashable, Sequence
 from pathlib import Path
 
 from fencepost.atomic_files import masked_json
@@ -90,10 +90,7 @@ class SearchLog:
         log = self._log
         causes = root_causes.in_search(attempt, used_cluster=bool(earlier))
         known = confirmation.by_cause(log)
-        # A cluster gets no period after a violation, so this is a repetition on another one.
-        repeated = [cause for cause in causes if cause in known and not cause.proves_itself]
-        if attempt.error:  # an unhealed fault explains any symptom
-            repeated = []
+        repeated = _repeated(attempt, causes, known)
         unconfirmed = [cause for cause in repeated if not confirmation.is_confirmed(log, cause)]
         run = Run(attempt, causes, confirms=next(iter(unconfirmed or repeated), None))
 
@@ -134,6 +131,13 @@ class SearchLog:
     def can_learn_from(self, kinds: Kinds) -> bool:
         """Return whether a sighting with these kinds would confirm a bug, or reduce one."""
         return any(bug not in self.confirmed or kinds < one.kinds for bug, one in self.reductions.items())
+
+
+def _repeated(attempt: Attempt, causes: Collection[Cause], known: Collection[Cause]) -> list[Cause]:
+    """Return the symptoms that a period repeats. A cluster gets no period after a violation, so it is another one."""
+    if attempt.error:  # an unhealed fault explains any symptom
+        return []
+    return [cause for cause in causes if cause in known and not cause.proves_itself]
 
 
 def _key(cause: Cause) -> SearchKey:
