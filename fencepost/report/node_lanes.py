@@ -27,7 +27,7 @@ class NodeLanes:
 
     def __init__(self, view: HistoryView) -> None:
         self._cluster = cluster = Cluster(History(view.events, view.operations, {}), view.options.promises)
-        eventful = len(cluster.nodes) > 1 and (cluster.faults or cluster.timeline.leaders)
+        eventful = cluster.size > 1 and (cluster.faults or cluster.timeline.leaders)
         self.names = sorted(cluster.nodes) if eventful else []
         self._reigns = leaders(view.timeline, view.end + 1)
         self._calls = {call.index: call for call in view.operations}

@@ -41,7 +41,7 @@ RULES: tuple[Callable[[Incident], Diagnosis | None], ...] = (
 def diagnose(finding: Finding, history: History, promises: Promises | None = None) -> Diagnosis | None:
     """Return what led to a violation, or None if no rule fits. `promises` is None for lockd with its own client."""
     cluster = Cluster(history, promises)
-    if len(cluster.nodes) < 2 or not cluster.faults:
+    if cluster.size < 2 or not cluster.faults:
         return None
     incident = Incident(finding, cluster)
     return next(filter(None, (rule(incident) for rule in RULES)), None)

@@ -7,6 +7,7 @@ from collections.abc import Collection
 from functools import cached_property
 
 from checker import History, Promises
+from checker.faults.affected_clients import CLIENT
 from checker.faults.fault_scope import PROBE_NS
 from checker.faults.traits import Effect, Topology, traits
 from checker.history import OPEN, Operation
@@ -39,7 +40,8 @@ class Cluster:
         for fault in self.faults:
             reached = {*fault.targets, *(node for link in fault.cuts for node in link)}
             named.update(reached.difference(self.timeline.other_services(fault)))
-        return frozenset(named - self.timeline.entries)
+        # A partition may cut clients off too.
+        return frozenset(name for name in named - self.timeline.entries if not name.startswith(CLIENT))
 
     @property
     def size(self) -> int:

@@ -25,10 +25,10 @@ def leader(at_s, node):
 
 
 def fault(kind, targets, start_s, end_s=None, **detail):
-    """Return the events of a fault. A partition cuts its targets off from the other nodes."""
+    """Return the events of a fault. A partition cuts its targets off from the other nodes, and from a client."""
     targets = targets.split()
     if kind == "partition":
-        detail["cuts"] = [[a, b] for a in NODES for b in NODES if (a in targets) != (b in targets)]
+        detail["cuts"] = [[a, b] for a in NODES for b in (*NODES, "client-3") if (a in targets) != (b in targets)]
     value = {"fault": f"{kind}{start_s}", "targets": targets, "detail": detail, "evidence": "seen"}
     actions = [(start_s, "inject"), (start_s + 0.01, "injected")]
     actions += [(end_s, "heal"), (end_s + 0.01, "healed")] if end_s else []
