@@ -90,6 +90,7 @@ class Clues:
 
 #: The failures of one bug, the most serious first.
 Bug = Sequence[Clues]
+#: A rule compares a bug with a new failure. Its docstring says when it applies.
 Rule = Callable[[Bug, Clues], bool]
 
 
@@ -111,12 +112,12 @@ def _only_one_needs_a_fault(bug: Bug, new: Clues) -> bool:
     return bug[0].load_alone != new.load_alone
 
 
-def _has_its_mark(bug: Bug, new: Clues) -> bool:
+def _shares_a_mark(bug: Bug, new: Clues) -> bool:
     """The lock made the same mistake at the same place."""
     return share_a_mark([mark for known in bug for mark in known.marks], new.marks)
 
 
-def _is_its_lost_write(bug: Bug, new: Clues) -> bool:
+def _is_same_lost_write(bug: Bug, new: Clues) -> bool:
     """One fault of a cluster makes it unsafe. Which checks and calls notice a lost write depends on what comes next."""
     if new.fault is None or not _is_unsafe_server(new):
         return False
@@ -127,8 +128,8 @@ def _is_unsafe_server(clues: Clues) -> bool:
     return is_safety(clues.claim) and clues.mistake is None  # the well-known mistakes are those of clients
 
 
-def _has_its_own_place(bug: Bug, new: Clues) -> bool:
-    """An entry shows one line or one node's log, so a failure with another needs an entry of its own."""
+def _has_different_location(bug: Bug, new: Clues) -> bool:
+    """The failure points to a different source line or node log. An entry can show only one."""
     for known in bug:
         if known.is_exit != new.is_exit:
             return True
@@ -169,7 +170,7 @@ def _is_other_check(_: Bug, new: Clues) -> bool:
     return new.is_basic_check
 
 
-def _has_its_cause(bug: Bug, new: Clues) -> bool:
+def _has_same_cause(bug: Bug, new: Clues) -> bool:
     """Another fault exposes the same cause, or one run of a cluster violates one claim on several locks."""
     first = bug[0]
     in_one_run = not first.runs.isdisjoint(new.runs)
@@ -193,7 +194,7 @@ def _needs_the_same_change(bug: Bug, new: Clues) -> bool:
     return first.telling_line is not None and first.telling_line == new.telling_line and first.claim == new.claim
 
 
-def _has_its_short_lease(bug: Bug, new: Clues) -> bool:
+def _has_same_short_lease(bug: Bug, new: Clues) -> bool:
     """Both leases ended early. A lease that ran out during a wait counts once one failure proves that mistake."""
     first = bug[0]
     if first.short_lease and new.short_lease:
@@ -209,7 +210,7 @@ def _is_a_consequence(bug: Bug, new: Clues) -> bool:
     return first.faultless or not first.runs.isdisjoint(new.runs)
 
 
-def _has_its_shape(bug: Bug, new: Clues) -> bool:
+def _has_same_shape(bug: Bug, new: Clues) -> bool:
     """The calls that violate one claim overlap in the same telling way."""
     first = bug[0]
     return new.claim == first.claim and first.shape is not None and first.shape == new.shape
@@ -227,7 +228,7 @@ def _needs_no_fault(bug: Bug, new: Clues) -> bool:
     return ends_alike and (first.kind, first.shape) == (new.kind, new.shape)
 
 
-def _blames_its_request(bug: Bug, new: Clues) -> bool:
+def _blames_same_request(bug: Bug, new: Clues) -> bool:
     """One call makes the same mistake, or the same request of it is at fault."""
     first = bug[0]
     named = _mistakes(first, new)
@@ -251,20 +252,20 @@ WITHIN_A_TEST: tuple[tuple[Rule, bool], ...] = (
     (_is_another_race, DIFFERENT),
     (_ends_differently, DIFFERENT),
     (_only_one_needs_a_fault, DIFFERENT),
-    (_has_its_mark, SAME),
-    (_is_its_lost_write, SAME),
-    (_has_its_own_place, DIFFERENT),
+    (_shares_a_mark, SAME),
+    (_is_same_lost_write, SAME),
+    (_has_different_location, DIFFERENT),
     (_repeats_a_symptom, SAME),
     (_is_check_of_a_case, SAME),
     (_is_other_check, DIFFERENT),
-    (_has_its_cause, SAME),
+    (_has_same_cause, SAME),
     (_is_another_mistake, DIFFERENT),
     (_needs_the_same_change, SAME),
-    (_has_its_short_lease, SAME),
+    (_has_same_short_lease, SAME),
     (_is_a_consequence, SAME),
-    (_has_its_shape, SAME),
+    (_has_same_shape, SAME),
     (_needs_no_fault, SAME),
-    (_blames_its_request, SAME),
+    (_blames_same_request, SAME),
 )
 
 
@@ -274,7 +275,7 @@ def within_a_test(bugs: Sequence[Bug], new: Clues) -> int | None:
     `new` must be no more serious than the first failure of each bug. A mark outweighs the other clues.
     """
     matching = [place for place, bug in enumerate(bugs) if _decide(bug, new)]
-    return min(matching, key=lambda place: not _has_its_mark(bugs[place], new), default=None)
+    return min(matching, key=lambda place: not _shares_a_mark(bugs[place], new), default=None)
 
 
 def _decide(bug: Bug, new: Clues) -> bool:
@@ -349,7 +350,7 @@ class SearchKey(NamedTuple):
 
 
 def family_of(claim: str) -> str:
-    """Return what a search makes of a claim. One lost write shows as any of the safety violations, by chance."""
+    """Return `UNSAFE` for a safety claim, and otherwise the claim. One lost write can violate any safety claim."""
     return UNSAFE if is_safety(claim) else claim
 
 

@@ -1,7 +1,7 @@
 """Decides which violations are failures, from all runs of a test.
 
-1. A safety violation or a node's exit is a failure at once. Any other violation is one once a rerun repeats it, or
-   once two runs of any cases show its symptom without CPU starvation to explain it.
+1. A safety violation or a node's exit is a failure at once. Any other violation fails if a rerun repeats it, or
+   if two runs of any cases show its symptom without CPU starvation to explain it.
 2. A violation is cleared only if an experiment shows its innocent cause. Failing to recur is not enough. If such a
    cause exists, but was not shown for this violation, the violation is a doubt.
 3. Two innocent causes are known, both of Fencepost's own making. *Forks*: the clients of first runs are forks of one
@@ -69,7 +69,7 @@ def is_repeated(log: RunLog, cause: Cause) -> bool:
     repeats = list(filter(None, (confirming_run(log, sibling) for sibling in siblings)))
     if cause.proves_itself or not repeats:
         return bool(repeats)
-    # Late answers on a starved machine repeat themselves too.
+    # CPU starvation also causes repeated late answers, so one occurrence must have happened without it.
     return any(other.claim == cause.claim for run in (*showing, *repeats) for other in run.unexplained)
 
 
@@ -81,7 +81,7 @@ def is_confirmed(log: RunLog, cause: Cause) -> bool:
 
 
 def _recurs(log: RunLog, cause: Cause, unclear: Collection[Run]) -> bool:
-    """Return whether two runs show the symptom of a cause. A race seldom hits one case twice, as a rerun demands."""
+    """Return whether two runs show the symptom of a cause. Any cases count, as a race rarely recurs in one case."""
     shown = [run.unexplained for run in log.runs if run.causes and run not in unclear]
     own = {of_run[cause] for of_run in shown if cause in of_run}
     return any(sum(symptom in of_run.values() for of_run in shown) > 1 for symptom in own)
@@ -166,7 +166,7 @@ def forks_differ(log: RunLog) -> bool:
 
 
 def distrust_forks(log: RunLog) -> None:
-    """Void the violations whose cause forked clients showed each time, and doubt the others that they showed."""
+    """Discard the failed runs that forking explains, and mark the other failed runs with forks as inconclusive."""
     failed = [run for run in log.runs if run.confirms is None and run.attempt.case.forks and run.causes]
     due_to_forks = {cause for run in failed if _failures_with_forks(log, run.name) > 1 for cause in run.causes}
     explained, unexplained = list[Run](), list[Run]()
