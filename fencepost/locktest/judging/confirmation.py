@@ -70,7 +70,7 @@ def is_repeated(log: RunLog, cause: Cause) -> bool:
     if cause.proves_itself or not repeats:
         return bool(repeats)
     # CPU starvation also causes repeated late answers, so one occurrence must have happened without it.
-    return any(other.claim == cause.claim for run in (*showing, *repeats) for other in run.unexplained)
+    return any(other.claim == cause.claim for run in (*showing, *repeats) for other in run.symptoms_without_starvation)
 
 
 def is_confirmed(log: RunLog, cause: Cause) -> bool:
@@ -82,7 +82,7 @@ def is_confirmed(log: RunLog, cause: Cause) -> bool:
 
 def _recurs(log: RunLog, cause: Cause, unclear: Collection[Run]) -> bool:
     """Return whether two runs show the symptom of a cause. Any cases count, as a race rarely recurs in one case."""
-    shown = [run.unexplained for run in log.runs if run.causes and run not in unclear]
+    shown = [run.symptoms_without_starvation for run in log.runs if run.causes and run not in unclear]
     own = {of_run[cause] for of_run in shown if cause in of_run}
     return any(sum(symptom in of_run.values() for of_run in shown) > 1 for symptom in own)
 

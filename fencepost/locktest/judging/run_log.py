@@ -41,7 +41,7 @@ class Run:
         return self.attempt.case.name
 
     @property
-    def unexplained(self) -> dict[Cause, Hashable]:
+    def symptoms_without_starvation(self) -> dict[Cause, Hashable]:
         """The symptom of each cause that needs a second occurrence, unless CPU starvation may explain it."""
         if self.attempt.error:  # a harness failure, such as a fault that was never healed, explains any symptom
             return {}

@@ -8,7 +8,7 @@
    dropped once `RERUNS_MAX` reruns have left it open. That is the only budget.
 4. The order is by `Value`, and then each kind of fault has a case before any has two. Among equals the longest goes
    first, so that the others overlap with it. Under a time limit they keep the plan's order, the most telling first.
-5. In a suite that is too short for the test, the usual cases that have not run for the longest go first.
+5. If a suite's time limit cannot fit every case, those of usual value go in the order of their last run, oldest first.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ class Job:
 
     @property
     def precedence(self) -> tuple[Value, int]:
-        """A sort key. No case gives way without which the test would be incomplete."""
+        """A sort key. An essential case keeps its priority even if it ran in a recent suite."""
         gives_way = self.recency and self.value is Value.USUAL and not self.case.essential
         return self.value, self.recency if gives_way else 0
 

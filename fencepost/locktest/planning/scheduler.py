@@ -163,13 +163,13 @@ class Scheduler:
         server = self._server
         due = self._due(waiting)
         if server.runs:
-            if self._basics is not None or _has_requests(self._running.values()):
+            if self._basics is not None or _need_shared_server(self._running.values()):
                 return False
-            if _has_requests(waiting if self._can_overlap() else due):
+            if _need_shared_server(waiting if self._can_overlap() else due):
                 return False
-            await server.stop(resumes=_has_requests(waiting))
+            await server.stop(resumes=_need_shared_server(waiting))
             return True
-        if server.state is ServerState.SUSPENDED and _has_requests(due) and not self._running:
+        if server.state is ServerState.SUSPENDED and _need_shared_server(due) and not self._running:
             assert self._clusters is not None
             self._agenda.waiting_for = "the servers to start"
             await self._clusters.clear()
@@ -260,7 +260,7 @@ class Scheduler:
         """Return the jobs that can run while the shared server is in its present state."""
         if self._server.runs:
             return [job for job in jobs if self._can_overlap() or not job.on_cluster]
-        if _has_requests(jobs):
+        if _need_shared_server(jobs):
             return []  # the server resumes when the running clusters are done
         return list(jobs)
 
@@ -335,5 +335,5 @@ class Scheduler:
                 self._state.log.add_repeated_check(check.answer.tried, await self._executor.run(case))
 
 
-def _has_requests(jobs: Iterable[Job]) -> bool:
+def _need_shared_server(jobs: Iterable[Job]) -> bool:
     return not all(job.on_cluster for job in jobs)
