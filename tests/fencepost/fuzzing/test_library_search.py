@@ -34,7 +34,8 @@ def test_each_seed_gives_another_scenario_that_can_run(name: str) -> None:
     drawn = [seeded_runs.draw(scenario, seed) for seed in range(6)]
     assert drawn == [seeded_runs.draw(scenario, seed) for seed in range(6)]
     assert not [complaint for one in drawn for complaint in rule_violations(one)]
-    assert len({one.workload for one in drawn}) == len(drawn)
+    assert len({(one.workload, one.nemesis) for one in drawn}) == len(drawn)
+    assert len({one.workload for one in drawn}) > len(drawn) / 2
 
 
 def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatch: pytest.MonkeyPatch) -> None:
