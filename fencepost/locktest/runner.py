@@ -38,7 +38,7 @@ from fencepost.locktest.results.merged_outcome import merged
 from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.running import case_directories, fixed_addresses, kept_data
 from fencepost.locktest.running.case_executor import logged
-from fencepost.locktest.strategies import Setting, Strategy
+from fencepost.locktest.strategies import Context, Strategy
 from fencepost.report.bug_entry import WIDTH
 from fencepost.runs import event_loop, userns_fork
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable
@@ -88,8 +88,8 @@ def run(
             folder = layout.create(store, subject.base.name)
         except (venvs.InstallError, layout.StoreError) as problem:
             raise UserError(str(problem)) from problem
-        setting = Setting(folder, time.monotonic(), jobs, dask)
-        test = _Test(strategy_type(subject, setting), setting, tolerance or Tolerance(), exit_first=exit_first)
+        context = Context(folder, time.monotonic(), jobs, dask)
+        test = _Test(strategy_type(subject, context), context, tolerance or Tolerance(), exit_first=exit_first)
         test.interrupts.first = interrupted
         with layout.logging_to(folder.log), test.interrupts.deferred(folder.path), event_loop.responsive():
             end_with_caller()
@@ -136,11 +136,11 @@ def _prepare(base: Scenario, console: Console) -> str | None:
 class _Test:
     """Drives a strategy, shows its bugs as they are confirmed, and writes its result."""
 
-    def __init__(self, strategy: Strategy, setting: Setting, tolerance: Tolerance, *, exit_first: bool) -> None:
+    def __init__(self, strategy: Strategy, context: Context, tolerance: Tolerance, *, exit_first: bool) -> None:
         self.interrupts = Interrupts()
         self.progress = strategy.progress
         self._strategy = strategy
-        self._setting = setting
+        self._context = context
         self._state = strategy.state
         self._tolerance = tolerance
         self._exit_first = exit_first or strategy.stops_at_first_bug
@@ -208,7 +208,7 @@ class _Test:
 
     async def _cases(self) -> None:
         """Run the cases until they are done, or the time is up."""
-        setting = self._setting
+        context = self._context
         # Otherwise the first verdict would wait for this import, and every other case waits for that verdict.
         asyncio.get_running_loop().run_in_executor(None, importlib.import_module, "networkx")
         async with (
@@ -216,7 +216,7 @@ class _Test:
             _within(self._state.agenda.spare_s),
             shared_launcher(fork=self._strategy.subject.forks, cover=True),
         ):
-            worker.source.set(partial(dask_batches.started, setting.dask, setting.folder) if setting.dask else source)
+            worker.source.set(partial(dask_batches.started, context.dask, context.folder) if context.dask else source)
             await self._strategy.run()
 
     def _summarize(self, state: LockTestState) -> LockTestResult:
@@ -224,12 +224,12 @@ class _Test:
         base = subject.base
         own = ", ".join(base.node_names()) if base.system == systems.GENERIC else base.system
         server = self._strategy.server or own
-        seconds = time.monotonic() - self._setting.began_s
-        return state.summarize(subject, self._setting.folder.path, server, seconds, self._ended, self._tolerance)
+        seconds = time.monotonic() - self._context.began_s
+        return state.summarize(subject, self._context.folder.path, server, seconds, self._ended, self._tolerance)
 
     def write(self, scenario: Scenario) -> tuple[LockTestResult, Outcome]:
         log = self._state.log
-        folder = self._setting.folder
+        folder = self._context.folder
         signal = self.interrupts.first
         if signal:
             self._ended.append((Exit.UNKNOWN, f"{signal} ended the test early"))

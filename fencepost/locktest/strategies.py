@@ -36,7 +36,7 @@ ENDING_S = 8
 
 
 @dataclass(frozen=True, slots=True)
-class Setting:
+class Context:
     """Where and when a test runs. `began_s` is on the clock of `time.monotonic`."""
 
     folder: RunFolder
@@ -62,7 +62,7 @@ class Strategy(Protocol):
     stops_at_first_bug: bool
     stop_reason: str
 
-    def __init__(self, subject: LockUnderTest, setting: Setting) -> None: ...
+    def __init__(self, subject: LockUnderTest, context: Context) -> None: ...
 
     @staticmethod
     def heading(subject: LockUnderTest) -> str | None:
@@ -91,14 +91,14 @@ def choose(subject: LockUnderTest) -> type[Strategy]:
 
 
 class ScriptedCases:
-    def __init__(self, subject: LockUnderTest, setting: Setting) -> None:
+    def __init__(self, subject: LockUnderTest, context: Context) -> None:
         self.subject = subject
         forks_unpromised = subject.forks and "fork" not in subject.adapter.safe_for
-        self.state = LockTestState(RunLog(forks=forks_unpromised), setting.agenda(subject))
+        self.state = LockTestState(RunLog(forks=forks_unpromised), context.agenda(subject))
         self.progress = CaseProgress(self.state)
         self.stops_at_first_bug = False
         self.stop_reason = "-x ended the test early"
-        self._setting = setting
+        self._context = context
         self._server: Service | None = None
         self._executor: CountingExecutor | None = None
 
@@ -112,12 +112,12 @@ class ScriptedCases:
 
     async def run(self) -> None:
         async with contextlib.AsyncExitStack() as stack:
-            starting = started(shared_scenario(self.subject), self._setting.folder)
+            starting = started(shared_scenario(self.subject), self._context.folder)
             self._server = await stack.enter_async_context(starting)
-            self._executor = self._setting.executor(self.subject, self._server)
+            self._executor = self._context.executor(self.subject, self._server)
             if self.subject.may_block and await self._executor.blocks():
                 self.subject = replace(self.subject, cannot_try=True)
-            await Scheduler(self.subject, self._executor, self.state, self._setting.jobs).run(stack.aclose)
+            await Scheduler(self.subject, self._executor, self.state, self._context.jobs).run(stack.aclose)
 
     def conclude(self, *, hurried: bool) -> list[tuple[Exit, str]]:
         if self._executor is not None and not hurried:
@@ -137,8 +137,8 @@ class ScriptedCases:
 class LibrarySearch(ScriptedCases):
     """The scheduler's `Explorer` draws the sequences, so only the output and the end differ from a test."""
 
-    def __init__(self, subject: LockUnderTest, setting: Setting) -> None:
-        super().__init__(subject, setting)
+    def __init__(self, subject: LockUnderTest, context: Context) -> None:
+        super().__init__(subject, context)
         assert subject.spec.explore is not None
         self.progress = CaseProgress(self.state, explores=True)
         self.stops_at_first_bug = not subject.spec.explore.keep_going
@@ -155,14 +155,14 @@ class LibrarySearch(ScriptedCases):
 
 
 class ClusterSearch:
-    def __init__(self, subject: LockUnderTest, setting: Setting) -> None:
+    def __init__(self, subject: LockUnderTest, context: Context) -> None:
         self.subject = subject
-        self.state = LockTestState(RunLog(), setting.agenda(subject))
+        self.state = LockTestState(RunLog(), context.agenda(subject))
         self.progress: CaseProgress = SearchProgress(self.state, subject.spec.limit_s, lambda: self._searcher)
         # The searcher stops by itself, once it has confirmed and reduced its bug.
         self.stops_at_first_bug = False
         self.stop_reason = "-x ended the test early"
-        self._setting = setting
+        self._context = context
         self._executor: CountingExecutor | None = None
         self._searcher: Searcher | None = None
 
@@ -177,9 +177,9 @@ class ClusterSearch:
 
     async def run(self) -> None:
         # This service only identifies the code under test: no period runs on a shared server.
-        unstarted = Service(self.subject.base, self._setting.folder)
-        self._executor = self._setting.executor(self.subject, unstarted)
-        self._searcher = Searcher(self.subject, self._executor, self.state, self._setting.began_s)
+        unstarted = Service(self.subject.base, self._context.folder)
+        self._executor = self._context.executor(self.subject, unstarted)
+        self._searcher = Searcher(self.subject, self._executor, self.state, self._context.began_s)
         await self._searcher.run()
 
     def conclude(self, *, hurried: bool) -> list[tuple[Exit, str]]:

@@ -54,9 +54,9 @@ def whole_test(tmp_path, monkeypatch):
         monkeypatch.setattr(strategies.case_directories, "record_subject", lambda *_: None)
         monkeypatch.setattr(strategies, "CountingExecutor", lambda *_: Hanging(tmp_path, histories, ()))
         monkeypatch.setattr(runner.terminal, "LIVE_INTERVAL_S", 0.001)
-        setting = strategies.Setting(RunFolder(tmp_path), time.monotonic(), jobs=500)
-        strategy = strategies.ScriptedCases(subject(("release.", "combined.")), setting)
-        test = runner._Test(strategy, setting, tolerance or Tolerance(), exit_first=exit_first)
+        context = strategies.Context(RunFolder(tmp_path), time.monotonic(), jobs=500)
+        strategy = strategies.ScriptedCases(subject(("release.", "combined.")), context)
+        test = runner._Test(strategy, context, tolerance or Tolerance(), exit_first=exit_first)
         monkeypatch.setattr(asyncio, "timeout", lambda delay: limits.append(timeout(delay)) or limits[-1])
         await test.run(console)
         return test._summarize(strategy.state), console.file.getvalue(), lines
