@@ -18,7 +18,7 @@ from fencepost.run_folder import RunFolder
 from tests.fencepost.findings.test_filing import built, failure, outcome  # noqa: F401
 from tests.fencepost.locktest.judging import test_false_passes
 from tests.fencepost.locktest.judging.test_false_passes import on_cluster, on_redis, tokens  # noqa: F401
-from tests.fencepost.locktest.periods.test_search import search
+from tests.fencepost.locktest.periods.scripted_search import search
 from tests.fencepost.locktest.stories import TWO_HOLDERS, Story, accepting, nemesis, without_docker  # noqa: F401
 from tests.fencepost.suites import made_up_runs
 from tests.fencepost.suites.made_up_runs import night

@@ -14,7 +14,7 @@ from fencepost.locktest.periods.searcher import EXPIRY
 from tests.fencepost import typed
 from tests.fencepost.fuzzing import constructed_search
 from tests.fencepost.locktest.periods.model_cluster import Model, workers
-from tests.fencepost.locktest.periods.test_search import adapter
+from tests.fencepost.locktest.periods.scripted_search import adapter
 from tests.fencepost.locktest.second_opinion import HANG, OUTAGE, OVERLAP, TOKEN
 from tests.fencepost.locktest.stories import without_docker  # noqa: F401
 
