@@ -21,6 +21,7 @@ _GAP = "  "
 _JSON_FIELD = re.compile(r'"([\w@.-]+)": ?"((?:[^"\\]|\\.)*)')
 _LOGFMT_FIELD = re.compile(r'(?:^| )([\w@.-]+)=(?:"((?:[^"\\]|\\.)*)"|(\S*))')
 _LOGFMT = re.compile(r"\w+=\S.*\b(msg|message)=|(msg|message)=")
+_LEADING_TIME = re.compile(r"^\[?\d{4}-\d\d-\d\d[T ][\d:.,]+(Z| UTC|[+-][\d:]+)?]? +")
 _NUMBER = re.compile(r"[0-9a-f]*\d[0-9a-f]*")
 _WARNING = re.compile(r"^[WEF]  |\b(WARN(ING)?|ERROR|ERR|FATAL|PANIC|CRIT(ICAL)?)\b")
 _OF_REPLICATION = re.compile(
@@ -50,6 +51,11 @@ def kind(text: str) -> str:
 def weight(text: str) -> int:
     """Return 1 for a warning, 2 for a line about elections or recovery, and 3 for one that is both."""
     return bool(_WARNING.search(text)) + 2 * bool(_OF_REPLICATION.search(kind(text)))
+
+
+def untimed(text: str) -> str:
+    """Return a line without the date and time at its start."""
+    return _LEADING_TIME.sub("", text)
 
 
 def shortened(text: str, width: int) -> str:

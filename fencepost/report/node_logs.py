@@ -124,7 +124,7 @@ def telling(folder: RunFolder, moments: Sequence[int], width: int) -> list[str]:
     for _, node, time, text in sorted(ranked):
         if len(chosen) < TELLING_MAX and node not in chosen and log_lines.kind(text) not in kinds:
             kinds.add(log_lines.kind(text))
-            chosen[node] = time, log_lines.shortened(f"{node}  {text}", width)
+            chosen[node] = time, log_lines.shortened(f"{node}  {log_lines.untimed(text)}", width)
     return [text for _, text in sorted(chosen.values())]
 
 

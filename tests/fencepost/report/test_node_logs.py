@@ -14,7 +14,7 @@ from fencepost.findings import example
 from fencepost.findings.finding import Finding, Size, SuiteRunCounts
 from fencepost.findings.storage import page
 from fencepost.findings.violations import of_run
-from fencepost.report import explanation, node_logs
+from fencepost.report import explanation, log_lines, node_logs
 from fencepost.run_folder import RunFolder
 from fencepost.runs import log_stamps
 from fencepost.runs.results import analysis, bug_report
@@ -219,8 +219,18 @@ def test_a_structured_line_is_shown_by_its_level_and_message(run, line, text):
 
 def test_a_rare_line_beats_many_kinds_of_routine_that_are_nearer(run):
     routine = [(at_s, json.dumps({"msg": f"request {kind}"})) for at_s in range(30) for kind in "ghijklmnopqrstuvwxyz"]
-    logged(run, "a", sorted([*routine, (12.5, '{"s":"I","msg":"Dropped an index"}'), (12.6, "Election succeeded")]))
+    logged(
+        run,
+        "a",
+        sorted(
+            [
+                *routine,
+                (12.5, '{"s":"I","msg":"Dropped an index"}'),
+                (12.6, "2026-01-01T00:00:12.600Z Election succeeded"),
+            ]
+        ),
+    )
     logged(run, "b", routine)
     [excerpt, _] = node_logs.around(run, [10 * S, 15 * S], ())
-    assert {"I  Dropped an index", "Election succeeded"} <= {entry.text for entry in excerpt.entries}
+    assert {"I  Dropped an index", "Election succeeded"} <= {log_lines.untimed(entry.text) for entry in excerpt.entries}
     assert node_logs.telling(run, [10 * S, 15 * S], 80) == ["a  Election succeeded"]
