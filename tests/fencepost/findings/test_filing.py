@@ -12,46 +12,21 @@ from fencepost.atomic_files import write_json
 from fencepost.findings import storage
 from fencepost.findings.bug_marks import Basis, Mark
 from fencepost.findings.finding import Finding, Size
-from fencepost.findings.lock_tests import FailureRecord
-from fencepost.findings.signature import TEST_FAILURE, Signature
+from fencepost.findings.signature import Signature
 from fencepost.locktest.judging.failure_marks import of_search
 from fencepost.locktest.results.result import CaseResult, LockTestResult, State
-from fencepost.run_folder import RunFolder
+from tests.fencepost.findings.filed_failures import (
+    OVERLAP,
+    built,
+    outcome,
+)
 from tests.fencepost.findings.recorded_nights import runs_of
 from tests.fencepost.suites.made_up_runs import Story, night
 
-OVERLAP = "mutual-exclusion"
 NO_OWNER = Mark(Basis.MISTAKE, "release without an owner check", "release", "free")
 RACE = replace(NO_OWNER, what="check then act")
 OUTAGE = Mark(Basis.WEAKNESS, "an outage", "held")
 DISK = replace(OUTAGE, what="a disk fault")
-
-
-def built(entry, build):
-    code = {"kind": "file", "name": "mine.py", "sha256": build}
-    write_json(RunFolder(entry.folder).versions, {"system": {"name": "mine"}, "components": [code]})
-    return entry
-
-
-@pytest.fixture
-def failure(tmp_path):
-    """Return the run of a test's failure. Those with the same `bug` are one entry."""
-
-    def make(situation, *marks, claim=OVERLAP, bug="", build="1", faults=(), repeatable=True):
-        entry = built(Story().overlap(1).run(tmp_path), build)
-        write_json(RunFolder(entry.folder).record, {"name": situation})
-        signature = Signature(claim, TEST_FAILURE, faults, "mine", "", situation)
-        record = FailureRecord(signature, (), "load/test", True, bug or situation, marks, repeatable)
-        entry.results["run"][record.KEY] = msgspec.to_builtins(record)
-        return entry
-
-    return make
-
-
-def outcome(store, *entries, **options):
-    """Return the exit code under `--fail-on new`, and the number of findings."""
-    summary, found = night(store, *entries, **{"only_new": True, **options})
-    return summary.exit, len(found.known)
 
 
 @pytest.mark.parametrize(

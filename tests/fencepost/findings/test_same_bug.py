@@ -15,9 +15,8 @@ from fencepost.locktest.judging.failure_marks import of_search
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.results.result import CaseResult, LockTestResult, State
 from fencepost.run_folder import RunFolder
-from tests.fencepost.findings.test_filing import built, failure, outcome  # noqa: F401
-from tests.fencepost.locktest.judging import test_false_passes
-from tests.fencepost.locktest.judging.test_false_passes import on_cluster, on_redis, tokens  # noqa: F401
+from tests.fencepost.findings.filed_failures import built, outcome
+from tests.fencepost.locktest.judging.constructed_results import on_cluster, on_redis, tokens, turn_with_token  # noqa: F401
 from tests.fencepost.locktest.periods.scripted_search import search
 from tests.fencepost.locktest.stories import TWO_HOLDERS, Story, accepting, nemesis, without_docker  # noqa: F401
 from tests.fencepost.suites import made_up_runs
@@ -119,7 +118,7 @@ def test_an_earlier_period_of_the_cluster_counts_as_a_fault():
 @pytest.mark.usefixtures("tokens")
 @pytest.mark.parametrize(("moment", "entries"), [("during", 1), ("before", 2)])
 def test_one_fault_that_breaks_another_safety_check_in_its_rerun_is_one_entry(moment, entries):
-    repeated_token = test_false_passes.turn_with_token(0, 50) + test_false_passes.turn_with_token(1, 50)
+    repeated_token = turn_with_token(0, 50) + turn_with_token(1, 50)
     stories = {"cluster.split.leader": Story(**{moment: repeated_token}), "*.alone": Story(during=TWO_HOLDERS)}
     done = on_cluster(stories, ("cluster.split.leader",), tokens="per-key")
     assert (len({one.claim for one in done.parts}), len(done.failures)) == (2, entries)
@@ -132,7 +131,7 @@ def test_a_combined_case_is_repeatable():
 
 
 @pytest.mark.parametrize(("ran", "fixed"), [(True, True), (False, False)])
-def test_a_combined_case_must_run_to_fix_its_finding_at_once(ran, fixed, failure, tmp_path):  # noqa: F811
+def test_a_combined_case_must_run_to_fix_its_finding_at_once(ran, fixed, failure, tmp_path):
     def test_on(build, cases):
         clean = built(made_up_runs.Story().run(tmp_path), build)
         test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], {"acquiring": ["SET"]}, cases)

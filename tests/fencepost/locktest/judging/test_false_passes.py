@@ -4,41 +4,23 @@ The cases, schedulers, checker, rules and verdict are the real ones. Each run's 
 container starts. It does not follow its case's steps, so the only requirement kept is that all faults took effect.
 """
 
-import asyncio
-import contextlib
-import itertools
-import json
-import tempfile
-from collections import Counter
-from dataclasses import replace
-from fnmatch import fnmatchcase
-from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from unittest import mock
 
 import pytest
 
-from checker.history import History
 from checker.live.safety_monitor import Monitor
-from cluster.wire.log import WireLog
 from fencepost.fuzzing import per_seed
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest import seeded_runs
-from fencepost.locktest.cases import requirements
-from fencepost.locktest.cases.baseline_cases import ACQUIRE
 from fencepost.locktest.cases.requirements import Absent
-from fencepost.locktest.clusters import worker
 from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.clusters.pace import Pace
 from fencepost.locktest.judging import confirmation, result_aggregation
-from fencepost.locktest.judging.attempt import Attempt
-from fencepost.locktest.judging.run_log import RunLog
 from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.planning.agenda import Agenda
 from fencepost.locktest.planning.next_cases import RUNS_MAX
-from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.results.result import State
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import judging
@@ -49,113 +31,30 @@ from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.checker import script
 from tests.fencepost.fuzzing import constructed_search
-from tests.fencepost.locktest.scripted_lock import schedule
+from tests.fencepost.locktest.judging import constructed_results
+from tests.fencepost.locktest.judging.constructed_results import (
+    adapter,
+    on_cluster,
+    on_redis,
+    tokens,  # noqa: F401
+    turn_with_token,
+)
 from tests.fencepost.locktest.stories import (
-    ADAPTER,
     CLUSTER,
-    COMPOSE,
     CRASH,
     DOUBTED,
     FORK,
     LATE,
-    ROLES,
     TERMS,
     TWO_HOLDERS,
     Story,
     accepting,
     nemesis,
-    text_of,
     turn,
     without_docker,  # noqa: F401
 )
 
 SAFETY_ONLY = Tolerance(safety_only=True)
-
-
-class Executor:
-    """`stories` maps patterns of case names to a story, or to a list with one per run. The first match wins."""
-
-    def __init__(self, lock, folder, stories):
-        self.promises, self.folder, self.stories = lock.promises, RunFolder(folder), stories
-        self.numbers, self.runs = itertools.count(), Counter()
-
-    async def basics(self):
-        while "try" in self.stories and not all(self.runs[name] for name in self.stories.keys() - {"try"}):
-            await asyncio.sleep(0)
-        return self.stories.get("try", [])
-
-    async def run(self, case, record=None):
-        await asyncio.sleep(0)
-        story = next((one for pattern, one in self.stories.items() if fnmatchcase(case.name, pattern)), Story())
-        if isinstance(story, list):
-            story = story[min(self.runs[case.name], len(story) - 1)]
-        self.runs[case.name] += 1
-        folder, events = RunFolder(self.folder.cases / str(next(self.numbers))), script.events(text_of(case, story))
-        folder.path.mkdir(parents=True)
-        wire, now = WireLog(), 0
-        wire.open(folder.wire, lambda: now)
-        for event in (one for one in events if one.type == "invoke" and case.scenario.workload.wire):
-            now, route = event.time + 1, (f"client-{event.process}", event.node, 1)
-            wire.add("reply", route, "OK", wire.add("request", route, "SET" if event.f == "acquire" else "DEL").index)
-        wire.close()
-        history = History.of(events)
-        results = judging.judge(history, judging.rules_of(case.scenario, False, self.promises))
-        case = replace(case, requires=(requirements.all_faults_took_effect, lambda _: story.unmet))
-        return Attempt(case, Outcome(case.scenario, folder, results, story.failure), history, 0)
-
-
-def adapter(place, promises):
-    folder = Path(tempfile.mkdtemp())
-    (folder / "compose.yaml").write_text(json.dumps(COMPOSE))
-    (folder / "lock.py").write_text(ADAPTER.format(place=place, promises=promises))
-    return str(folder / "lock.py")
-
-
-def result(place, work, test_state, stories, only, tolerance, promises):
-    lock = subject_of(for_test(adapter(place, promises), LockTestSpec(only=only)))
-    folder = Path(tempfile.mkdtemp())
-    asyncio.run(work(lock, Executor(lock, folder, stories), test_state))
-    return test_state.summarize(lock, folder, "probe", 1, [], tolerance or Tolerance())
-
-
-def on_redis(stories, only, tolerance=None, jobs=1, **promises):
-    """Return the result of the request cases `only` of a lock on one Redis."""
-    work = partial(schedule, jobs=jobs)
-    return result('server = "redis"', work, LockTestState(RunLog(forks=True)), stories, only, tolerance, promises)
-
-
-def on_cluster(stories, only=(), tolerance=None, faults=None, **promises):
-    """Return the result of the cluster cases of a Compose project with three nodes and a leader probe.
-
-    `faults` shortens the plan without `-k`.
-    """
-    whole = Plan.planned
-
-    async def start(*_):
-        pass
-
-    async def roles():
-        return ROLES
-
-    @contextlib.asynccontextmanager
-    async def started(*_):
-        yield SimpleNamespace(start=start, roles=roles, record=None)
-
-    def planned(plan):
-        return [one for one in whole(plan) if faults is None or one.fault.name in faults]
-
-    async def work(lock, executor, test_state):
-        with (
-            mock.patch.object(worker, "started", started),
-            mock.patch.object(Plan, "no_disks", None),
-            mock.patch.object(Plan, "planned", planned),
-        ):
-            await schedule(lock, executor, test_state, requests=False)
-
-    test_state = LockTestState()
-    test_state.log.add_trace(ACQUIRE, [SimpleNamespace(name="POST", label="POST")])
-    only = ("cluster.no-fault", *only) if only else ()
-    return result(CLUSTER, work, test_state, stories, only, tolerance, promises)
 
 
 def test_histories_without_a_violation_pass():
@@ -331,7 +230,7 @@ def test_forks_are_not_blamed_if_a_plain_wait_is_unsafe_without_them():
 
 def test_no_faults_are_tried_on_a_lock_whose_every_acquire_raises(monkeypatch):
     raising = f"{nemesis('phase', name='main', clients=3, nodes=1)}\n0 acquire k1 {TERMS}\n0 info raised KeyError: 1"
-    monkeypatch.setitem(globals(), "text_of", lambda *_: raising)
+    monkeypatch.setattr(constructed_results, "text_of", lambda *_: raising)
     done = on_redis({}, ("holder-killed",))
     assert done.exit_code == 3
     assert "holder-killed" not in {one.name for one in done.cases if one.folder}
@@ -351,39 +250,11 @@ POWER = ("no-fault", "kill", "power-one")
 SEGFAULT = nemesis("exit", node="n1", says="n1 was killed by SIGSEGV; its log ends:\n panic: corrupt log")
 
 
-def turn_with_token(client, token):
-    return turn(client, "k3").replace(f"{client} ok", f"{client} ok {token}", 1)
-
-
-@pytest.fixture
-def tokens(monkeypatch):
-    """Give every grant that has no token a growing one."""
-    plain = text_of
-
-    def numbered(case, story):
-        lines, calls, held = [], {}, {}
-        for number, line in enumerate(plain(case, story).splitlines()):
-            match line.split():
-                case [client, "acquire", key, *_]:
-                    calls[client] = key
-                case [client, "release", key]:
-                    calls[client] = None
-                    line += f" {held[client, key]}"
-                case [client, "ok", *token] if calls[client]:
-                    held[client, calls[client]] = token[0] if token else number
-                    line = f"{client} ok {held[client, calls[client]]}"
-            lines.append(line)
-        return "\n".join(lines)
-
-    monkeypatch.setitem(globals(), "text_of", numbered)
-    monkeypatch.setitem(globals(), "ADAPTER", ADAPTER + "    def token(self, lock): ...\n")
-
-
 @pytest.fixture
 def disk_calls(monkeypatch):
-    plain = text_of
+    plain = constructed_results.text_of
     calls = '{"n1": {"fsync log": 9, "rename snapshot": 1}}'
-    monkeypatch.setitem(globals(), "text_of", lambda *run: plain(*run).replace('{"n1": {}}', calls))
+    monkeypatch.setattr(constructed_results, "text_of", lambda *run: plain(*run).replace('{"n1": {}}', calls))
 
 
 def fuzz_per_seed(story, seeds, promises):
@@ -391,7 +262,9 @@ def fuzz_per_seed(story, seeds, promises):
     search = per_seed.Search([base], seeds, keep_going=True, for_s=None)
     for seed in seeds:
         drawn = seeded_runs.draw(base, seed)
-        events = script.events(text_of(SimpleNamespace(name="cluster.drawn", scenario=drawn), story))
+        events = script.events(
+            constructed_results.text_of(SimpleNamespace(name="cluster.drawn", scenario=drawn), story)
+        )
         results = judging.judge(events, judging.rules_of(drawn, False, adapters.promises(drawn)))
         outcome = Outcome(drawn, RunFolder(Path("run")), results, story.failure)
         entry = Entry(Path("lock.py"), "lock", outcome.status, story.failure or "", outcome.to_dict())
@@ -408,7 +281,9 @@ def fuzz_cluster(story, seeds, promises):
         return next(stories, lasting) if kinds else Story()
 
     options = "--seeds", f"1..{len(seeds)}"
-    return constructed_search.fuzz(adapter(CLUSTER, promises), story_of, *options, text_of=text_of)["exit_code"]
+    return constructed_search.fuzz(adapter(CLUSTER, promises), story_of, *options, text_of=constructed_results.text_of)[
+        "exit_code"
+    ]
 
 
 @pytest.fixture(params=[fuzz_cluster, fuzz_per_seed])
@@ -484,7 +359,7 @@ def test_cuts_before_disk_calls_that_repeat_an_accepted_loss_add_no_id():
 
 
 def test_a_cluster_that_stays_down_after_an_unpromised_power_cut_fails(monkeypatch):
-    plain = text_of
+    plain = constructed_results.text_of
 
     def dead(case, story):
         text = plain(case, story)
@@ -495,7 +370,7 @@ def test_a_cluster_that_stays_down_after_an_unpromised_power_cut_fails(monkeypat
         return text.partition("nemesis ready")[0] + "\n".join(ending)
 
     assert on_cluster({}, ("cluster.power-all",), fsync="deferred").exit_code == 0
-    monkeypatch.setitem(globals(), "text_of", dead)
+    monkeypatch.setattr(constructed_results, "text_of", dead)
     done = on_cluster({}, ("cluster.power-all",), fsync="deferred")
     assert (done.exit_code, done.limits) == (1, [])
 

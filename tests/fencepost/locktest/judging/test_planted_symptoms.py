@@ -18,6 +18,12 @@ from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.runs.results import judging
 from tests.fencepost.locktest import accounts, replay
+from tests.fencepost.locktest.judging.planted_calls import (
+    FIRST,
+    KEY,
+    SECOND,
+    call,
+)
 from tests.fencepost.locktest.second_opinion import EXIT, NO_GRANT, OVERLAP, TOKEN
 
 BEFORE, DURING, LONG_AFTER = MOMENTS = "before", "during", "long after"
@@ -32,18 +38,8 @@ SYMPTOMS = {
 }
 WITH_TOKENS = ("raftlocks", "lockd-in-compose")
 OTHERS = ("CorrectRenew", "WatchdogDies", "Flock", "kazoo", "consul", "etcd-lock")
-KEY = "planted"
-SECOND = 10**9 // replay.TICK_NS
 #: Longer than any lease, session or time for recovery.
 LONG_S = 300
-#: A multiple of every number of clients, so that the process `FIRST + n` belongs to client n.
-FIRST = 720_720
-
-
-def call(process, f, terms, type="ok", after_s=0, **answer):
-    """Return the events of a call, each with the ticks since the event before."""
-    event = {"process": FIRST + process, "f": f, "key": KEY}
-    return [(event | {"type": "invoke", "value": terms}, 1 + after_s * SECOND), (event | {"type": type, **answer}, 1)]
 
 
 def events_of(symptom, token, node):

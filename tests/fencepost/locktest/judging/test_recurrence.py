@@ -13,8 +13,8 @@ from fencepost.runs.results.outcome import Status
 from fencepost.suites.lock_test_failures import _whole
 from tests.fencepost.findings.recorded_nights import runs_of
 from tests.fencepost.locktest import replay
-from tests.fencepost.locktest.judging.test_false_passes import on_cluster, on_redis
-from tests.fencepost.locktest.judging.test_planted_symptoms import FIRST, call
+from tests.fencepost.locktest.judging.constructed_results import on_cluster, on_redis
+from tests.fencepost.locktest.judging.planted_calls import FIRST, call
 from tests.fencepost.locktest.periods.scripted_search import search
 from tests.fencepost.locktest.stories import LATE, TERMS, Story, accepting, nemesis, without_docker  # noqa: F401
 from tests.fencepost.suites.made_up_runs import night

@@ -10,7 +10,7 @@ from fencepost.locktest.periods.activity import SLICES_MAX, ActivityLog
 from fencepost.locktest.results import html_report, markdown, terminal
 from fencepost.locktest.results.result import LockTestResult
 from fencepost.locktest.results.search_figures import SearchFigures
-from tests.fencepost.diagnosis.test_clusters import call, fault, grant, history, leader
+from tests.fencepost.diagnosis.cluster_histories import call, fault, grant, history, leader
 
 #: Two calls of 5 ms each second, but none while the leader is down.
 PERIOD = history(
