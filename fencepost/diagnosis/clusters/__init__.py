@@ -39,7 +39,7 @@ RULES: tuple[Callable[[Incident], Diagnosis | None], ...] = (
 
 
 def diagnose(finding: Finding, history: History, promises: Promises | None = None) -> Diagnosis | None:
-    """Return what led to a violation, or None if no rule fits. `promises` is None for lockd with its own client."""
+    """Return what led to a violation, or None if no rule fits. Without `promises`, clients keep their nodes."""
     cluster = Cluster(history, promises)
     if cluster.size < 2 or not cluster.faults:
         return None

@@ -44,10 +44,13 @@ def entry_of(folder: RunFolder, finding: Finding, told: explanation.Explanation,
     entry = run_entries.entry_of(finding, told, blame)
     if blame is not None and mistakes.blames_client(mistakes.recognize(blame)):
         return entry
-    diagnosis = clusters.diagnose(finding, History.of(events), stored.drawing_options.promises)
+    options = stored.drawing_options
+    if options.promises is not None and not folder.section("library"):  # a built-in client stays with its node
+        options = replace(options, promises=replace(options.promises, connects_to="assigned"))
+    diagnosis = clusters.diagnose(finding, History.of(events), options.promises)
     if diagnosis is None:
         return entry
-    drawn = entry.diagram or request_diagram.diagram(finding, HistoryView.of(events, stored.drawing_options), ())
+    drawn = entry.diagram or request_diagram.diagram(finding, HistoryView.of(events, options), ())
     return bug_entry.diagnosed(diagnosis, replace(entry, diagram=drawn), folder)
 
 
