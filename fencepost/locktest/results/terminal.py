@@ -69,6 +69,11 @@ def details(result: LockTestResult, *, verbose: bool = False) -> Iterator[str]:
     if any(not part.tolerated and not part.promise for part in result.parts):
         yield f"Next:   `fencepost explain ID`, or accept it with `{accepted.line('ID')}` (--accepted)"
     yield indented(f"Report: {Path(result.folder, 'report.html')}")
+    yield from _verdict(result)
+
+
+def _verdict(result: LockTestResult) -> Iterator[str]:
+    """Yield the last line, after whatever neither it nor a heading above has room for."""
     if caveats := [one for one in result.weaknesses(brief=True) if not one.startswith(_UNDER_HEADINGS)]:
         yield from wrapped("Caveat: ", "; ".join(caveats))
     last = last_line(result)
