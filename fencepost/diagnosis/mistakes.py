@@ -7,6 +7,8 @@ show the mistake, and the violation must be one that it can cause.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 
@@ -16,9 +18,16 @@ from checker.history import Operation
 from checker.operations import CAMPAIGN_RAISED, LOST
 from checker.severity import is_safety
 from cluster.wire.log import Record
+from fencepost import vocabulary
 from fencepost.diagnosis.blame import AFTERMATH, Blame, end_of, start_of
 from nemesis.faults.clients import client_name
 from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, KILL
+
+if TYPE_CHECKING:
+    from _typeshed import DataclassInstance
+
+#: `BugEntry` belongs to `report`, which imports this package.
+_Entry = TypeVar("_Entry", bound="DataclassInstance")
 
 SPENT_WAIT = "a lease that starts before the wait"
 UNREPLICATED = "an unreplicated grant"
@@ -36,6 +45,13 @@ class Mistake(msgspec.Struct, frozen=True):
     @property
     def page(self) -> str:
         return f"mistakes#{self.name.replace(' ', '-')}"
+
+    def explaining(self, entry: _Entry) -> _Entry:
+        """Return a `BugEntry` with this mistake as its cause, and with the usual fix."""
+        fix = vocabulary.FIXES.get(self.name, self.name)
+        if self.on_files:
+            fix = vocabulary.FILE_FIXES.get(self.name, fix)
+        return replace(entry, cause=vocabulary.plain(self.seen), fix=fix, docs=self.page)
 
 
 def _silent_election(blame: Blame) -> str | None:

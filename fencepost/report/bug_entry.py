@@ -22,7 +22,6 @@ from fencepost import audit_folder, vocabulary
 from fencepost.atomic_files import write_json
 from fencepost.command_hints import NAME, command
 from fencepost.diagnosis.clusters import Diagnosis
-from fencepost.diagnosis.mistakes import Mistake
 from fencepost.report import node_logs
 from fencepost.report.request_diagram import Diagram
 from fencepost.run_folder import RunFolder
@@ -181,14 +180,6 @@ def escaped(text: str) -> str:
 def _code_span(text: str) -> str:
     """Return Markdown from which a command can be copied as it is, unless it could be taken for markup."""
     return escaped(text) if re.search(r"[`\n]|<\S", text) else f"`{escape_controls(text)}`"
-
-
-def explained_by(mistake: Mistake, entry: BugEntry) -> BugEntry:
-    """Return the entry with the mistake as its cause, and with the usual fix."""
-    fix = vocabulary.FIXES.get(mistake.name, mistake.name)
-    if mistake.on_files:
-        fix = vocabulary.FILE_FIXES.get(mistake.name, fix)
-    return replace(entry, cause=vocabulary.plain(mistake.seen), fix=fix, docs=mistake.page)
 
 
 def diagnosed(diagnosis: Diagnosis, entry: BugEntry, run: RunFolder | None) -> BugEntry:

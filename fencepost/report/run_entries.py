@@ -13,7 +13,7 @@ from cluster.wire.log import Record
 from fencepost import vocabulary
 from fencepost.diagnosis import mistakes
 from fencepost.diagnosis.blame import Blame, start_of
-from fencepost.report.bug_entry import BugEntry, explained_by
+from fencepost.report.bug_entry import BugEntry
 from fencepost.report.explanation import Explanation
 
 
@@ -51,4 +51,4 @@ def entry_of(finding: Finding, told: Explanation, blame: Blame | None) -> BugEnt
         return entry
     if blame.request is not None and blame.call is not None and mistake.name not in mistakes.OF_DESIGN:
         entry = replace(entry, where=(vocabulary.plain(f"{blame.request.label} in {blame.call.f}"),))
-    return explained_by(mistake, entry)
+    return mistake.explaining(entry)

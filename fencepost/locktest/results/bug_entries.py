@@ -14,7 +14,7 @@ from fencepost.command_hints import command
 from fencepost.diagnosis.blame import Blame
 from fencepost.locktest.results.result import BASICS, Failure, LockTestResult
 from fencepost.report import bug_entry, explanation, request_diagram
-from fencepost.report.bug_entry import BugEntry, explained_by, replay_command
+from fencepost.report.bug_entry import BugEntry, replay_command
 from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
@@ -43,7 +43,7 @@ def entry_of(failure: Failure, test: Path | None = None, *, drawn: bool = True) 
     if failure.diagnosis is not None:
         return bug_entry.diagnosed(failure.diagnosis, entry, run)
     if failure.mistake is not None:
-        return explained_by(failure.mistake, entry)
+        return failure.mistake.explaining(entry)
     return replace(entry, seen=plain(failure.seen), hint=failure.hint, shown_as=failure.shown_as)
 
 
