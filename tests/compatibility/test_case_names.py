@@ -5,7 +5,10 @@ import re
 
 import pytest
 
+from fencepost.locktest.clusters.cases import Plan
+from fencepost.locktest.lock_under_test import subject_of, with_nodes
 from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.scenario.reader import for_test
 from tests.compatibility.commands import ROOT, STORED
 from tests.fencepost.locktest.replay import replayed
 
@@ -47,3 +50,17 @@ def test_every_released_name_selects_a_case():
 def test_the_former_name_of_a_kubernetes_request_finds_its_bug(tmp_path):
     done = replayed("k8s-error-page", tmp_path, only=("hold.data.error-page",))
     assert [case for one in done.parts for case in one.cases] == [f"hold.{GET}.error-page"]
+
+
+@pytest.mark.parametrize(
+    ("pattern", "selected"),
+    [
+        ("cluster.kill.n2", {"cluster.kill.leader", "cluster.kill.follower"}),
+        ("cluster.kill.leader", {"cluster.kill.leader"}),
+        ("cluster.kill.n9", set()),
+    ],
+)
+def test_a_nodes_name_selects_the_cases_of_its_roles(pattern, selected):
+    subject = subject_of(for_test("etcd-lock", LockTestSpec(thorough=True, only=(pattern,))))
+    plan = Plan(subject, with_nodes(subject.base, 3))
+    assert {planned.name for planned in plan.planned() if plan.selects(planned)} == selected

@@ -128,7 +128,23 @@ class Plan:
         spec = self.subject.spec
         prefixes = (f"{planned.fault.name}.{word}" for word in ("before", "failed"))
         named = any(prefix in pattern for prefix in prefixes for pattern in spec.only)
-        return spec.selects(planned.name) or (named and planned.fault in self.recording)
+        if named and planned.fault in self.recording:
+            return True
+        return spec.selects(planned.name) or self._selects_by_node(planned)
+
+    def _selects_by_node(self, planned: Planned) -> bool:
+        """Return whether `-k` names the case after a node, as a test does that cannot ask for the leader.
+
+        Any node may have any role, so the name stands for the cases of all roles.
+        """
+        if planned.target not in self.roles:
+            return False
+        spec = self.subject.spec
+        for node in self.nodes:
+            naming = tuple(pattern for pattern in spec.only if node in pattern)
+            if naming and replace(spec, only=naming).selects(Planned(planned.fault, node).name):
+                return True
+        return False
 
     def planned(self) -> list[Planned]:
         wanted = faults.SHORT if self._short else (*faults.FAULTS, *(faults.pairs() if self.subject.thorough else ()))
