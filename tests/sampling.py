@@ -2,9 +2,17 @@
 
 import pytest
 
+Parameters = type(pytest.param())
+
 
 def first_quick(values, count):
     """Return the parameters, with all but the first `count` marked slow. A tuple holds several arguments."""
     values = list(values)
-    rest = (value if isinstance(value, tuple) else (value,) for value in values[count:])
-    return [*values[:count], *(pytest.param(*arguments, marks=pytest.mark.slow) for arguments in rest)]
+    return [*values[:count], *map(marked_slow, values[count:])]
+
+
+def marked_slow(value):
+    if isinstance(value, Parameters):
+        return pytest.param(*value.values, id=value.id, marks=[*value.marks, pytest.mark.slow])
+    arguments = value if isinstance(value, tuple) else (value,)
+    return pytest.param(*arguments, marks=pytest.mark.slow)

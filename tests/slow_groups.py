@@ -61,6 +61,7 @@ DEPENDENTS = {
     "README.md": ("tutorials",),
     "checker/": ("recordings",),
     "checker/formats/": ("releases",),
+    "checker/moved_modules.py": ("releases",),
     "cluster/faulty/": ("faults",),
     "cluster/fuse_disk/": ("cluster-cases",),
     "cluster/image/": ("server-images", "ssh"),

@@ -43,7 +43,8 @@ def both(path: Path, **options: object) -> tuple[checker.Results, checker.Result
     return plain, columns
 
 
-@pytest.mark.parametrize("damage", [pytest.param(False, marks=pytest.mark.slow), True], ids=["valid", "damaged"])
+@pytest.mark.slow
+@pytest.mark.parametrize("damage", [False, True], ids=["valid", "damaged"])
 def test_the_same_answers_by_several_processes(damage: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(column_reader, "PIECE_BYTES", 1 << 14)
     rng = random.Random(9)
@@ -60,6 +61,7 @@ def test_the_same_answers_by_several_processes(damage: bool, tmp_path: Path, mon
     assert same(others[2], others[4])
 
 
+@pytest.mark.slow
 def test_a_file_that_is_wrong_anywhere_is_left_to_the_plain_reader_by_several_processes(tmp_path: Path) -> None:
     events = generate.valid(random.Random(10), operations=300)
     for wrong in (0, len(events) // 2, len(events) - 1):

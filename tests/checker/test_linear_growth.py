@@ -9,6 +9,7 @@ import pytest
 
 import checker
 from tests.checker import chaos_history
+from tests.sampling import first_quick
 
 
 def lines_executed(lock: str, fresh: float, faults: int) -> int:
@@ -32,7 +33,7 @@ def lines_executed(lock: str, fresh: float, faults: int) -> int:
 
 
 @pytest.mark.parametrize("fresh", [pytest.param(0, marks=pytest.mark.slow), 0.95])
-@pytest.mark.parametrize("lock", chaos_history.LOCKS)
+@pytest.mark.parametrize("lock", first_quick(chaos_history.LOCKS, 1))
 def test_four_times_the_run_is_about_four_times_the_work(lock, fresh):
     checker.check(chaos_history.events(10, 8, fresh), chaos_history.CLAIMS, chaos_history.options(lock))  # for imports
     assert lines_executed(lock, fresh, 120) / lines_executed(lock, fresh, 30) < 4.5

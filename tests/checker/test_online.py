@@ -14,6 +14,7 @@ from checker.lock import sweep
 from tests.checker import script
 from tests.checker.compare import history_of, monitor_accepts
 from tests.checker.samples import sizes
+from tests.sampling import first_quick
 
 SAMPLE = 500
 
@@ -27,7 +28,7 @@ def watch(events: list[Event], *, spans: bool = False, clock_error: float = 0.0)
     return monitor.finish()
 
 
-@pytest.mark.parametrize("news", [1, 4, 1000])
+@pytest.mark.parametrize("news", first_quick([1, 4, 1000], 1))
 @sizes(100, SAMPLE)
 def test_it_says_what_the_check_says(monkeypatch: pytest.MonkeyPatch, news: int, histories: int) -> None:
     monkeypatch.setattr(safety_monitor, "NEW_COMPLETIONS_MIN", news)

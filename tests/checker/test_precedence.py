@@ -87,6 +87,7 @@ def test_graphml_has_the_same_graph_whatever_the_key(tmp_path):
     assert graph.nodes["grant 2"] == {"kind": "grant", "key": "<é>&\\x1b", "process": 1, "index": 2, "token": 6}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("scenario", "valid"), [("mutex-kills", True), ("every-node-grants", False)])
 def test_a_run_is_exported_with_a_cycle_only_if_it_is_invalid(tmp_path, scenario, valid):
     fencepost("run", ROOT / f"workloads/scenarios/{scenario}.yaml", "--place=sim", "--time-limit=8s", cwd=tmp_path)

@@ -85,6 +85,7 @@ def test_setuptools_does_not_take_a_store_for_a_package(tmp_path, settings):
         assert [name for name in archive.namelist() if name.endswith(".py")] == ["mylock/__init__.py"]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("index")
 def test_output_in_a_project_changes_neither_its_identity_nor_its_environment(tmp_path):
     folder = project(tmp_path / "code", "mylock", "1.0", "X = 1")
@@ -94,6 +95,7 @@ def test_output_in_a_project_changes_neither_its_identity_nor_its_environment(tm
     assert before.subject("mylock").same_code(before.wheels[str(folder)].subject)
 
 
+@pytest.mark.slow
 def test_an_unpinned_name_follows_releases_and_recorded_versions_are_replayed(index):
     wheel(index, "mylock", "1.0", "X = 1")
     pins = venvs.build(["mylock"], print).pins

@@ -21,7 +21,7 @@ from tests.fencepost.locktest.replay import RECORDINGS, replayed
 
 IDS = {path.parent.name: json.loads(path.read_text()) for path in sorted(STORED.glob("*/ids.json"))}
 #: Larger recordings are replayed in the slow group.
-QUICK_BYTES_MAX = 7000
+QUICK_BYTES_MAX = 5400
 
 
 def accepting(*ids):

@@ -14,6 +14,7 @@ from fencepost.commands import app
 from nemesis.kinds import KINDS
 from tests.compatibility import interface
 from tests.compatibility.commands import STORED, fencepost, unpack
+from tests.sampling import first_quick
 
 #: Each release, and the ID that it gave to the violation in `bad.yaml`.
 FINDINGS = {
@@ -25,6 +26,7 @@ FINDINGS = {
     "6f05697c": "fe9da992",
 }
 THEN = {name: json.loads((STORED / name / "interface.json").read_text()) for name in FINDINGS}
+NEWEST = list(THEN.values())[-1]
 each_release = pytest.mark.parametrize("release", THEN)
 
 
@@ -65,7 +67,7 @@ def test_files_keep_their_fields_and_names(release):
         assert set(options) <= set(KINDS[fault].parameters), fault
 
 
-@pytest.mark.parametrize(("release", "command"), each("json"))
+@pytest.mark.parametrize(("release", "command"), first_quick(each("json")[::-1], len(NEWEST["json"])))
 def test_json_output_keeps_its_keys(release, project, command):
     done = fencepost(*command.split(), "--json", cwd=project)
     assert done.returncode == THEN[release].get("exits", {}).get(command, 0), done.stdout + done.stderr
@@ -73,7 +75,7 @@ def test_json_output_keeps_its_keys(release, project, command):
 
 
 @each_release
-@pytest.mark.parametrize("option", ["--fail-on=new", "--accepted=accepted.yaml"])
+@pytest.mark.parametrize("option", first_quick(["--fail-on=new", "--accepted=accepted.yaml"], 1))
 def test_a_stored_finding_is_still_known(project, option):
     before = set(project.glob("store/findings/*/repro.yaml"))
     done = fencepost("suite", "bad.yaml", "good.yaml", option, cwd=project)

@@ -85,6 +85,7 @@ async def test_two_delays_add_up_and_each_ends_for_itself(arena: Arena) -> None:
     await running
 
 
+@pytest.mark.slow
 async def test_a_link_that_nobody_talks_over_cannot_be_shown_to_be_narrow(
     arena: Arena, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -114,6 +115,7 @@ async def test_flapping_links_are_cut_on_and_off_and_whole_in_the_end(arena: Are
     assert arena.actions("f1") == FULL
 
 
+@pytest.mark.slow
 async def test_a_flapping_link_stays_cut_while_a_partition_cuts_it(arena: Arena) -> None:
     cuts = (("n1", "n2"),)
     specs = [
@@ -137,6 +139,7 @@ async def test_a_stop_is_a_clean_end(arena: Arena) -> None:
     assert arena.actions("f1") == FULL
 
 
+@pytest.mark.slow
 async def test_a_crash_loop_kills_again_and_again_and_leaves_the_node_running(arena: Arena) -> None:
     spec = fault("crash-loop", ("n3",), down=(50, 100), up=(150, 250))
     running, processes = asyncio.create_task(arena.nemesis([spec]).run()), set()
@@ -257,6 +260,7 @@ async def test_without_a_holder_nobody_freezes(arena: Arena) -> None:
     assert not clients.frozen()
 
 
+@pytest.mark.slow
 async def test_a_kill_waits_for_its_counter_and_still_lasts_as_long(
     arena: Arena, monkeypatch: pytest.MonkeyPatch
 ) -> None:

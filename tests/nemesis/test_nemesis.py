@@ -80,6 +80,7 @@ async def test_two_partitions_unite_and_each_heals_its_own(arena: Arena) -> None
     assert "n1->n2" not in arena.event("f1", "healed")["evidence"], "it is still cut"
 
 
+@pytest.mark.slow
 async def test_a_partition_of_links_that_are_cut_already_is_skipped(arena: Arena) -> None:
     cuts = (("n1", "n2"),)
     nemesis = arena.nemesis([fault("partition", cuts=cuts, lasts=3000), fault("partition", cuts=cuts, at=600)])
@@ -153,6 +154,7 @@ async def test_no_leader_is_a_reason_to_skip(arena: Arena, monkeypatch: pytest.M
     assert "the cluster has no leader" in arena.event("f1", "skipped")["reason"]
 
 
+@pytest.mark.slow
 async def test_a_kill_takes_a_paused_node_over(arena: Arena) -> None:
     nemesis = arena.nemesis([fault("pause", ("n1", "n2"), lasts=1500), fault("kill", ("n1",), at=600, lasts=2000)])
     running = asyncio.create_task(nemesis.run())
@@ -165,6 +167,7 @@ async def test_a_kill_takes_a_paused_node_over(arena: Arena) -> None:
     assert arena.actions("f1") == arena.actions("f2") == FULL
 
 
+@pytest.mark.slow
 async def test_a_pause_of_a_killed_node_is_skipped_and_the_kill_heals_alone(arena: Arena) -> None:
     nemesis = arena.nemesis(
         [
@@ -186,6 +189,7 @@ async def test_a_pause_of_a_killed_node_is_skipped_and_the_kill_heals_alone(aren
     assert await arena.place.state("n1") is ProcessState.RUNNING
 
 
+@pytest.mark.slow
 async def test_a_node_that_died_by_itself_is_left_dead(arena: Arena) -> None:
     assert isinstance(arena.place, LocalPlace)
     pid = arena.place._nodes["n5"].process.pid
@@ -199,6 +203,7 @@ async def test_a_node_that_died_by_itself_is_left_dead(arena: Arena) -> None:
     assert await arena.place.state("n5") is ProcessState.DEAD
 
 
+@pytest.mark.slow
 async def test_partition_kill_and_pause_overlap(arena: Arena) -> None:
     nemesis = arena.nemesis(
         [
@@ -384,6 +389,7 @@ class Waiting:
         return "over"
 
 
+@pytest.mark.slow
 async def test_only_a_patient_fault_lets_others_begin_while_it_waits_for_its_evidence(arena: Arena) -> None:
     for patient in (True, False):
         arena.events.clear()

@@ -42,6 +42,7 @@ def test_histories_are_well_formed_and_depend_on_the_seed_alone(spec: WorkloadSp
     assert history != run(spec, seed + 1, 2 * S, info_share=0.05)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("spec", [MUTEX, GUARDED], ids=lambda spec: spec.kind)
 def test_the_rate_is_nearly_reached_and_never_exceeded(spec: WorkloadSpec) -> None:
     """What is missing are the clients who sleep past their lease and send nothing meanwhile."""
@@ -182,6 +183,7 @@ def test_a_holder_writes_guarded_then_unguarded_then_releases() -> None:
     assert len(set(data)) == len(data)
 
 
+@pytest.mark.slow
 def test_some_holders_write_after_their_lease() -> None:
     history = run(GUARDED, 8, 60 * S)
     held = {

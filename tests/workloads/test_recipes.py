@@ -40,6 +40,7 @@ EACH = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "mutant", "seed", "claim"), EACH)
 def test_a_mutant_is_found_where_the_guide_says(name: str, mutant: str, seed: int, claim: str) -> None:
     scenario = replace(load(SCENARIOS / f"{name}.yaml"), place="sim", seed=seed)

@@ -12,9 +12,10 @@ from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.scenario import Scenario, load
 from tests.docs.markdown import DOCS, ROOT, table
 from tests.fencepost.started import finish, start
+from tests.sampling import first_quick
 
 STORIES = sorted((ROOT / "workloads" / "stories").glob("*.yaml"))
-EACH = pytest.mark.parametrize("path", STORIES, ids=lambda path: path.stem)
+EACH = pytest.mark.parametrize("path", first_quick(STORIES, 3), ids=lambda path: path.stem)
 
 #: A real disk may keep what was not synced, and a busy machine may miss a moment of a story.
 TRIES = 5

@@ -31,6 +31,7 @@ def verdicts_of_correct_locks(histories):
     return verdicts, exempted
 
 
+@pytest.mark.slow
 def test_a_correct_lock_is_never_invalid():
     verdicts, exempted = verdicts_of_correct_locks(300)
     assert verdicts[Verdict.VALID] > 0.9 * verdicts.total()

@@ -83,6 +83,7 @@ def test_every_refusal_has_a_cycle_that_holds() -> None:
     assert rules["grants"] > 50
 
 
+@pytest.mark.slow
 def test_what_is_taken_for_true_of_keys_that_fit_together_is_no_contradiction() -> None:
     """All edges that the verifier accepts, whoever might write them, have no cycle."""
     accepted = fitting = 0

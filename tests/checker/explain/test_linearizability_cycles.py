@@ -82,6 +82,7 @@ def counted(operations: Sequence[Operation], time: Time | None = None, *, dense:
     return Key(operations, lock.tokens, lambda: reference_sweep.count({"": lock})[""], time=time)
 
 
+@pytest.mark.slow
 def test_what_the_verifier_takes_for_true_of_a_history_that_fits_is_no_contradiction() -> None:
     """All edges that it accepts together, whoever might write them, have no cycle."""
     accepted = 0
@@ -98,6 +99,7 @@ def test_what_the_verifier_takes_for_true_of_a_history_that_fits_is_no_contradic
     assert accepted > 20 * FITTING
 
 
+@pytest.mark.slow
 def test_neither_is_what_it_takes_for_true_of_leases_that_were_kept() -> None:
     lasted = 0
     for number in range(FITTING):

@@ -30,6 +30,7 @@ from tests.checker.proofs import certified, write
 from tests.checker.samples import sizes
 from tests.checker.scripts import EITHER_WAY
 from tests.checker.together import TOGETHER
+from tests.sampling import first_quick
 
 SAMPLE = 150
 
@@ -90,6 +91,7 @@ def test_ways_to_use_unknown_acquires_are_told_apart() -> None:
     assert "in all 3 ways to assign the acquires of unknown outcome" in result.findings[0].message
 
 
+@pytest.mark.slow
 def test_columns_find_the_same_in_the_same_words() -> None:
     refused = 0
     for number in range(2 * SAMPLE):
@@ -140,7 +142,7 @@ WRONG: dict[str, tuple[Any, str, Any, str]] = {
 }
 
 
-@pytest.mark.parametrize("wrong", WRONG)
+@pytest.mark.parametrize("wrong", first_quick(WRONG, 4))
 def test_the_comparison_notices_what_is_wrong(monkeypatch: pytest.MonkeyPatch, wrong: str) -> None:
     owner, name, replacement, way = WRONG[wrong]
     monkeypatch.setattr(owner, name, replacement)
@@ -158,6 +160,7 @@ def test_whoever_knows_less_refuses_less() -> None:
             assert not leases_accept(History.of(events), 0.0)
 
 
+@pytest.mark.slow
 def test_certificates_prove_what_all_keys_did(tmp_path: Path) -> None:
     found: dict[str, int] = {}
     scripts = [script.events(text) for text, _ in TOGETHER.values()]
@@ -195,6 +198,7 @@ def test_tokens_without_gaps() -> None:
     assert checker.check(script.events(in_time), ["linearizable"], options).verdict is Verdict.VALID
 
 
+@pytest.mark.slow
 def test_tokens_without_gaps_over_all_keys() -> None:
     """Refused only for what is impossible; an unknown acquire of any key may have taken a number."""
     options = checker.Options(tokens_span_keys=True, tokens_dense=True)

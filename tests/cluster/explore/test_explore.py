@@ -9,6 +9,7 @@ from cluster.mutants import MUTANTS
 from cluster.node.core import Core
 from cluster.node.protocol import Acquire, Inspect
 from fencepost.lockd_tools import model_checking
+from tests.sampling import first_quick
 
 
 def test_all_states_of_two_nodes_that_elect_a_leader_are_valid() -> None:
@@ -29,30 +30,33 @@ def test_grants_crashes_and_ended_leases_are_valid_as_far_as_is_said() -> None:
 
 @pytest.mark.parametrize(
     ("mutant", "claim", "events"),
-    [
-        ("applies-twice", "state machine safety", 4),
-        ("believed-unconfirmed", "causes", 6),
-        ("commit-with-minority", "state machine safety", 7),
-        ("counter-from-held-locks", "state machine safety", 9),
-        ("counter-not-in-snapshot", "state machine safety", 6),
-        ("every-node-grants", "election safety", 2),
-        ("expire-ignores-token", "state machine safety", 5),
-        ("ghost-clean-up-any-holder", "causes", 6),
-        ("grant-before-commit", "acknowledged grants", 2),
-        ("held-from-memory", "reads", 4),
-        ("no-noop", "reads", 9),
-        ("not-held-from-projection", "reads", 9),
-        ("reads-before-term-start", "reads", 8),
-        ("reads-without-quorum", "reads", 4),
-        ("orphans-of-dead-leaders", "no orphans", 8),
-        ("release-ignores-token", "causes", 7),
-        ("two-grants-in-flight", "state machine safety", 7),
-        ("votes-twice", "election safety", 10),
-        pytest.param("answers-before-fsync", "leader completeness", 12, marks=pytest.mark.slow),
-        pytest.param("keeps-conflicts", "state machine safety", 17, marks=pytest.mark.slow),
-        pytest.param("term-not-persisted", "election safety", 12, marks=pytest.mark.slow),
-        pytest.param("vote-not-persisted", "election safety", 12, marks=pytest.mark.slow),
-    ],
+    first_quick(
+        [
+            ("applies-twice", "state machine safety", 4),
+            ("believed-unconfirmed", "causes", 6),
+            ("commit-with-minority", "state machine safety", 7),
+            ("counter-from-held-locks", "state machine safety", 9),
+            ("counter-not-in-snapshot", "state machine safety", 6),
+            ("every-node-grants", "election safety", 2),
+            ("expire-ignores-token", "state machine safety", 5),
+            ("ghost-clean-up-any-holder", "causes", 6),
+            ("grant-before-commit", "acknowledged grants", 2),
+            ("held-from-memory", "reads", 4),
+            ("no-noop", "reads", 9),
+            ("not-held-from-projection", "reads", 9),
+            ("reads-before-term-start", "reads", 8),
+            ("reads-without-quorum", "reads", 4),
+            ("orphans-of-dead-leaders", "no orphans", 8),
+            ("release-ignores-token", "causes", 7),
+            ("two-grants-in-flight", "state machine safety", 7),
+            ("votes-twice", "election safety", 10),
+            pytest.param("answers-before-fsync", "leader completeness", 12, marks=pytest.mark.slow),
+            pytest.param("keeps-conflicts", "state machine safety", 17, marks=pytest.mark.slow),
+            pytest.param("term-not-persisted", "election safety", 12, marks=pytest.mark.slow),
+            pytest.param("vote-not-persisted", "election safety", 12, marks=pytest.mark.slow),
+        ],
+        2,
+    ),
 )
 def test_a_mutant_is_found_with_the_shortest_trace(mutant: str, claim: str, events: int) -> None:
     space, begin, explored = model_checking.run(model_checking.MUTANT_SETTINGS[mutant], mutant, depth=17, for_s=None)

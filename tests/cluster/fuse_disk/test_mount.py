@@ -137,6 +137,7 @@ async def test_a_disk_is_full_or_fails(disk: Disk, mode: DiskMode, number: int) 
     assert await says(WRITE_AND_SYNC, disk.data / "old") == "synced"
 
 
+@pytest.mark.slow
 async def test_a_disk_stalls_and_who_is_killed_can_die(disk: Disk) -> None:
     disk.order(DiskMode.STALL)
     waiting = await elsewhere(WRITE_AND_SYNC, disk.data / "a")

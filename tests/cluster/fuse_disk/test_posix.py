@@ -23,6 +23,7 @@ from cluster.places import fuse_mount
 from cluster.places.networks.async_process import start_piped_process
 from tests.cluster.fuse_disk.disk import Disk
 from tests.needed import needs
+from tests.sampling import first_quick
 
 pytestmark = needs(fuse_mount.unsupported())
 
@@ -134,7 +135,9 @@ class User:
             os.close(file)
 
 
-@pytest.mark.parametrize("volumes", [False, pytest.param(True, marks=needs(fuse_mount.unsupported_for_volumes()))])
+@pytest.mark.parametrize(
+    "volumes", first_quick([False, pytest.param(True, marks=needs(fuse_mount.unsupported_for_volumes()))], 1)
+)
 async def test_seeded_calls_have_the_results_of_a_real_directory(tmp_path, volumes):
     disk = Disk(tmp_path, volumes=volumes)
     disk.data.chmod(0o777)
@@ -187,6 +190,7 @@ async def test_links_share_locks_and_files_outlive_names_and_holes_are_free(tmp_
             assert (file.seek(0, os.SEEK_DATA), file.read()) == (1 << 28, b"end")
 
 
+@pytest.mark.slow
 async def test_it_holds_more_files_than_it_may_open(tmp_path):
     async with mounted(tmp_path, start=partial(start_piped_process, "prlimit", "--nofile=100")) as disk:
         with open(disk.data / "old") as deleted:

@@ -148,6 +148,7 @@ async def test_elections(start, name, released):
     assert (await client.lost("deposed", grant)).type == "ok"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["Blocking", "Resigns", "AsyncElection"])
 async def test_a_leader_outlives_its_campaign_unless_its_own_callback_raised(start, name):
     _, client = await start(name)

@@ -20,6 +20,7 @@ from fencepost.scenario import program_adapter_file
 from tests.cluster.libraries.connected import SERVERS, connect, ended
 from tests.needed import needs
 from tests.patience import eventually
+from tests.sampling import first_quick
 
 #: Executes each key as a shell command.
 EVAL = 'command: echo @fencepost ready; while read -r call id lease wait key; do eval "$key"; done\n'
@@ -70,13 +71,16 @@ def test_answers_are_found_in_any_output_however_it_is_split(size):
 
 @pytest.mark.parametrize(
     ("command", "message"),
-    [
-        ("echo @fencepost ok", "answered acquire with 'ok'; expected yes"),
-        ("echo @fencepost yes abc", "are integers"),
-        ("printf '@fencepost yes'", "end it with a newline"),
-        ("printf '@fencepost '; cat /dev/zero", "endless line"),
-        ("cat /dev/zero", "endless line"),
-    ],
+    first_quick(
+        [
+            ("echo @fencepost ok", "answered acquire with 'ok'; expected yes"),
+            ("echo @fencepost yes abc", "are integers"),
+            ("printf '@fencepost yes'", "end it with a newline"),
+            ("printf '@fencepost '; cat /dev/zero", "endless line"),
+            ("cat /dev/zero", "endless line"),
+        ],
+        4,
+    ),
 )
 async def test_a_bad_answer_is_explained(start, command, message):
     _, client = await start(EVAL)
@@ -114,6 +118,7 @@ async def test_pause_and_kill_reach_daemons_that_ignore_signals(start, tmp_path)
     await eventually(lambda: all(map(ended, tree)), "all have exited")
 
 
+@pytest.mark.slow
 async def test_a_flood_loses_no_answer_and_leaves_a_bounded_log(start, tmp_path):
     one, client = await start(EVAL)
     assert (await client.acquire("yes | head -c 30M; yes | head -c 30M >&2; echo @fencepost yes", 1000, 0)).type == "ok"

@@ -40,6 +40,7 @@ def get(port: int, path: str) -> tuple[int, str]:
         return error.code, error.read().decode()
 
 
+@pytest.mark.slow
 async def test_the_admin_port_and_the_dumps(tmp_path: Path) -> None:
     [admin] = free_ports(1)
     extra = ["--admin", f"127.0.0.1:{admin}", "--snapshot-every", "15", "--insecure"]

@@ -56,6 +56,7 @@ def held(net: SimulatedCluster) -> set[int]:
     return {hold.token for hold in core.table.held.values()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("snapshot_every", [20, 1000])
 @pytest.mark.parametrize("size", [1, 3, 5])
 def test_a_leader_that_dies_leaves_no_lock_that_nobody_knows_of(size: int, snapshot_every: int) -> None:

@@ -20,7 +20,6 @@ from cluster.node.protocol import Acquire, Hello, Ping, Pong, versioned_cluster_
 from cluster.node.wire import FrameReader, frame
 from tests.cluster.node.real import RealCluster, lockd
 from tests.patience import HOUR_MS, PATIENCE_S
-from tests.sampling import first_quick
 
 
 @pytest.fixture
@@ -89,20 +88,18 @@ async def test_sigterm_stops_a_node_cleanly(one: tuple[RealCluster, Client], tmp
     assert (await (await cluster.serving("n1")).inspect("a")).token == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "garbage",
-    first_quick(
-        [
-            b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n",
-            (1 << 30).to_bytes(4, "big") + bytes(1000),
-            (5).to_bytes(4, "big") + b"\xc1\xc1\xc1\xc1\xc1",
-            (2).to_bytes(4, "big") + b"\x91\xa0",
-            frame(Append(99, 0, 0, (), 5, 1)),
-            frame(Hello("n9", "another")),
-            random.Random(1).randbytes(5000),
-        ],
-        2,
-    ),
+    [
+        b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n",
+        (1 << 30).to_bytes(4, "big") + bytes(1000),
+        (5).to_bytes(4, "big") + b"\xc1\xc1\xc1\xc1\xc1",
+        (2).to_bytes(4, "big") + b"\x91\xa0",
+        frame(Append(99, 0, 0, (), 5, 1)),
+        frame(Hello("n9", "another")),
+        random.Random(1).randbytes(5000),
+    ],
     ids=["http", "gigabyte", "no-msgpack", "no-message", "no-hello", "stranger", "noise"],
 )
 async def test_garbage_is_answered_with_an_error_and_the_node_lives(
@@ -119,6 +116,7 @@ async def test_garbage_is_answered_with_an_error_and_the_node_lives(
     assert (await client.status())["term"] == 1
 
 
+@pytest.mark.slow
 async def test_a_node_of_an_earlier_lockd_is_told_to_be_upgraded(one: tuple[RealCluster, Client]) -> None:
     """It named its cluster, and nothing else. That name is what it compares, so it refuses this one as clearly."""
     cluster, _ = one
@@ -130,6 +128,7 @@ async def test_a_node_of_an_earlier_lockd_is_told_to_be_upgraded(one: tuple[Real
     assert versioned_cluster_name("lockd") != "lockd"
 
 
+@pytest.mark.slow
 async def test_a_client_that_sends_its_frame_byte_by_byte_is_served(one: tuple[RealCluster, Client]) -> None:
     cluster, _ = one
     reader, writer = await asyncio.open_connection("127.0.0.1", cluster.ports["n1"])
@@ -212,6 +211,7 @@ async def test_a_paused_node_answers_nobody_and_says_so_in_time(three: RealClust
         three.processes[node].send_signal(signal.SIGCONT)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["status", "members list"])
 def test_a_node_that_is_silent_is_said_to_time_out(command: str) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
@@ -274,6 +274,7 @@ def test_a_mistake_is_named(arguments: list[str], code: int, message: str, tmp_p
     assert "Traceback" not in got.stderr
 
 
+@pytest.mark.slow
 def test_an_address_that_is_taken_is_named(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         at = f"127.0.0.1:{taken.getsockname()[1]}"

@@ -28,6 +28,7 @@ from fencepost.scenario import suite_file
 from tests.docker_engine import engine
 from tests.needed import needs
 from tests.patience import PATIENCE_S, until
+from tests.sampling import first_quick
 
 
 @pytest.fixture
@@ -121,7 +122,7 @@ def mirror(channel, monkeypatch):
 
 
 @pytest.mark.parametrize("file", [".json", ".bz2"])
-@pytest.mark.parametrize("fault", ["busy", "cut", "stall"])
+@pytest.mark.parametrize("fault", first_quick(["busy", "cut", "stall"], 1))
 def test_a_failed_download_is_retried(mirror, monkeypatch, file, fault):
     monkeypatch.setattr(conda, "STALL_S", 2 if fault == "stall" else conda.STALL_S)
     mirror.faults[file] = iter([fault])
@@ -130,6 +131,7 @@ def test_a_failed_download_is_retried(mirror, monkeypatch, file, fault):
     assert any("stalled" in line for line in said) == (fault == "stall")
 
 
+@pytest.mark.slow
 def test_a_slow_download_is_not_given_up(mirror, monkeypatch):
     monkeypatch.setattr(conda, "STALL_S", 2)
     monkeypatch.setattr(conda, "ATTEMPTS_MAX", 1)
@@ -146,6 +148,7 @@ def test_a_mirror_that_always_stalls_is_given_up_and_is_not_the_users_mistake(mi
     assert not isinstance(raised.value, DeploymentError)
 
 
+@pytest.mark.slow
 def test_a_mirrors_login_comes_from_netrc_and_a_refusal_is_final(mirror, monkeypatch, tmp_path):
     mirror.login, said = "Basic " + base64.b64encode(b"me:word").decode(), []
     monkeypatch.setenv("HOME", str(tmp_path))

@@ -53,6 +53,7 @@ def test_a_node_is_told_how_often_to_take_a_snapshot(tmp_path: Path) -> None:
     assert command[command.index("--snapshot-every") + 1] == "100"
 
 
+@pytest.mark.slow
 async def test_clients_of_every_node_share_the_locks(place: LocalPlace) -> None:
     for node in NODES:
         await place.skew_clock(node, Clock.LEASE, ClockSetting(rate=SLOWLY))

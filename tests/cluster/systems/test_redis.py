@@ -80,8 +80,9 @@ async def test_a_server_that_is_not_installed_is_named_with_its_package(tmp_path
         await LocalPlace(Elsewhere(), ["n1"], tmp_path).start()
 
 
+@pytest.mark.slow
 @needs(None if privileges.held() else "needs root for namespaces")
-@pytest.mark.parametrize("server", ["redis", pytest.param("valkey", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("server", ["redis", "valkey"])
 async def test_ready_sentinels_can_fail_over_at_once(server, tmp_path):
     provider = systems.create(server)
     version_selection.take(provider, print)

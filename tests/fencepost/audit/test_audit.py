@@ -99,6 +99,7 @@ def test_a_running_audit_names_a_bug_by_its_path(audits, tmp_path, monkeypatch):
     assert [shlex.split(replay)[2:] for replay in replays] == [[str(*tmp_path.glob("runs/load/*"))]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [[], ["--keep-data"]])
 def test_an_audit_has_server_data_only_on_request(audits, tmp_path, monkeypatch, options):
     monkeypatch.setattr(node_evidence, "collect", lambda run, *_: (run / "nodes/n1/data").mkdir(parents=True))

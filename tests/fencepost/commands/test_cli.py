@@ -316,6 +316,7 @@ def test_ctrl_c_while_something_is_loaded_is_quiet(module: str, tmp_path: Path) 
     assert result.stderr == "fencepost: interrupted\n"
 
 
+@pytest.mark.slow
 def test_a_reader_who_has_seen_enough_ends_a_command_that_says_so() -> None:
     reader, writer = os.pipe()
     os.close(reader)

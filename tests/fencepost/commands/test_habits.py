@@ -98,6 +98,7 @@ def test_shells_complete_commands_and_options(words: str, expected: str) -> None
     assert result.stdout.split() == expected.split()
 
 
+@pytest.mark.slow
 def test_quiet_prints_the_verdict_alone(folder: Path) -> None:
     result = fencepost("run", "s.yaml", "-q", cwd=folder)
     assert result.stdout.split()[0] == "VALID"

@@ -6,11 +6,13 @@ from fencepost.diagnosis import culprit, mistakes, observations
 from fencepost.locktest.results.bug_entries import entry_of
 from tests.fencepost.locktest.constructed_runs import EXPIRED, STUCK, blame, fault, grant, refused
 from tests.fencepost.locktest.replay import replayed
+from tests.sampling import first_quick
 
 EXCLUSION = "mutual-exclusion"
 SURVIVES = ("restart", "failover", "minority")
 
 
+@pytest.mark.slow
 def test_a_call_that_the_program_repeats_is_no_blind_retry(tmp_path):
     (failure,) = replayed("aioredlock_43", tmp_path).failures
     assert {part.mistake.name for part in failure.parts} == {"renewal without an owner check"}
@@ -27,6 +29,7 @@ def test_a_server_s_fault_gets_no_line_and_an_exception_its_text(tmp_path):
     assert "before the wait" in raised.hint
 
 
+@pytest.mark.slow
 def test_a_lease_that_a_wait_used_up_is_one_bug_on_a_cluster_too(tmp_path):
     (failure,) = replayed("mongolock_3", tmp_path).failures
     assert failure.mistake.name == "a lease that starts before the wait"
@@ -52,25 +55,28 @@ def test_a_cluster_that_does_not_serve_again_is_no_stuck_lock(tmp_path):
 
 @pytest.mark.parametrize(
     ("name", "word"),
-    [
-        ("LostWakeup", "subscribing"),
-        ("walrus_110", "expiry"),
-        ("CrossesReplies", "connection"),
-        ("k8s-patch", "atomic"),
-        ("SetThenExpire", "expiry"),
-        ("GivesUpAGrant", "undo"),
-        ("WatchdogDies", "renewal"),
-        ("EntersAfterTenSeconds", "refuses"),
-        ("filelock_640", "cancelled"),
-        ("rounds-lease", "rounded"),
-        ("round1-lock06", "check again"),
-        ("round2-lock08", "connection"),
-        ("round2-lock16", "reply to each renewal"),
-        ("round2-lock20", "durably"),
-        ("redis_py_489", "several holders share"),
-        ("round2-lock12", "limit of 0"),
-        ("round2-lock13", "new owner"),
-    ],
+    first_quick(
+        [
+            ("LostWakeup", "subscribing"),
+            ("walrus_110", "expiry"),
+            ("CrossesReplies", "connection"),
+            ("k8s-patch", "atomic"),
+            ("SetThenExpire", "expiry"),
+            ("GivesUpAGrant", "undo"),
+            ("WatchdogDies", "renewal"),
+            ("EntersAfterTenSeconds", "refuses"),
+            ("filelock_640", "cancelled"),
+            ("rounds-lease", "rounded"),
+            ("round1-lock06", "check again"),
+            ("round2-lock08", "connection"),
+            ("round2-lock16", "reply to each renewal"),
+            ("round2-lock20", "durably"),
+            ("redis_py_489", "several holders share"),
+            ("round2-lock12", "limit of 0"),
+            ("round2-lock13", "new owner"),
+        ],
+        3,
+    ),
 )
 def test_a_hint_comes_with_its_evidence(name, word, tmp_path):
     entry = entry_of(replayed(name, tmp_path).failures[0])
@@ -80,7 +86,10 @@ def test_a_hint_comes_with_its_evidence(name, word, tmp_path):
 
 @pytest.mark.parametrize(
     "name",
-    ["racy-free", "round2-lock03", "round2-lock05", pytest.param("kubernetes", marks=pytest.mark.slow), "crashing"],
+    first_quick(
+        ["round2-lock03", "racy-free", "round2-lock05", pytest.param("kubernetes", marks=pytest.mark.slow), "crashing"],
+        1,
+    ),
 )
 def test_without_evidence_there_is_no_advice(name, tmp_path):
     entry = entry_of(replayed(name, tmp_path).failures[0])

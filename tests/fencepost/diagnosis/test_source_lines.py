@@ -16,6 +16,7 @@ from fencepost.diagnosis import source_lines
 from fencepost.diagnosis.blame import Blame
 from fencepost.diagnosis.client_traces import Traces
 from fencepost.run_folder import RunFolder
+from tests.sampling import first_quick
 
 #: A client library. `arrived` has the times at which a proxy would have seen its requests.
 DRIVER = """
@@ -61,7 +62,7 @@ except ValueError:
 }
 
 
-@pytest.mark.parametrize("name", LOCKS)
+@pytest.mark.parametrize("name", first_quick(LOCKS, 2))
 def test_the_sending_line_is_named(name, tmp_path):
     for folder in ("site-packages", "clients", "nodes"):
         (tmp_path / folder).mkdir()
@@ -95,6 +96,7 @@ print(driver.arrived)
     assert [one.function for one in source.through] == ["send"] * ("jobs" in LOCKS[name])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reason", ["raised", "other"])
 @pytest.mark.parametrize(("thread", "function"), [(0, "first"), (1, "second"), (2, None)])
 def test_a_call_is_explained_by_its_own_thread_or_not_at_all(thread, function, reason, tmp_path):

@@ -44,7 +44,7 @@ def store_old(store, signature):
     storage.save(store / "findings", finding)
 
 
-@pytest.mark.parametrize("first", first_quick(BUGS, 3))
+@pytest.mark.parametrize("first", first_quick(BUGS, 1))
 def test_a_known_bug_hides_no_other_bug(first, tmp_path):
     runs = {name: story().run(tmp_path) for name, story in BUGS.items()}
     for second, run in runs.items():
@@ -95,6 +95,7 @@ def test_only_runs_that_judge_its_claim_resolve_a_finding(claims, state, tmp_pat
     assert finding.state is state
 
 
+@pytest.mark.slow
 def test_a_finding_stays_ongoing_behind_a_worse_violation(tmp_path):
     scenario = (
         "name: locks\nplace: sim\nnodes: 3\ntime_limit: 2s\nmutant: every-node-grants\n"

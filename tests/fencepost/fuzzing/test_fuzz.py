@@ -35,6 +35,7 @@ from fencepost.scenario.rules.validation import rule_violations
 from fencepost.shrinking import candidates as simpler
 from fencepost.shrinking import shrink
 from nemesis.spec import FaultSpec
+from tests.sampling import first_quick
 from workloads.scripted_steps import ACTIONS
 from workloads.spec import Step
 
@@ -155,7 +156,7 @@ class Engine:
         return 1
 
 
-@pytest.mark.parametrize(("calls", "code"), [(0, Exit.UNKNOWN), (1, Exit.VALID), (4, Exit.VALID)])
+@pytest.mark.parametrize(("calls", "code"), first_quick([(0, Exit.UNKNOWN), (1, Exit.VALID), (4, Exit.VALID)], 2))
 def test_shrinking_that_is_interrupted_writes_the_smallest_failure_that_it_has(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str], calls: int, code: Exit
 ) -> None:
@@ -175,6 +176,7 @@ def test_shrinking_that_is_interrupted_writes_the_smallest_failure_that_it_has(
         assert "interrupted before shrinking began" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_shrinking_whose_worker_dies_writes_the_smallest_failure_that_it_has(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
@@ -222,6 +224,7 @@ def test_a_change_is_the_same_for_the_same_number() -> None:
     assert {one.place for one in some} == {"sim"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
 def test_a_majority_by_itself_has_to_serve_when_that_is_demanded(seed: int) -> None:
     plan = shipped("mutex-kills", time_limit_ns=2 * 10**9, nemesis=(), coverage={}, place="sim", seed=seed)
@@ -233,6 +236,7 @@ def test_a_majority_by_itself_has_to_serve_when_that_is_demanded(seed: int) -> N
     assert run.results.claims["recovery"].verdict == "valid"
 
 
+@pytest.mark.slow
 def test_of_too_many_findings_the_scenarios_are_left(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -377,6 +381,7 @@ def test_nodes_that_faults_name_stay_with_them_when_others_go() -> None:
     assert not list(rule_violations(renamed))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("nodes", "answers"), [(3, ["ok", "ok", "ok"]), (1, [])])
 def test_the_final_operations_are_asked_of_nodes_that_serve(nodes: int, answers: list[str]) -> None:
     """The first node does not start again, and without the others nobody serves."""

@@ -28,6 +28,7 @@ from fencepost.suites.planning import Job
 ADAPTERS = ("redis-extend-retry-control", "redis-acquire-retry", "kazoo-timeout", "pottery-one-server-down")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ADAPTERS)
 def test_each_seed_gives_another_scenario_that_can_run(name: str) -> None:
     scenario = load(FIELD / f"{name}.yaml")
@@ -85,6 +86,7 @@ def test_a_starved_run_is_repeated_only_if_there_is_time(
     assert run.call_count == attempts
 
 
+@pytest.mark.slow
 def test_every_adapter_can_be_searched(tmp_path: Path) -> None:
     drawn = [seeded_runs.draw(bench.entry(name, tmp_path).load(), 1) for name in bench.names()]
     assert not [complaint for one in drawn for complaint in rule_violations(one)]

@@ -23,6 +23,7 @@ from tests.fencepost.fuzzing.shipped_scenarios import shipped
 from workloads.generators.client_state_machine import names
 
 
+@pytest.mark.slow
 def test_short_variants_and_their_changes_are_sound_and_survive_a_file(tmp_path):
     file = tmp_path / "short.yaml"
     for number, base in enumerate(fuzz_scheduler.shipped() * 4):

@@ -115,6 +115,7 @@ def collected(project: pytest.Pytester, *words: str) -> list[str]:
     return [line for line in lines if "::" in line]
 
 
+@pytest.mark.slow
 def test_scenarios_are_tests(project: pytest.Pytester) -> None:
     said = project.runpytest_inprocess("-v").stdout.str()
     assert outcomes(said) == {"scenarios/broken.yaml::broken": "FAILED", "scenarios/calm.yaml::calm": "PASSED"}
@@ -140,6 +141,7 @@ def test_other_peoples_yaml_is_let_be(project: pytest.Pytester) -> None:
     assert collected(project, "--fencepost-scenarios", "scenarios/c*.yaml") == ["scenarios/calm.yaml::calm"]
 
 
+@pytest.mark.slow
 def test_a_file_that_is_no_scenario_fails_with_what_is_wrong(project: pytest.Pytester) -> None:
     (project.path / "scenarios" / "a-typo.yaml").write_text(CALM.replace("time_limit", "time_limt"))
     said = project.runpytest_inprocess("-v", "-x").stdout.str()

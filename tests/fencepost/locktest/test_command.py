@@ -31,6 +31,7 @@ def result_of(folder, *words):
     return result
 
 
+@pytest.mark.slow
 def test_a_race_is_named_reported_explained_and_reproduced(tmp_path):
     (tmp_path / "mine.py").write_text(PLANTED)
     result = result_of(tmp_path, "mine:GetThenDelete", "-k", LATE_DELETE, "--lease=6s", "--junit=junit.xml")

@@ -26,6 +26,7 @@ def gc(folder, *words):
     return done.stdout
 
 
+@pytest.mark.slow
 def test_old_runs_of_a_finding_go_if_it_has_an_example(tmp_path):
     (tmp_path / "bug.yaml").write_text(f"mutant: every-node-grants\n{CALM}")
     fencepost("suite", "bug.yaml", "--findings=kept", cwd=tmp_path)

@@ -35,12 +35,14 @@ def test_a_finding_that_cannot_be_stored_is_still_reported(tmp_path):
     assert json.loads((tmp_path / "told").read_text())["state"] == "new"
 
 
+@pytest.mark.slow
 def test_an_announcement_is_retried_until_it_succeeds(tmp_path):
     for code in (3, 0, 0):
         fencepost("suite", "bad.yaml", "--on-new", f"echo {code} >> told; exit {code}")
     assert (tmp_path / "told").read_text().split() == ["3", "0"]
 
 
+@pytest.mark.slow
 def test_an_interrupted_suite_resumes_and_counts_once(tmp_path, monkeypatch):
     real = runner.run
 
@@ -63,6 +65,7 @@ def test_the_stored_history_gives_the_same_headline(tmp_path):
     assert fencepost("explain", f"store/findings/{finding.id}/history.jsonl").stdout.startswith(finding.headline)
 
 
+@pytest.mark.slow
 def test_a_shorter_example_does_not_replace_one_that_names_the_cause(tmp_path, monkeypatch):
     real = explanation.explain_finding
     for changes in ({"has_cause": True, "cited": [1, 2, 3], "headline": "cause"}, {"has_cause": False, "cited": [1]}):
@@ -99,6 +102,7 @@ def test_a_known_overlap_does_not_hide_that_the_lock_also_gets_stuck(tmp_path, v
     assert night(tmp_path, both, accepted.Accepted(overlap.id, "known"))[0].exit == 1
 
 
+@pytest.mark.slow
 def test_an_acceptance_ends_if_any_run_of_the_fixed_version_shows_the_bug(tmp_path, violation):
     entry, finding = violation
     later = shutil.copytree(entry.folder, tmp_path / "store/bad/later")

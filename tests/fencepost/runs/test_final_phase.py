@@ -122,6 +122,7 @@ def test_a_short_lease_does_not_hide_a_release_that_frees_nothing():
     assert results["claims"]["available"]["verdict"] == "invalid"
 
 
+@pytest.mark.slow
 def test_a_second_release_that_the_api_does_not_offer_is_not_made():
     steps = in_order(acquire(0, "a"), release(0, "a"), acquire(1, "b"), release(0, "a"), release(1, "b"))
     results, history = run(steps, library="file_locks:Blocking")

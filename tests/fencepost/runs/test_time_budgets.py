@@ -13,6 +13,7 @@ from fencepost.runs import place_health, runner, time_budgets
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.suites.entry_runner import describe
 from nemesis import nemesis
+from tests.sampling import first_quick
 
 SCENARIO = """
 name: stuck
@@ -39,15 +40,18 @@ def run(folder: Path, place: str, code: int = 255) -> Outcome:
 
 @pytest.mark.parametrize(
     ("place", "words"),
-    [
-        ("NeverStarts", f"the nodes did not start within {time_budgets.START_BUDGET_S:g} s"),
-        ("NeverServes", f"the cluster did not become ready: not ready after {time_budgets.READY_BUDGET_S:.0f}."),
-        ("NeverStops", f"the nodes did not stop within {time_budgets.STOP_BUDGET_S:g} s"),
-        ("NeverHeals", f"could not be healed: timed out after {nemesis.HEAL_BUDGET_S:g} s"),
-        ("FailsTwice", "no room for nodes; no room for logs either"),
-        ("LosesItsEngine", "the engine was stopped"),
-        ("LosesTouch", f"sim did not answer a health check within {place_health.ANSWER_BUDGET_S:g} s"),
-    ],
+    first_quick(
+        [
+            ("NeverStarts", f"the nodes did not start within {time_budgets.START_BUDGET_S:g} s"),
+            ("NeverServes", f"the cluster did not become ready: not ready after {time_budgets.READY_BUDGET_S:.0f}."),
+            ("NeverStops", f"the nodes did not stop within {time_budgets.STOP_BUDGET_S:g} s"),
+            ("NeverHeals", f"could not be healed: timed out after {nemesis.HEAL_BUDGET_S:g} s"),
+            ("FailsTwice", "no room for nodes; no room for logs either"),
+            ("LosesItsEngine", "the engine was stopped"),
+            ("LosesTouch", f"sim did not answer a health check within {place_health.ANSWER_BUDGET_S:g} s"),
+        ],
+        2,
+    ),
 )
 def test_each_step_has_a_budget_and_a_message(tmp_path: Path, place: str, words: str) -> None:
     outcome = run(tmp_path, place)

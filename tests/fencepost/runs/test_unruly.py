@@ -70,7 +70,8 @@ def test_a_run_ends_whatever_a_call_does(tmp_path: Path, manner: str, call: str)
         assert events[-1].time / 1e9 < time_budgets.budget_s(outcome.scenario)
 
 
-@pytest.mark.parametrize("manner", first_quick(["clings", "raises"], 1))
+@pytest.mark.slow
+@pytest.mark.parametrize("manner", ["clings", "raises"])
 @pytest.mark.parametrize(
     ("call", "fault"),
     [

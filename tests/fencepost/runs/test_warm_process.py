@@ -39,6 +39,7 @@ async def test_children_share_a_parent_and_have_finished_when_their_block_ends(t
     assert not psutil.pid_exists(parent)
 
 
+@pytest.mark.slow
 async def test_a_deadline_does_not_abandon_a_child_that_is_cleaning_up(tmp_path, monkeypatch):
     monkeypatch.setenv("PYTHONPATH", str(ROOT))
     loop = asyncio.get_running_loop()

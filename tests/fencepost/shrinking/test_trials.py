@@ -18,6 +18,7 @@ from fencepost.shrinking.real_nodes import SAMPLE, Trials, rate_at_least, repeat
 from fencepost.shrinking.shrink import NothingToShrinkError, Shrinker
 from tests.fencepost.started import finish, start
 from tests.patience import PATIENCE_S
+from tests.sampling import first_quick
 
 TWICE = """
 name: released-twice
@@ -69,6 +70,7 @@ def test_every_trial_is_a_run_in_the_store(tmp_path: Path) -> None:
     assert len(folders) == SAMPLE + shrinker.tried
 
 
+@pytest.mark.slow
 def test_what_never_fails_cannot_be_shrunk(tmp_path: Path) -> None:
     with pytest.raises(NothingToShrinkError, match="no check fails in 5 runs of released-twice"):
         shrunk(tmp_path, "no-pre-vote", [])
@@ -116,7 +118,7 @@ def test_a_short_budget_goes_to_candidates(monkeypatch, tmp_path, budget_s, orig
     assert "time ran out" in trials.confirm([made], ran_out=True)[1]
 
 
-@pytest.mark.parametrize(("repeating", "kept"), [({0, 1, 2}, 2), ({0, 1}, 1), ({0}, 0)])
+@pytest.mark.parametrize(("repeating", "kept"), first_quick([({0, 1, 2}, 2), ({0}, 0), ({0, 1}, 1)], 2))
 def test_a_result_that_no_longer_reproduces_is_not_kept(monkeypatch, tmp_path, repeating, kept):
     (tmp_path / "s.yaml").write_text(TWICE.format(mutant="release-ignores-token", place="sim"))
     failing = simulate(replace(runner.load(tmp_path / "s.yaml"), expect=Expectation(("linearizable",))))

@@ -475,6 +475,7 @@ async def test_a_process_that_is_started_again_has_the_true_time(equipped: Docke
     await equipped.reset_clock("n1", Clock.WALL)
 
 
+@pytest.mark.slow
 async def test_disks_stall_and_work_again(equipped: DockerPlace) -> None:
     for node in equipped.nodes:
         await equipped.break_disk(node, DiskMode.STALL)

@@ -20,6 +20,7 @@ from cluster.places.networks.selection import NAMESPACES, PROXIES
 from cluster.places.processes import reaper
 from cluster.reaping import MARK_VARIABLE
 from tests.patience import PATIENCE_S, until
+from tests.sampling import first_quick
 
 #: A harness: three nodes, one of them paused, one with a child in a session of its own. Then it waits to be killed, or
 #: told to fail.
@@ -110,7 +111,7 @@ def _until_gone(processes: list[psutil.Process]) -> None:
 
 
 @NETWORKS
-@pytest.mark.parametrize("way", ["process", "group"])
+@pytest.mark.parametrize("way", first_quick(["process", "group"], 1))
 def test_killing_the_harness_ends_its_nodes(tmp_path: Path, way: str, network: str) -> None:
     with _harness(tmp_path, network) as (harness, started):
         if way == "process":
@@ -120,6 +121,7 @@ def test_killing_the_harness_ends_its_nodes(tmp_path: Path, way: str, network: s
         _until_gone(started)
 
 
+@pytest.mark.slow
 @NETWORKS
 def test_a_harness_that_ends_without_closing_leaves_nothing(tmp_path: Path, network: str) -> None:
     with _harness(tmp_path, network) as (harness, started):
@@ -128,6 +130,7 @@ def test_a_harness_that_ends_without_closing_leaves_nothing(tmp_path: Path, netw
         _until_gone(started)
 
 
+@pytest.mark.slow
 def test_a_shared_reaper_ends_the_nodes_of_a_killed_harness(tmp_path):
     with _harness(tmp_path, PROXIES, "shared") as (harness, started):
         assert sum("cluster.reaping" in one.cmdline() for one in started) == 1

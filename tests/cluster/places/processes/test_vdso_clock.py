@@ -119,6 +119,7 @@ def test_ours_and_the_machines_clock_stay_as_they_are(child: Child) -> None:
     assert time.time() - time.monotonic() == pytest.approx(before, abs=0.5)
 
 
+@pytest.mark.slow
 def test_busy_processes_survive_thousands_of_changes(child: Child) -> None:
     clock = VdsoClock(child.process.pid)
     for number in range(2000):

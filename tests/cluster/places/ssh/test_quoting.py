@@ -17,6 +17,7 @@ from cluster.places.ssh.host_commands import RemoteHost
 from cluster.places.ssh.host_config import Host
 from cluster.places.ssh.quoting import for_any_shell
 from tests.needed import needs_program
+from tests.sampling import first_quick
 
 SHELLS = [pytest.param(shell, marks=needs_program(shell)) for shell in ("sh", "bash", "tcsh")]
 
@@ -52,7 +53,7 @@ class ThroughShell(Connection):
         return CommandResult(done.returncode, done.stdout, done.stderr.decode())
 
 
-@pytest.mark.parametrize("shell", SHELLS)
+@pytest.mark.parametrize("shell", first_quick(SHELLS, 1))
 def test_a_run_is_laid_out_listed_collected_and_cleared(shell: str, tmp_path: Path) -> None:
     home = tmp_path / "it's my home!"
     home.mkdir()

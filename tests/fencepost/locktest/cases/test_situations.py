@@ -151,6 +151,7 @@ def test_seeds_walk_through_the_whole_product_that_a_thorough_test_runs():
     assert set().union(*others) == whole
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["wait-11s", "waiter-overtaken"])
 @pytest.mark.parametrize(("answer", "runs"), [("1 info gave up", 1), ("@ 2\n1 info gave up", 2), (f"1 {RAISED}", 2)])
 def test_a_case_that_needs_a_waiter_is_not_repeated_if_the_lock_never_waits(name, answer, runs, tmp_path):

@@ -17,6 +17,7 @@ from fencepost.scenario import dump, load
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from fencepost.scenario.rules.validation import rule_violations
+from tests.sampling import first_quick
 
 
 def plan_of(library, *, thorough=False):
@@ -27,7 +28,10 @@ def plan_of(library, *, thorough=False):
 
 
 @pytest.mark.parametrize(
-    "library", ["pottery", "etcd-lock", "kazoo-semaphore", "redis-sentinel", "redis-cluster", "etcdctl", "kubernetes"]
+    "library",
+    first_quick(
+        ["pottery", "etcd-lock", "kazoo-semaphore", "redis-sentinel", "redis-cluster", "etcdctl", "kubernetes"], 2
+    ),
 )
 def test_every_case_is_a_valid_scenario(library):
     plan = plan_of(library, thorough=library == "pottery")

@@ -19,6 +19,7 @@ def faults_of(result):
     return {(one.claim, one.trigger.fault) for one in result.parts}
 
 
+@pytest.mark.slow
 def test_patroni_loses_a_grant_of_its_isolated_primary_and_follows_its_wall_clock(tmp_path):
     result = replayed("patroni", tmp_path, only=("cluster.kill.leader", "cluster.split", "cluster.clock-forward"))
     assert result.exit_code == Exit.VIOLATED
@@ -45,9 +46,8 @@ def test_nodes_whose_leader_another_tier_elects_form_no_majority(adapter, votes)
     assert Plan(lock, cluster_of(lock)).by_majority is votes
 
 
-@pytest.mark.parametrize(
-    ("adapter", "waits"), first_quick([("patroni/patroni_lease.py", True), ("pysyncobj/raft_lock.py", False)], 1)
-)
+@pytest.mark.slow
+@pytest.mark.parametrize(("adapter", "waits"), [("patroni/patroni_lease.py", True), ("pysyncobj/raft_lock.py", False)])
 def test_behind_a_balancer_a_new_caller_asks_once_a_killed_node_may_be_back(adapter, waits):
     lock = subject_of(for_test(str(Path(__file__).parents[1] / "deployments" / adapter), LockTestSpec()))
     plan = Plan(lock, cluster_of(lock))

@@ -53,6 +53,7 @@ from tests.fencepost.locktest.stories import (
     turn,
     without_docker,  # noqa: F401
 )
+from tests.sampling import first_quick
 
 SAFETY_ONLY = Tolerance(safety_only=True)
 
@@ -98,6 +99,7 @@ def test_a_tolerated_violation_hides_no_gap(gap, code):
     assert on_cluster(stories, ("cluster.kill.",), SAFETY_ONLY).exit_code == code
 
 
+@pytest.mark.slow
 def test_a_tolerated_problem_of_a_slow_service_spares_no_other_node():
     stories = {
         "cluster.kill.leader": Story(failover_s=16),
@@ -107,6 +109,7 @@ def test_a_tolerated_problem_of_a_slow_service_spares_no_other_node():
     assert on_cluster(stories, (), SAFETY_ONLY, ("no-fault", "kill", "pause")).exit_code == 1
 
 
+@pytest.mark.slow
 def test_an_accepted_split_of_a_slow_service_spares_no_other_fault():
     faults = ("no-fault", "kill", "isolate", "rolling-restart", "power-one")
     stories = {"cluster.kill.leader": Story(failover_s=16), "cluster.isolate.*": Story(during=TWO_HOLDERS)}
@@ -121,6 +124,7 @@ def test_no_repeat_settles_a_doubt_that_load_did_not_cause():
     assert on_cluster(stories, ("cluster.pause.",), lease="session").exit_code == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("repeat", "code"),
     [(Story(), 0), (Story(skipped=("client-kill",)), 2), (Story(during='nemesis busy {"ms": 1200}'), 2)],
@@ -136,6 +140,7 @@ def test_a_doubt_from_starved_servers_gets_a_quiet_third_run():
     assert [one.claim for one in done.failures] == ["timely"]
 
 
+@pytest.mark.slow
 def test_an_accepted_trace_does_not_pass_the_cases_that_start_like_it():
     old, new = {"release": Story(before=TWO_HOLDERS)}, {"release.DEL.*": Story(during=TWO_HOLDERS)}
     done = on_redis(old | new, ("release.DEL.",), accepting(on_redis(old, ("release.DEL.",))))
@@ -151,12 +156,15 @@ def test_a_crash_that_does_not_recur_is_a_failure_with_its_log():
 
 @pytest.mark.parametrize(
     ("case", "forked_again", "at_last", "code"),
-    [
-        ("overrun", "", "", 1),
-        ("overrun", TWO_HOLDERS, "", 0),
-        ("overrun", TWO_HOLDERS, TWO_HOLDERS, 1),
-        ("contend-free", TWO_HOLDERS, "", 1),
-    ],
+    first_quick(
+        [
+            ("overrun", "", "", 1),
+            ("overrun", TWO_HOLDERS, "", 0),
+            ("overrun", TWO_HOLDERS, TWO_HOLDERS, 1),
+            ("contend-free", TWO_HOLDERS, "", 1),
+        ],
+        2,
+    ),
     ids=["once", "only with forks", "also without", "a race"],
 )
 def test_forks_are_blamed_only_if_a_scripted_case_always_fails_with_them(case, forked_again, at_last, code):
@@ -165,6 +173,7 @@ def test_forks_are_blamed_only_if_a_scripted_case_always_fails_with_them(case, f
     assert (done.exit_code, "--no-fork" in done.summary) == (code, bool(forked_again) and case == "overrun")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("again", "code"), [("", 2), (TWO_HOLDERS, 0)], ids=["a rare race", "the same cause"])
 def test_blamed_forks_clear_only_what_fails_with_them_each_time(again, code):
     def forked(again):
@@ -179,6 +188,7 @@ def test_blamed_forks_clear_only_what_fails_with_them_each_time(again, code):
 RACE = f"0 acquire k1 {TERMS}\n2 acquire k1 {TERMS}\n0 ok\n2 ok\n2 release k1\n2 ok\n0 release k1\n0 ok\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("case", "overlap", "code"), [("overrun", TWO_HOLDERS, 0), ("overrun", RACE, 2), ("contend-free", TWO_HOLDERS, 2)]
 )
@@ -188,6 +198,7 @@ def test_cases_that_disturb_one_another_clear_no_race(case, overlap, code):
     assert (done.exit_code, done.suspicion is not None) == (code, bool(code))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("case", "failed"), [("holder-reset", False), ("overrun", True)])
 def test_an_overlap_under_a_contradicted_promise_counts_if_the_observed_one_forbids_it_too(case, failed):
     wrong = CheckResult("an unreleased lock", "stays", CheckStatus.WRONG, "available", "lease", "session")
@@ -212,6 +223,7 @@ def test_a_missed_fault_is_a_gap_unless_its_request_never_came(inapplicable, cod
     assert (done.exit_code, "1 case skipped" in done.summary) == (code, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("holder", "code"), [(0, 0), (1, 1)])
 @pytest.mark.parametrize(
     ("case", "usage"), [("nested", f'0 acquire k2 {TERMS} step="s2"\n0 fail held\n'), ("fork-exit", FORK)]
@@ -221,6 +233,7 @@ def test_a_later_overlap_follows_from_an_unpromised_usage_only_in_its_own_client
     assert on_redis({case: Story(before=usage, after=later)}, (case,)).exit_code == code
 
 
+@pytest.mark.slow
 def test_forks_are_not_blamed_if_a_plain_wait_is_unsafe_without_them():
     runs = (TWO_HOLDERS, *[""] * (RUNS_MAX - 1), TWO_HOLDERS, "")
     stories = {"wait": [Story(during=TWO_HOLDERS)], "holder-killed": [Story(during=one) for one in runs]}
@@ -299,6 +312,7 @@ def fuzz(request, monkeypatch):
 # What `test` must not pass.
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("disk_calls")
 def test_a_known_limit_does_not_drop_the_cuts_before_disk_calls():
     bug = {"cluster.power-one.before-rename*": Story(after=CRASH)}
@@ -309,6 +323,7 @@ def test_a_known_limit_does_not_drop_the_cuts_before_disk_calls():
     assert on_cluster(bug, (), None, POWER, lease="renewed").exit_code != 0
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("disk_calls")
 def test_a_tolerated_late_answer_does_not_drop_the_cuts_before_disk_calls():
     bug = {"cluster.power-one.before-rename*": Story(during=TWO_HOLDERS)}
@@ -332,6 +347,7 @@ def test_ten_waived_overlaps_do_not_crowd_out_a_real_one():
     assert exit_code(10) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "new",
     [{"cluster.kill.follower": Story(during=TWO_HOLDERS)}, {"cluster.kill.leader": Story(before=TWO_HOLDERS)}],
@@ -343,6 +359,7 @@ def test_an_accepted_loss_in_a_failover_accepts_no_other_overlap(new):
     assert on_cluster(new, KILLS, known).exit_code == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("story", [Story(during=TWO_HOLDERS), Story(before=TWO_HOLDERS), Story(after=SEGFAULT)])
 def test_a_cluster_id_accepts_its_own_bug(story):
     stories = {"cluster.kill.leader": story, "*.alone": story}
@@ -350,6 +367,7 @@ def test_a_cluster_id_accepts_its_own_bug(story):
     assert (len(known.parts), on_cluster(stories, KILLS, accepting(known)).exit_code) == (1, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("disk_calls")
 def test_cuts_before_disk_calls_that_repeat_an_accepted_loss_add_no_id():
     loss = Story(during=TWO_HOLDERS.replace(TERMS, f'{TERMS} step="rival"'))
@@ -386,6 +404,7 @@ def test_ten_overlaps_that_a_case_waives_do_not_crowd_out_a_real_one():
         assert on_redis({"fork-exit": story}, ("fork-exit",)).exit_code == code
 
 
+@pytest.mark.slow
 def test_an_accepted_exit_accepts_no_segfault():
     case = "cluster.isolate.leader"
     resigns = nemesis("exit", node="n1", says="n1 exited with code 1; its log ends:\n leadership lost")
@@ -440,6 +459,7 @@ def test_fuzz_applies_known_limits(fuzz):
     assert fuzz(story, **promises) == 0
 
 
+@pytest.mark.slow
 def test_fuzz_doubts_a_single_late_answer(fuzz):
     assert on_cluster({"cluster.kill.leader": Story(after=LATE)}, KILLS).exit_code == 2
     assert fuzz(Story(after=LATE)) == 2
@@ -456,6 +476,7 @@ def test_fuzz_keeps_two_holders_after_a_harness_failure(fuzz):
     assert fuzz(story) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fuzz", "seeds"), [(fuzz_per_seed, [3]), (fuzz_per_seed, range(5)), (fuzz_cluster, range(5))], indirect=["fuzz"]
 )
@@ -473,6 +494,7 @@ def test_stop_at_first_sees_two_holders_without_tokens():
     assert "mutual-exclusion" in alarms("", "")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("without_docker")
 @pytest.mark.parametrize(("reason", "code"), [("a reason that no rule knows", 3), (Absent("it has no such call"), 0)])
 def test_a_missed_case_is_a_gap_although_others_of_its_row_passed(reason, code):

@@ -43,6 +43,7 @@ from tests.fencepost.locktest.scripted_lock import (
     result_of,
     schedule,
 )
+from tests.sampling import first_quick
 
 SAFETY_ONLY = Tolerance(safety_only=True)
 #: Client 0 is told that it has lost a lock that it certainly holds.
@@ -231,7 +232,7 @@ CASES = ("overrun", "holder-killed", "waiter-killed", "contend-free", "nested", 
 UNSAFE = (TWO_HOLDERS, LATE_RELEASE, WRONG_ANSWER, f"{TWO_HOLDERS}\n{WRONG_ANSWER.replace('k1', 'k2')}")
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", first_quick(range(8), 2))
 def test_no_safety_violation_in_any_run_ends_as_a_pass(tmp_path, seed):
     """Draw each run's history, the promises and the options. Accept some of the failures of a first, equal test."""
     draw, seen = random.Random(seed), []

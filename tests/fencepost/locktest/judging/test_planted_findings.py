@@ -133,7 +133,7 @@ def check(name, kind, draw, folder):
 
 
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.parametrize("name", first_quick(SAMPLE, 2))
+@pytest.mark.parametrize("name", first_quick(SAMPLE, 1))
 def test_a_sample(name, kind, tmp_path):
     check(name, kind, random.Random(name + kind), tmp_path)
 

@@ -25,6 +25,7 @@ from tests.fencepost.locktest.judging.planted_calls import (
     call,
 )
 from tests.fencepost.locktest.second_opinion import EXIT, NO_GRANT, OVERLAP, TOKEN
+from tests.sampling import first_quick
 
 BEFORE, DURING, LONG_AFTER = MOMENTS = "before", "during", "long after"
 SYMPTOMS = {
@@ -140,7 +141,7 @@ def check(name, symptom, moment, draw, folder):
         assert (account is not None, result.exit_code in (1, 2)) == (True, True), told
 
 
-@pytest.mark.parametrize(("symptom", "moment"), [("two holders", BEFORE), ("errors", LONG_AFTER)])
+@pytest.mark.parametrize(("symptom", "moment"), first_quick([("two holders", BEFORE), ("errors", LONG_AFTER)], 1))
 def test_a_sample(symptom, moment, tmp_path):
     check(WITH_TOKENS[0], symptom, moment, random.Random(symptom + moment), tmp_path)
 

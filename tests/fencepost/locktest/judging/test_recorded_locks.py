@@ -7,6 +7,7 @@ import pytest
 from bench.request_faults import BROKEN
 from tests.fencepost.locktest.recorded_locks import LOCKS
 from tests.fencepost.locktest.replay import replayed
+from tests.sampling import first_quick
 
 EXCLUSION = "mutual-exclusion"
 #: By recording: the claims of its failures.
@@ -58,7 +59,7 @@ def result_of(tmp_path_factory):
     return functools.cache(lambda name: replayed(name, tmp_path_factory.mktemp("replay")))
 
 
-@pytest.mark.parametrize("name", [name for name in BROKEN if name in LOCKS])
+@pytest.mark.parametrize("name", first_quick([name for name in BROKEN if name in LOCKS], 3))
 def test_a_planted_bug_is_found_at_its_request(name, result_of):
     result = result_of(name)
     *others, failure = result.failures
@@ -66,14 +67,14 @@ def test_a_planted_bug_is_found_at_its_request(name, result_of):
     assert len(others) <= (name == "LostWakeup")  # it has two bugs
 
 
-@pytest.mark.parametrize("name", BUGS)
+@pytest.mark.parametrize("name", first_quick(BUGS, 4))
 def test_a_subtle_bug_is_found(name, result_of):
     result = result_of(name)
     assert result.exit_code == 1, result.summary
     assert BUGS[name] & {failure.claim for failure in result.failures}, result.failures
 
 
-@pytest.mark.parametrize("name", CORRECT)
+@pytest.mark.parametrize("name", first_quick(CORRECT, 3))
 def test_a_correct_lock_holds(name, result_of):
     result = result_of(name)
     assert (result.exit_code, {case.state for case in result.cases if CORRECT[name] in case.name}) == (0, {"held"})
@@ -84,6 +85,7 @@ def test_a_deadlock_without_faults_is_not_filed_under_a_lost_request(result_of):
     assert entries == {("contend-waiting",), ("refused.delete.drop-request",)}
 
 
+@pytest.mark.slow
 def test_a_deadlock_of_two_waiters_shows_in_the_one_order_that_has_it(result_of):
     result = result_of("kazoo_649-queue")
     assert [failure.cases for failure in result.failures] == [("sequence.0acq-0qrw",)]
@@ -99,13 +101,16 @@ def test_two_threads_with_one_session_are_prominent(result_of):
 
 @pytest.mark.parametrize(
     ("name", "claim", "request_", "function", "mistake"),
-    [
-        ("GetThenExpire", EXCLUSION, "PEXPIRE in renew", "renew", "check then act"),
-        ("ContenderCapsExpiry", EXCLUSION, "PEXPIRE in a contended acquire", "attempt", "check then act"),
-        ("ReleasesUnguarded", EXCLUSION, "unlink KEY in release", "release", "check then act"),
-        ("ChecksPath", EXCLUSION, "flock KEY in acquire", "release", "a deleted lock file"),
-        ("soft-state-file", "timely", "write KEY.state in acquire", "_poll_until_acquired", None),
-    ],
+    first_quick(
+        [
+            ("GetThenExpire", EXCLUSION, "PEXPIRE in renew", "renew", "check then act"),
+            ("ContenderCapsExpiry", EXCLUSION, "PEXPIRE in a contended acquire", "attempt", "check then act"),
+            ("ReleasesUnguarded", EXCLUSION, "unlink KEY in release", "release", "check then act"),
+            ("ChecksPath", EXCLUSION, "flock KEY in acquire", "release", "a deleted lock file"),
+            ("soft-state-file", "timely", "write KEY.state in acquire", "_poll_until_acquired", None),
+        ],
+        4,
+    ),
 )
 def test_a_race_is_named_with_its_request_and_line(name, claim, request_, function, mistake, result_of):
     (one,) = (one for one in result_of(name).failures if one.request)

@@ -15,25 +15,31 @@ from fencepost.locktest.results.result import State
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from tests.fencepost.locktest.replay import CLUSTER_FAULTS, RECORDINGS, StaleRecordingError, load, replayed
+from tests.sampling import first_quick
 
 CLUSTER_ROWS = ("failover", "clients split")
 
 
 @pytest.mark.parametrize(
     ("name", "rows"),
-    [
-        ("CorrectWatchdog", ()),
-        (
-            "etcd-lock",
-            (*CLUSTER_ROWS, "power failure", "disk stalled", "graceful restart", "links fail", "node isolated"),
-        ),
-        pytest.param(
-            "etcd-operated", ("upgrade", "leadership moved", "member removed", "command defrag"), marks=pytest.mark.slow
-        ),
-        pytest.param("consul", ("clients split", "server restart"), marks=pytest.mark.slow),
-        pytest.param("raftlocks", (*CLUSTER_ROWS, "power failure", "graceful restart"), marks=pytest.mark.slow),
-        pytest.param("lockd-in-compose", (*CLUSTER_ROWS, "power failure", "disk stalled"), marks=pytest.mark.slow),
-    ],
+    first_quick(
+        [
+            ("CorrectWatchdog", ()),
+            (
+                "etcd-lock",
+                (*CLUSTER_ROWS, "power failure", "disk stalled", "graceful restart", "links fail", "node isolated"),
+            ),
+            pytest.param(
+                "etcd-operated",
+                ("upgrade", "leadership moved", "member removed", "command defrag"),
+                marks=pytest.mark.slow,
+            ),
+            pytest.param("consul", ("clients split", "server restart"), marks=pytest.mark.slow),
+            pytest.param("raftlocks", (*CLUSTER_ROWS, "power failure", "graceful restart"), marks=pytest.mark.slow),
+            pytest.param("lockd-in-compose", (*CLUSTER_ROWS, "power failure", "disk stalled"), marks=pytest.mark.slow),
+        ],
+        1,
+    ),
 )
 def test_a_correct_lock_passes(name, rows, tmp_path):
     result = replayed(name, tmp_path)

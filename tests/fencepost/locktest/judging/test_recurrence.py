@@ -45,6 +45,7 @@ def test_two_different_symptoms_do_not_add_up():
     assert on_redis(once(HANG, CASES[:1]) | once(LATE, CASES[1:]), CASES).exit_code == 2
 
 
+@pytest.mark.slow
 def test_a_hang_without_a_fault_keeps_its_id_whichever_cases_it_hits():
     others = "waiter-killed", "holder-reset"
     known = accepting(on_redis(once(HANG), CASES))
@@ -69,6 +70,7 @@ def test_a_repeat_may_clear_a_call_that_hung_mostly_during_its_fault():
     assert (done.exit_code, sum(run.state == "unknown" for run in done.runs)) == (0, 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("who", [{}, {"node": "n1"}], ids=["clients", "server"])
 def test_late_answers_on_a_starved_machine_are_no_bug_of_a_test(who):
     late = Story(after=stalled(LATE, 11_000, **who))
@@ -85,6 +87,7 @@ def test_a_hang_in_a_search_is_never_cleared(hits, code):
     assert (result.exit_code, [one.claim for one in (*result.failures, *result.unconfirmed)]) == (code, ["available"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("symptom", [stalled(LATE, 8000), stalled(HANG, 14_000)], ids=["late", "hung"])
 @pytest.mark.parametrize(("every", "code"), [(1, 2), (4, 0)], ids=["always", "now and then"])
 def test_symptoms_on_a_starved_machine_never_add_up_in_a_search(symptom, every, code):
@@ -92,6 +95,7 @@ def test_symptoms_on_a_starved_machine_never_add_up_in_a_search(symptom, every, 
     assert (result.exit_code, result.failures) == (code, [])
 
 
+@pytest.mark.slow
 def test_a_hang_becomes_a_finding_and_passes_the_check_of_an_audit(tmp_path):
     recording = replay.load("GetThenDelete")
     grant = {"grant": FIRST}

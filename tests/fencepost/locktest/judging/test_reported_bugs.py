@@ -3,20 +3,24 @@
 import pytest
 
 from tests.fencepost.locktest.replay import replayed
+from tests.sampling import first_quick
 
 
 @pytest.mark.parametrize(
     ("name", "case", "claim", "mistake"),
-    [
-        ("GivesUpAGrant", "combined.acquire-SET.hold-request.deadline", "available", None),
-        ("EntersAfterTenSeconds", "wait-11s", "mutual-exclusion", None),
-        ("CrossesReplies", "combined.acquire-SET.hold-reply.thread-other-key", "mutual-exclusion", None),
-        ("dogpile-handover", "handover", "errors", None),
-        ("pglocks", "exception", "errors", None),
-        ("cashews", "acquire", "available", "failing open"),
-        ("rq-scheduler", "late-renew", "mutual-exclusion", "renewal without an owner check"),
-        ("null-is-a-grant", "acquire.SELECT-get_lock.error-reply", "mutual-exclusion", "failing open"),
-    ],
+    first_quick(
+        [
+            ("GivesUpAGrant", "combined.acquire-SET.hold-request.deadline", "available", None),
+            ("EntersAfterTenSeconds", "wait-11s", "mutual-exclusion", None),
+            ("CrossesReplies", "combined.acquire-SET.hold-reply.thread-other-key", "mutual-exclusion", None),
+            ("dogpile-handover", "handover", "errors", None),
+            ("pglocks", "exception", "errors", None),
+            ("cashews", "acquire", "available", "failing open"),
+            ("rq-scheduler", "late-renew", "mutual-exclusion", "renewal without an owner check"),
+            ("null-is-a-grant", "acquire.SELECT-get_lock.error-reply", "mutual-exclusion", "failing open"),
+        ],
+        2,
+    ),
 )
 def test_the_bug_has_its_own_entry(name, case, claim, mistake, tmp_path):
     result = replayed(name, tmp_path)
@@ -26,15 +30,18 @@ def test_the_bug_has_its_own_entry(name, case, claim, mistake, tmp_path):
 
 @pytest.mark.parametrize(
     ("name", "claim", "function", "evidence"),
-    [
-        ("portalocker_115", "mutual-exclusion", "release", "removed"),
-        ("redis_py_621", "mutual-exclusion", "__enter__", "returned False"),
-        ("python_redis_lock_35", "mutual-exclusion", "_lock_renewer", "sent SET"),
-        ("filelock_640", "available", "_run_internal_method", "cancelled"),
-        ("walrus_110", "available", "acquire", "waiting"),
-        ("redis_py_498", "timely", "acquire", "waiting"),
-        ("redis_rate_limiters_7", "available", "__enter__", "did not end"),
-    ],
+    first_quick(
+        [
+            ("portalocker_115", "mutual-exclusion", "release", "removed"),
+            ("redis_py_621", "mutual-exclusion", "__enter__", "returned False"),
+            ("python_redis_lock_35", "mutual-exclusion", "_lock_renewer", "sent SET"),
+            ("filelock_640", "available", "_run_internal_method", "cancelled"),
+            ("walrus_110", "available", "acquire", "waiting"),
+            ("redis_py_498", "timely", "acquire", "waiting"),
+            ("redis_rate_limiters_7", "available", "__enter__", "did not end"),
+        ],
+        2,
+    ),
 )
 def test_one_bug_is_one_entry_at_its_line(name, claim, function, evidence, tmp_path):
     # redis-py has a second bug, which its report does not name.

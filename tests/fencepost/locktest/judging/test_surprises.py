@@ -15,6 +15,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 from tests.fencepost.locktest import replay
 from tests.fencepost.locktest.stories import without_docker  # noqa: F401
+from tests.sampling import first_quick
 
 SECOND = 10**9 // replay.TICK_NS
 
@@ -51,7 +52,8 @@ def with_failed_step(name, only, step, seconds, folder, *, once=False, tolerance
 
 @pytest.mark.parametrize("once", [False, True])
 @pytest.mark.parametrize(
-    ("case", "step"), [("cluster.power-majority.follower", "served"), ("cluster.deposed.leader", "leads")]
+    ("case", "step"),
+    first_quick([("cluster.power-majority.follower", "served"), ("cluster.deposed.leader", "leads")], 1),
 )
 def test_a_majority_that_does_not_serve_never_passes(case, step, once, tmp_path):
     result = with_failed_step("etcd-lock", (case, "cluster.power-all"), step, 40, tmp_path, once=once)

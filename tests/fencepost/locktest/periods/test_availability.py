@@ -17,6 +17,7 @@ from tests.fencepost.locktest.periods.model_cluster import Model, workers
 from tests.fencepost.locktest.periods.scripted_search import adapter
 from tests.fencepost.locktest.second_opinion import HANG, OUTAGE, OVERLAP, TOKEN
 from tests.fencepost.locktest.stories import without_docker  # noqa: F401
+from tests.sampling import first_quick
 
 
 class SlowFailover(Model):
@@ -176,13 +177,14 @@ def test_suites_and_audits_agree(command, model, periods, claims, items, tmp_pat
     assert (done.returncode, noticed) == (1 if claims else 0, items), done.stdout + done.stderr
 
 
+@pytest.mark.slow
 def test_an_outage_that_no_other_cluster_repeats_is_no_pass(tmp_path):
     assert fuzz(NodeOnceNeverReturns, tmp_path / "store")[0]["exit_code"] == 2
 
 
 @pytest.mark.parametrize(
     ("model", "cut_off_s", "code"),
-    [(SlowFailoverWithoutProbe, 45, 0), (NodeNeverReturns, 25, 0), (NodeNeverReturns, 37, 2)],
+    first_quick([(NodeNeverReturns, 25, 0), (NodeNeverReturns, 37, 2), (SlowFailoverWithoutProbe, 45, 0)], 2),
 )
 def test_a_period_that_is_cut_off_is_overdue_only_if_its_current_wait_is(model, cut_off_s, code, tmp_path):
     result, _ = fuzz(model, tmp_path / "store", cut_off_s=cut_off_s)

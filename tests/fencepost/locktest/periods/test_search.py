@@ -25,6 +25,7 @@ def replay_of(result):
     return read(RunFolder(Path(result.folder, result.failures[0].folder)).repro).test.search
 
 
+@pytest.mark.slow
 def test_a_long_search_that_passes_keeps_its_clusters_and_hardly_any_periods():
     result, names = search(periods=40)
     assert (result.exit_code, result.search.periods) == (0, len(names))
@@ -65,6 +66,7 @@ def test_a_bug_that_never_recurs_fails_after_a_bounded_reduction():
     assert 7 < len(names) < 30
 
 
+@pytest.mark.slow
 def test_a_frequent_bug_neither_fills_the_store_nor_hides_another():
     def story(number, kinds):
         return kinds and Story(after=TWO_HOLDERS + (CRASH if number == 15 else ""))

@@ -222,6 +222,7 @@ async def test_a_fault_that_an_unknown_leader_evaded_is_named_and_not_repeated(r
     assert (len(test_state.log.runs), any("isolate" in note for note in test_state.omissions.notes)) == (6, noted)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 async def test_nearly_every_fault_hits_an_unknown_leader_that_moves_away_from_it(run, seed):
     draw, leaders, hit = random.Random(seed), ["n2"], set()
@@ -356,6 +357,7 @@ def test_the_case_without_a_fault_counts_only_if_its_clients_raced(together):
     assert (case.unmet(Evidence(history, None, Path())) is None) is together
 
 
+@pytest.mark.slow
 async def test_only_the_clusters_that_delay_or_reset_links_relay_their_traffic(tmp_path, monkeypatch):
     relaying, unequipped = [], []
 

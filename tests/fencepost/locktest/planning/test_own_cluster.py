@@ -29,6 +29,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
 from fencepost.scenario.reader import for_test
 from tests.fencepost.locktest.scripted_lock import FINE, SLOW, TWO_HOLDERS, FixedLoad, attempt, schedule
+from tests.sampling import first_quick
 
 PROJECT = Path(__file__).parents[1] / "deployments" / "pysyncobj"
 BOOT_S, FAILOVER_S, CLUSTER_CASE_S, REQUEST_CASE_S = 28, 12, 40, 8
@@ -139,6 +140,7 @@ def tested(lock, tmp_path, monkeypatch):
     return run
 
 
+@pytest.mark.slow
 def test_the_required_faults_come_first_and_are_sized_by_the_first_failover(tested):
     world, code = tested()
     starts_s = {span.name: span.start_s for span in world.runs}
@@ -155,6 +157,7 @@ def test_the_required_faults_come_first_and_are_sized_by_the_first_failover(test
     assert required_s == pytest.approx(last_s - seen_s, rel=0.5)
 
 
+@pytest.mark.slow
 def test_on_one_cluster_the_forecast_awaits_the_failover_and_ignores_a_late_repeat(tested, monkeypatch):
     monkeypatch.setattr(FixedLoad, "has_room_for_cluster", lambda _, running, *__, **___: not running)
     world, _ = tested(fragile=("cluster.no-fault",))
@@ -178,8 +181,8 @@ def test_a_time_limit_gives_a_verdict_if_the_failovers_fit(tested, limit_s, code
     assert (exit_code, bool(world.state.agenda.open)) == (code, True)
 
 
-@pytest.mark.parametrize("limit_s", [math.inf, 300])
-@pytest.mark.parametrize("case", ["cluster.no-fault", "acquire.SET.kill"])
+@pytest.mark.parametrize("limit_s", first_quick([math.inf, 300], 1))
+@pytest.mark.parametrize("case", first_quick(["cluster.no-fault", "acquire.SET.kill"], 1))
 def test_a_case_that_lacked_cpu_runs_again_alone_and_in_time(tested, case, limit_s):
     world, code = tested(limit_s, fragile=(case,))
     first, *_, last = (span for span in world.runs if span.name == case)
@@ -193,6 +196,7 @@ def test_without_time_for_that_the_result_names_the_tests_own_load(tested):
     assert any("cluster.no-fault" in note and "--jobs" in note for note in world.state.omissions.notes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limit_s", [math.inf, 600])
 def test_with_fixed_addresses_one_set_runs_at_a_time_and_gets_the_required_faults_first(tested, limit_s):
     world, code = tested(limit_s, fixed=True)
@@ -202,6 +206,7 @@ def test_with_fixed_addresses_one_set_runs_at_a_time_and_gets_the_required_fault
     assert math.isfinite(limit_s) or not world.state.agenda.open
 
 
+@pytest.mark.slow
 def test_fixed_addresses_are_recognized_and_limit_a_search_to_one_cluster(lock, tmp_path):
     shutil.copytree(PROJECT, tmp_path, dirs_exist_ok=True)
     project = yaml.safe_load((PROJECT / "compose.yaml").read_text())

@@ -15,6 +15,7 @@ from fencepost.run_folder import RunFolder
 from tests.fencepost.locktest import scripted_lock
 from tests.fencepost.locktest.scripted_lock import FINE, LATE_RELEASE, SLOW, TWO_HOLDERS, Executor, attempt, result_of
 from tests.patience import PATIENCE_S
+from tests.sampling import first_quick
 
 RACE = "release.DEL.hold-request"
 TWO_THREADS = "0 acquire k1\n0 ok\n0 acquire k1 thread=1\n0 ok"
@@ -37,6 +38,7 @@ def test_a_correct_lock_runs_every_case(tmp_path):
     assert {RACE, "acquire.SET.kill", "server-restart"} <= ran(result)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("again", [TWO_HOLDERS, FINE], ids=["confirmed", "a race"])
 async def test_combined_cases_do_not_wait_for_the_rerun_of_another_calls_trace(tmp_path, again):
     combined, test_state = asyncio.Event(), LockTestState()
@@ -56,6 +58,7 @@ async def test_combined_cases_do_not_wait_for_the_rerun_of_another_calls_trace(t
     assert any(run.name.startswith("combined.late-release") for run in test_state.log.runs)
 
 
+@pytest.mark.slow
 def test_a_failure_without_a_fault_absorbs_its_repeats(tmp_path):
     broken = dict.fromkeys(("overrun", "fractional-lease", "holder-paused"), TWO_HOLDERS)
     result = result_of(tmp_path, broken, [EARLY])
@@ -72,6 +75,7 @@ def test_a_failure_without_a_fault_hides_no_race_from_a_suite(tmp_path):
     assert entries(result) == [("mutual-exclusion", None), ("mutual-exclusion", "DEL in release")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("second", ["overrun", "holder-paused", "server-restart"])
 def test_an_accepted_failure_without_a_fault_accepts_none_in_another_situation(tmp_path, second):
     rounded, options = {"fractional-lease": TWO_HOLDERS}, {"only": ("fractional-lease", second)}
@@ -81,6 +85,7 @@ def test_an_accepted_failure_without_a_fault_accepts_none_in_another_situation(t
     assert [part.cases for part in result.parts if part.tolerated is None] == [(second,)]
 
 
+@pytest.mark.slow
 def test_a_race_keeps_its_id_whichever_contended_cases_hit_it(tmp_path):
     race = {"acquire.SET.hold-request": CONCURRENT}
     rivals = {"combined.*.contention*": CONCURRENT.replace("0 ", "2 ")}
@@ -89,6 +94,7 @@ def test_a_race_keeps_its_id_whichever_contended_cases_hit_it(tmp_path):
     assert (entry.id, len(entry.also)) == (quiet.failures[0].id, 1)
 
 
+@pytest.mark.slow
 def test_an_accepted_race_in_contention_accepts_none_at_another_request(tmp_path, monkeypatch):
     def result(label, *accepted):
         monkeypatch.setitem(scripted_lock.LABELS, "acquire", label)
@@ -121,6 +127,7 @@ def test_a_race_in_contention_is_not_taken_for_a_late_release(tmp_path):
     assert [one.cases for one in result.failures] == [("late-release",), ("contend-expired",)]
 
 
+@pytest.mark.slow
 def test_two_holders_in_a_trace_keep_no_case_from_running(tmp_path):
     result = result_of(tmp_path, {"wait": CONCURRENT, RACE: LATE_RELEASE})
     assert len(result.failures) == 2
@@ -172,6 +179,7 @@ def test_a_lesser_symptom_is_one_entry_under_all_faults_that_blame_no_request(tm
     assert (len(result.failures), len(result.parts)) == (count, 2)
 
 
+@pytest.mark.slow
 def test_an_availability_problem_hides_no_race(tmp_path):
     result = result_of(tmp_path, {"wait-11s": SLOW, "holder-killed": SLOW, RACE: LATE_RELEASE})
     assert entries(result) == [("mutual-exclusion", "DEL in release"), ("timely", None)]
@@ -184,6 +192,7 @@ def test_a_problem_in_a_special_case_does_not_absorb_one_at_a_request(tmp_path):
     assert len({one.id for one in result.parts}) == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("first", "second", "count"),
     [
@@ -199,6 +208,7 @@ def test_overlaps_of_one_shape_are_one_bug(tmp_path, first, second, count):
     assert len(result_of(tmp_path, histories, only=("reuse", "holder-killed")).failures) == count
 
 
+@pytest.mark.slow
 def test_a_contradicted_promise_does_not_hide_two_holders_in_the_basic_checks(tmp_path):
     assert [one.cases for one in result_of(tmp_path, {}, [EARLY, PROMISE]).failures] == [("try.1",), ("try.2",)]
 
@@ -213,7 +223,9 @@ def test_a_basic_check_without_a_verdict_is_not_a_pass(tmp_path):
     assert result_of(tmp_path, {}, [CheckResult("a lock", "raised", CheckStatus.UNKNOWN)]).exit_code == 2
 
 
-@pytest.mark.parametrize(("first_acquires", "goes_on"), [([SLOW], True), (SLOW, True), (TWO_HOLDERS, False)])
+@pytest.mark.parametrize(
+    ("first_acquires", "goes_on"), first_quick([([SLOW], True), (TWO_HOLDERS, False), (SLOW, True)], 2)
+)
 def test_only_two_holders_at_the_first_acquire_end_the_test(first_acquires, goes_on, tmp_path):
     result = result_of(tmp_path, {"acquire": first_acquires})
     assert any(case.name.startswith("acquire.") for case in result.cases) is goes_on

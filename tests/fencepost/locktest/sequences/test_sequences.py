@@ -22,7 +22,6 @@ from fencepost.scenario.lock_test import ExploreSpec, LockTestSpec
 from fencepost.scenario.reader import for_test, override
 from fencepost.scenario.rules.validation import rule_violations
 from tests.fencepost.locktest import scripted_lock
-from tests.sampling import first_quick
 
 PID_FILES = Path(__file__).parents[1] / "subtle_locks" / "pid_files.py"
 SAFE_FOR = ("threads", "fork", "nesting", "handover")
@@ -37,6 +36,7 @@ def roles_and_actions(traits, moves):
     return {(state.clients[move.client].role, move.action.code) for state, move, _ in course if state.holders}
 
 
+@pytest.mark.slow
 def test_each_role_takes_each_of_its_actions_while_the_lock_is_held():
     needs = {need for action in actions.ACTIONS.values() for need in action.needs}
     traits = frozenset({*needs, "tasks", "expires", *(f"safe_for {word}" for word in SAFE_FOR)})
@@ -54,11 +54,10 @@ def test_an_action_is_generated_only_if_it_is_promised_and_is_a_known_limit_othe
         assert bool(scripts.case(lock, actions.parse("sequence.0acq-0frk")).waiver.claims) != bool(safe_for)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
-    first_quick(
-        ["redis-py", "redis-py:WithoutTimeout", "redis-asyncio", "kazoo-semaphore", "kazoo-read-write", "kubernetes"], 2
-    ),
+    ["redis-py", "redis-py:WithoutTimeout", "redis-asyncio", "kazoo-semaphore", "kazoo-read-write", "kubernetes"],
 )
 def test_every_sequence_is_a_valid_scenario(name):
     lock = lock_of(name)
@@ -106,6 +105,7 @@ def result_with_bugs(folder, bugs, seed=0, **options):
     return test_state.summarize(lock, folder, "redis", 1, [], Tolerance()), test_state
 
 
+@pytest.mark.slow
 def test_a_bug_shrinks_to_its_fewest_actions_and_keeps_its_id_under_any_seed(tmp_path):
     bugs, ids = {(role, code) for role in (Role.REFUSED, Role.RELEASED) for code in ("end", "trm")}, set()
     for seed in (0, 1, 2):

@@ -49,6 +49,7 @@ networks: {back: {ipam: {config: [{subnet: 10.213.77.0/24}]}}}
 """
 
 
+@pytest.mark.slow
 async def test_a_project_keeps_its_settings_and_its_faults(tmp_path, monkeypatch):
     name = f"users-{uuid.uuid4().hex}"
     (tmp_path / ".env").write_text(f"IMAGE={team.redis_image()}\nNAME={name}\n")
