@@ -181,6 +181,11 @@ def links(page: Path) -> set[Path]:
     return {page.parent / target for target in re.findall(r"\]\(([\w./-]+)[#)]", page.read_text(encoding="utf-8"))}
 
 
+def test_the_readme_shows_the_scenario_that_it_runs() -> None:
+    (shown,) = (block for block in all_blocks(ROOT / "README.md") if block.info == "yaml")
+    assert shown.text == (ROOT / "workloads/stories/split-brain.yaml").read_text(encoding="utf-8")
+
+
 def test_the_index_links_every_page() -> None:
     assert links(DOCS / "index.md") == set(MANUAL) - {DOCS / "index.md"}
 
