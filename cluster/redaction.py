@@ -89,7 +89,7 @@ def _secrets_in(variables: tuple[tuple[str, str], ...]) -> tuple[str, ...]:
 
 def redact(text: str) -> str:
     """Return another program's output or message with every secret masked."""
-    return _replaced(text, [*_registered_in(text, _spellings), *secret_spans.find(text)])
+    return _replaced(text, [*_registered_in(text, _spellings), *secret_spans.find_in_output(text)])
 
 
 def mask(text: str, *, runnable: bool = False) -> str:

@@ -2,7 +2,8 @@
 
 The text may be a message or a log, but also JSON, HTML, XML or source code. There are three rules:
 
-1. A span never includes a quote, an escaped quote or a tag, so replacing it leaves a document well-formed.
+1. A span never includes a quote, an escaped quote or a tag, so replacing it leaves a document well-formed. Only
+   `find_in_output` breaks this rule, for text that is not yet part of a document.
 2. A span and its context lie within one line, so a stream can be masked line by line.
 3. Everything stored or printed passes through here. A pattern therefore runs only where a substring search has found
    one of its markers.
@@ -33,13 +34,17 @@ _BARE_CHARACTER = rf"""(?!{_TAG}|{_ESCAPED_QUOTE})(?:[^\s"'\\]|\\[^\s"'n])"""
 #: In JSON and HTML, a quote that ends a string is never followed by a letter.
 _LOGIN_CHARACTER = rf"""(?:(?!{_TAG})(?:[^\s"\\]|\\[^\s"n])|\\*"(?=\w))"""
 _QUOTED = rf"(?P<quote>{_QUOTE})(?P<quoted>(?:(?!(?P=quote)|{_TAG})(?:[^\n\\]|\\.)){{1,500}})(?P=quote)"
-_BARE = rf"(?![=-])(?P<bare>(?:(?![&;,](?:amp;)?[\w ]+=){_BARE_CHARACTER}){{1,500}})"
+#: The next setting of a query or a connection string. Only plain words form a name with spaces, such as `User Id`.
+_NEXT_SETTING = r"[&;,](?:amp;)? ?(?:\w+|[A-Za-z ]+)="
+_INNER_QUOTE = r"""(?<=\w)\\*["'](?=\w)"""
+_BARE = rf"(?![=-])(?P<bare>(?:(?!{_NEXT_SETTING})(?:{_BARE_CHARACTER}|{_INNER_QUOTE})){{1,500}})"
 _BEFORE_HOST = r"""[^\s,;"'<@]{0,200}@"""
 
 _LOGINS = {
     b"@": (
         # A port is no password, whatever follows it. The last @ ends a password.
         rf"""(?:://|:\\/\\/)[^/\s:@"'<]{{0,200}}:(?!\d+[/,;?<\\)\]'"])({_LOGIN_CHARACTER}{{1,500}}?)@(?!{_BEFORE_HOST})""",
+        r"""://[\w.-]{0,200}:(?!\d+\b)([^\s@/"'<\\]{1,60}(?: [^\s@/"'<\\]{1,60}){1,3})@""",  # with spaces
         r"://(?=[\w-]*\d)([\w-]{16,500})@",  # a token in the place of the user
     ),
     b"@tcp": (rf":(?<=[\w.-]:)(?!//)((?:(?!:){_LOGIN_CHARACTER}){{1,500}}?)@tcp[46]?\(",),  # Go's MySQL driver
@@ -75,7 +80,13 @@ _ODBC_NAMES = ("Pwd", "pwd")
 _CLOSING = ".,:;)]}`"
 _CREDENTIAL_WORD = re.compile(r"(?i)pass|pw|secret|token|key|cred")
 _VARIABLE = re.compile(r"[A-Za-z]+|[A-Za-z0-9]*[_.][\w.]*")
-_CALL = re.compile(r"[A-Za-z_][\w.]*[(\[].*")
+#: A call or a subscript. Its value may end at the quote of an argument. `aB3(x9` is neither: its name has a digit, and
+#: its bracket stays open.
+_CALL = re.compile(r"(?:[A-Za-z]+|[A-Za-z0-9]*[_.][\w.]*)[(\[].*|[A-Za-z_][\w.]*[(\[](?:.*[)\]].?|.*[(\[=,])?")
+_IN_OUTPUT = (
+    re.compile(r"://[\w.-]{0,200}:(?!\d+\b)([^\s@]{1,200})@"),  # with quotes or tags
+    re.compile(r"://[\w.-]{0,200}:(?=[^\s/@]*\d)([A-Za-z][^\s/@]{5,200})\Z"),  # cut off before its host
+)
 
 
 class Span(NamedTuple):
@@ -91,6 +102,15 @@ def find(text: str) -> list[Span]:
     lowered = text.encode("ascii", "replace").lower()  # unlike `str.lower`, this keeps every offset
     found = [*_in_forms(text, lowered), *_after_names(text, lowered)]
     return [span for span in found if _is_literal(text[span.start : span.end])]
+
+
+def find_in_output(text: str) -> list[Span]:
+    """Return the secrets of a program's raw output or message, where a URL's password may have any character."""
+    found = find(text)
+    if "://" in text:
+        logins = (match for form in _IN_OUTPUT for match in form.finditer(text))
+        found += (Span(*login.span(1)) for login in logins if _is_literal(login[1]))
+    return found
 
 
 def is_secret_field(name: str, value: str) -> bool:

@@ -141,3 +141,42 @@ def test_a_password_is_masked_anywhere_in_an_endless_line() -> None:
 )
 def test_only_a_literal_password_withholds_a_source_file(source: str, has_password: bool) -> None:
     assert redaction.has_password(source.encode()) is has_password
+
+
+@pytest.mark.parametrize("inside", [*"'\"<>()[]{},;&#@`|^\\", '"<', '",', '">'])
+def test_no_character_ends_the_password_of_a_url_in_a_programs_output(inside: str) -> None:
+    masked = redaction.redact(f"failed: redis://app:Qa1x{inside}Tail2z@db/0, retrying")
+    assert masked == "failed: redis://app:***@db/0, retrying"
+
+
+@pytest.mark.parametrize("inside", "'\"<>()[]{},;&#@")
+@pytest.mark.parametrize("mask", [redaction.redact, redaction.mask])
+def test_no_character_ends_the_password_of_a_dsn(mask, inside: str) -> None:
+    assert mask(f"host=db password=Qa1x{inside}Tail2z dbname=x") == "host=db password=*** dbname=x"
+
+
+@pytest.mark.parametrize(
+    ("text", "masked"),
+    [
+        ("redis://app:Qa1x Tail2z@db/0", "redis://app:***@db/0"),
+        ("connecting to redis://app:Qa25xyz", "connecting to redis://app:***"),
+        ("Server=db;Password=Qa1xyz;User Id=app", "Server=db;Password=***;User Id=app"),
+    ],
+)
+def test_a_password_may_have_spaces_or_be_cut_off(text: str, masked: str) -> None:
+    assert redaction.redact(text) == masked
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "redis://db:6379 refused; mail ops@example.org",
+        '{"url":"redis://db:6379","mail":"ops@example.org"}',
+        "cannot reach http://[::1]:2379",
+        "pulling docker://redis:latest",
+        'connect(password=b64decode("x"))',
+        "connect(password=b64decode(stored), db=0)",
+    ],
+)
+def test_what_resembles_such_a_password_stays(text: str) -> None:
+    assert redaction.redact(text) == text
