@@ -77,8 +77,8 @@ def fuzz(
     worst run, or 3 if no run reached the minimum coverage. Ctrl-C stops the search and reports the violations so far;
     without any, the verdict is unknown.
 
-    Library search: first the cases of `test`, and then random sequences of actions and faults, above all like those
-    that reached new lines. A bug is reduced to its fewest actions. --seeds gives 20 sequences for each seed.
+    Library search: first the cases of `test`, and then random sequences of actions and faults. Most are variations
+    of a sequence that reached new lines. A bug is reduced to its fewest actions. --seeds gives 20 sequences per seed.
 
     Cluster search: clusters, such as a Compose project, keep running under load while one node fault follows the other.
     A bug is then reduced to the fewest kinds of fault. There, --seeds gives one period of 20 s for each seed.
@@ -111,7 +111,8 @@ def fuzz(
     guidance = simulated_fuzz.Guidance(guide, corpus, mutant, shipped=not named)
     searched = _search(groups, options, guidance, console)
     if as_json:
-        print_json({**(searched.test or {}), **searched.totals})
+        engines = {scenario.name: kind.value for kind, group in groups.items() for scenario in group}
+        print_json({**(searched.test or {}), **searched.totals, "engines": engines})
     raise Finished(searched.exit)
 
 

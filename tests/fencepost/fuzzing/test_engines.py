@@ -78,6 +78,7 @@ def test_one_scenario_does_not_change_the_engine_of_another(project, started):
     warned = [line for line in done.stderr.splitlines() if line.startswith("warning: --engine")]
     assert [scenarios[0] in line for line, (scenarios, _) in zip(warned, started[2:], strict=True)] == [True, True]
     totals = json.loads(done.stdout)
+    assert len(totals["engines"]) == len(names)
     assert (totals["runs"], totals["verdicts"], len(totals["folders"]), done.returncode) == (4, {"valid": 4}, 4, 0)
 
 
