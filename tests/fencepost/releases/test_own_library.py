@@ -151,7 +151,7 @@ def test_an_audit_runs_the_server_program_that_it_names(broken, tmp_path):
     program = tmp_path / "redis-server"
     program.write_text(f'#!/bin/sh\necho "$@" >> {tmp_path}/calls\nexec {shutil.which("redis-server")} "$@"\n')
     program.chmod(0o755)
-    assert "redis-server failed" in run(
+    assert "FAILED: redis-server" in run(
         1, "audit", "chaos/load.yaml", "--subject", program, "--out", tmp_path / "a", cwd=broken
     )
     assert "--port" in (tmp_path / "calls").read_text()
