@@ -102,7 +102,7 @@ def test_what_is_new_comes_first_and_leads_to_its_story(page, address):
     assert page.locator(".nights").first.locator("i").count() == 2, "a bar for each night, also before it was there"
     page.select_option("select[name=claim]", "mutual-exclusion")
     page.wait_for_url("**claim=mutual-exclusion**")
-    page.click("text=Two clients held lock k1 at once")
+    page.click("text=Lost grant")
     assert "partition" in page.locator(".failure").inner_text()
     # Not `wait_for_function`, which the pages' security policy forbids.
     until(lambda: page.locator("img").evaluate("image => image.naturalWidth") > 0, "the picture")
