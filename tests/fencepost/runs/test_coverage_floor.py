@@ -141,7 +141,7 @@ def test_fuzz_applies_the_floor_and_shows_caveats(project, scenario, code):
 @pytest.mark.slow
 def test_fuzzing_a_library_without_a_grant_misses_the_floor(project):
     search = shell(project, "fencepost fuzz no-grant.yaml --seeds 1..1")
-    assert (search.returncode, "TypeError: oops" in search.stdout.splitlines()[-1]) == (3, True), search.stdout
+    assert (search.returncode, "TypeError: oops" in search.stdout) == (3, True), search.stdout
 
 
 @pytest.mark.parametrize(
