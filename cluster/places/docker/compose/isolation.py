@@ -35,7 +35,7 @@ _CONTAINED_CAPABILITIES = (
     *("SETFCAP", "SETGID", "SETPCAP", "SETUID", "SYS_CHROOT"),
     *("IPC_LOCK", "IPC_OWNER", "LEASE", "NET_ADMIN", "NET_BROADCAST", "SYS_NICE", "SYS_PTRACE", "SYS_RESOURCE"),
 )
-#: The key under which a project lists the services that were removed from it.
+#: The key under which a project lists the services that share a profile with a named one, but do not run.
 LEFT_OUT = "x-left-out"
 HOOKS = ("pre_start", "post_start", "pre_stop")
 _REPORTED = ("ports", "labels", "label_file", "logging", "dns")
@@ -94,7 +94,7 @@ def dropped(project: Document, nodes: Collection[str]) -> Iterator[str]:
     found["enable_ipv6"] = [name for name, one in networks.items() if one.get("enable_ipv6")]
     found["driver"] = [name for name, one in networks.items() if one.get("driver", "bridge") != "bridge"]
     used = sorted({name for one in services.values() for name in one.get("networks", ())})
-    found["services of a profile that reach the host"] = project.get(LEFT_OUT, [])
+    found["services whose profile is not in COMPOSE_PROFILES"] = project.get(LEFT_OUT, [])
     found["separate networks"] = used if len(used) > 1 else []
     return (f"{key} ({', '.join(names)})" for key, names in found.items() if names)
 

@@ -40,7 +40,6 @@ def load(deployment: Deployment, nodes: Sequence[str] = ("n1",), *, reuse: bool 
     images.share_builds(project, name)
     for service in services.values():
         service["volumes"] = [_long_mount(mount) for mount in service.get("volumes", ())]
-    profiles.drop_unsafe_companions(project)
     profiles.drop_absent_dependencies(services)
     for service in services.values():
         if deployment.substitute and _repository(service) == split_reference(deployment.substitute)[0]:
@@ -75,6 +74,8 @@ def _resolve(deployment: Deployment, nodes: Sequence[str], variables: Mapping[st
         active = set(variables.get("COMPOSE_PROFILES", "").split(","))
     named = [service for one in listed if (service := _listed_service(one, services))]
     project["services"] = profiles.select(services, active, named)
+    if left_out := profiles.left_out(services, project["services"], named):
+        project[isolation.LEFT_OUT] = left_out
     return project, name
 
 

@@ -22,7 +22,8 @@ pytestmark = [pytest.mark.containers, pytest.mark.slow, pytest.mark.timeout(900)
 
 
 @pytest.fixture
-def shop(tmp_path):
+def shop(tmp_path, monkeypatch):
+    monkeypatch.setenv("COMPOSE_PROFILES", "cluster")
     return Path(shutil.copytree(Path(__file__).with_name("shop"), tmp_path / "shop"))
 
 

@@ -43,7 +43,7 @@ def derived(loaded, filled=None):
 
 
 def test_profiles_values_and_names(load, tmp_path):
-    (tmp_path / ".env").write_text("COMPOSE_PROFILES=data\nCOMPOSE_PROJECT_NAME=shop\n")
+    (tmp_path / ".env").write_text("COMPOSE_PROFILES=data,cluster\nCOMPOSE_PROJECT_NAME=shop\n")
     loaded = load(PROJECT, "node-2")
     services = derived(loaded)
     assert services.keys() == {"node-1", "node-2", "front", "store"}
@@ -55,47 +55,38 @@ def test_profiles_values_and_names(load, tmp_path):
     assert {"ports (front)", "enable_ipv6 (outer)"} <= set(isolation.dropped(loaded, ()))
 
 
-def test_a_named_service_brings_its_dependencies_but_no_catch_all_profile(load):
-    loaded = load(
-        """
+PROFILES = """
 services:
-  redis: {image: redis, profiles: [all, standalone], depends_on: [disk]}
+  redis: {image: redis, profiles: [standalone, all], depends_on: [disk]}
   disk: {image: disk, profiles: [all, standalone]}
-  cluster: {image: redis, profiles: [all, cluster]}
+  panel: {image: panel, profiles: [standalone]}
   monitor: {image: monitor, network_mode: host, profiles: [all]}
-""",
-        "redis",
-    )
+  debug: {image: tools, profiles: [debug]}
+"""
+
+
+def test_a_named_service_brings_its_dependencies_and_the_rest_of_its_profiles_is_reported(load):
+    loaded = load(PROFILES, "redis")
     assert loaded["services"].keys() == {"redis", "disk"}
+    assert sorted(loaded[isolation.LEFT_OUT]) == ["monitor", "panel"]
+    assert any("monitor" in setting for setting in isolation.dropped(loaded, ()))
 
 
-def selected(text, *named, active=()):
-    services = yaml.safe_load(text)
-    for service in services.values():
-        service["volumes"] = []
-    loaded = {"services": profiles.select(services, active, named)}
-    profiles.drop_unsafe_companions(loaded)
-    return loaded
+def test_an_active_profile_runs_whole(load, tmp_path):
+    (tmp_path / ".env").write_text("COMPOSE_PROFILES=standalone\n")
+    assert load(PROFILES, "redis")["services"].keys() == {"redis", "disk", "panel"}
+    (tmp_path / ".env").write_text("COMPOSE_PROFILES=all\n")
+    with pytest.raises(PlaceError, match="monitor"):
+        load(PROFILES, "redis")
 
 
-def test_the_companions_are_those_of_the_profile_that_has_all_named_services():
-    text = "{a: {profiles: [one, both]}, b: {profiles: [two, both]}, init: {profiles: [both]}, x: {profiles: [one]}}"
-    assert selected(text, "a", "b")["services"].keys() == {"a", "b", "init"}
-
-
-def test_only_a_companion_is_left_out_for_reaching_the_host():
+def test_only_a_required_dependency_comes_from_an_inactive_profile():
     text = """
 a: {profiles: [all], depends_on: {store: {}, extra: {required: false}}}
 store: {profiles: [other]}
 extra: {profiles: [other]}
-monitor: {profiles: [all], pid: host}
-panel: {profiles: [all], depends_on: {monitor: {}}}
 """
-    loaded = selected(text, "a")
-    assert loaded["services"].keys() == {"a", "store"}
-    assert "(monitor, panel)" in "".join(isolation.dropped(loaded, ()))
-    assert list(isolation.hazards(selected(text, "a", "panel")))
-    assert list(isolation.hazards(selected(text, "a", active=["all"])))
+    assert profiles.select(yaml.safe_load(text), (), ["a"]).keys() == {"a", "store"}
 
 
 def test_a_label_file_is_dropped_like_labels():
