@@ -26,7 +26,7 @@ from fencepost.commands.app import (
     print_json,
 )
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.findings import bisecting
+from fencepost.findings import bisecting, same_bug
 from fencepost.locktest import runner as locktest
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
@@ -172,7 +172,8 @@ def repro(
         _expect_this_commit(plan, file, built=bool(build))
     step = bisecting.Step(file, _warn) if bisect and times is None else None
     # The details of each run matter less if it is known what to look for.
-    replay = None if entry is None or verbose or plan.test is not None else Replay(entry, console)
+    is_brief = not verbose and plan.test is None
+    replay = Replay(entry, console, same_bug.in_a_replay) if entry is not None and is_brief else None
     result = _Repeater(plan, folder, console, replay, step).run(times or 1)
     _print_result(result, plan, quiet=quiet, as_json=as_json)
     raise Finished(_bisection_code(result, step) if bisect else result.exit)

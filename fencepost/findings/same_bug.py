@@ -317,6 +317,16 @@ def rules_out(
     return other_mistake or (not same_code and _contradict(known, seen, Basis.WEAKNESS))
 
 
+def in_a_replay(known: BugEntry, violated: Collection[str], entries: Iterable[BugEntry]) -> bool:
+    """Return whether a replay with these violated claims and entries shows the `known` bug again.
+
+    It has the same faults, so the same diagnosis is the same bug, whichever check noticed it this time.
+    """
+    if known.claim in violated:
+        return True
+    return bool(known.diagnosis) and any(entry.diagnosis == known.diagnosis for entry in entries)
+
+
 def gravity(claim: str) -> int:
     """Return 2 if the lock itself is unsafe, 1 if only an answer to its holder is, and otherwise 0.
 

@@ -65,6 +65,8 @@ class BugEntry:
     shown_as: str | None = None
     steps: tuple[str, ...] = ()
     logs: tuple[str, ...] = ()
+    #: What went wrong first in a cluster, such as "lost grant".
+    diagnosis: str = ""
 
     @property
     def kind(self) -> str:
@@ -191,6 +193,7 @@ def diagnosed(diagnosis: Diagnosis, entry: BugEntry, run: RunFolder | None) -> B
     return replace(
         entry,
         sentence=diagnosis.sentence,
+        diagnosis=diagnosis.name,
         when=diagnosis.when or entry.when,
         steps=tuple(steps),
         cause=diagnosis.cause,

@@ -19,13 +19,20 @@ from fencepost.scenario import Scenario, suite_file
 logger = logging.getLogger(__name__)
 
 
+def repro_command(scenario: Scenario, file: Path) -> str:
+    """Return the command that replays a stored scenario `file` on the same code. The file does not name `--subject`."""
+    subject = [] if scenario.subject is None else ["--subject", scenario.subject]
+    return command_hints.command(["repro", str(file), *subject])
+
+
 def replay_command(scenario: Scenario, folder: RunFolder) -> str:
     """Return the command that repeats the run with the same overrides.
 
     A scenario without a file of its own, such as one that a suite derives, is repeated from the run directory's copy.
+    So is one with a `--subject`, an option that `run` lacks.
     """
-    if scenario.path is None or suite_file.is_suite(scenario.path):
-        return command_hints.command(["repro", str(folder.scenario)])
+    if scenario.path is None or suite_file.is_suite(scenario.path) or scenario.subject is not None:
+        return repro_command(scenario, folder.scenario)
     arguments = ["run", str(scenario.path), "--place", scenario.place]
     if scenario.hosts is not None:
         arguments += ["--hosts", scenario.hosts]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from rich.console import Console
@@ -22,13 +23,16 @@ from fencepost.terminal_escaping import indented
 class Replay:
     entry: BugEntry
     console: Console
+    #: Returns whether a run with these violated claims and entries shows the bug of an entry again.
+    is_same: Callable[[BugEntry, list[str], list[BugEntry]], bool]
 
     def begin(self, scenario: Scenario, times: int) -> None:
         bug_entry.show([indented(f"Replaying {scenario.name}: {counted(times, 'run')}")], self.console)
 
     def ran(self, number: int, outcome: Outcome) -> None:
         bugs = ", ".join(dict.fromkeys(map(vocabulary.bug, _violated(outcome))))
-        found = bugs or ("passed" if outcome.exit is Exit.VALID else "no verdict")
+        diagnosis = next((entry.diagnosis for entry in bug_entry.read(outcome.folder.path)), "")
+        found = diagnosis or bugs or ("passed" if outcome.exit is Exit.VALID else "no verdict")
         bug_entry.show([indented(f"run {number}: {found}  {outcome.folder.path}")], self.console)
 
     def end(self, result: Repetition) -> None:
@@ -36,7 +40,7 @@ class Replay:
         unclear = [one for one in outcomes if one.failure or one.exit not in (Exit.VALID, Exit.VIOLATED)]
         if unclear:
             self.console.print(tables.outcome_table(unclear[0]), soft_wrap=True)
-        again = [outcome for outcome in outcomes if self.entry.claim in _violated(outcome)]
+        again = [outcome for outcome in outcomes if self._shows_bug(outcome)]
         others = [outcome for outcome in outcomes if _violated(outcome) and outcome not in again]
         entries = [self.entry] if again else []
         if others:
@@ -60,6 +64,9 @@ class Replay:
             parts.append(f"no further run could start: {result.stopped}")
         verdict = {Exit.VALID: "VALID", Exit.VIOLATED: "INVALID"}.get(result.exit, "UNKNOWN")
         bug_entry.show([*lines, indented(f"{verdict}: {'; '.join(parts)}")], self.console)
+
+    def _shows_bug(self, outcome: Outcome) -> bool:
+        return self.is_same(self.entry, _violated(outcome), bug_entry.read(outcome.folder.path))
 
 
 def _violated(outcome: Outcome) -> list[str]:

@@ -10,10 +10,10 @@ from rich.table import Table
 from rich.text import Text
 
 from checker.verdict import Verdict
-from fencepost import command_hints
 from fencepost.console import verdicts
 from fencepost.report import bug_entry
 from fencepost.runs.provenance import code_copy
+from fencepost.runs.results import analysis
 from fencepost.runs.results.outcome import Outcome
 from fencepost.store.index import Run
 from fencepost.terminal_escaping import indented
@@ -62,7 +62,7 @@ def outcome_table(outcome: Outcome) -> RenderableType:
     if outcome.folder.report.exists():
         parts.append(row("report", str(outcome.folder.report)))
     if outcome.folder.repro.exists():
-        parts.append(row("again", command_hints.command(["repro", str(outcome.folder.repro)])))
+        parts.append(row("again", analysis.repro_command(outcome.scenario, outcome.folder.repro)))
     if (files := code_copy.left_out(outcome.folder, "others")) is not None:
         parts.append(row("not stored", files))
     if outcome.failure is not None:
