@@ -10,7 +10,7 @@ from checker import Verdict
 from checker.claims import availability, fencing
 from checker.claims.catalog import EXCLUSION
 from checker.claims.unexpected_exceptions import CLAIM as ERRORS
-from checker.faults.fault_scope import nanoseconds
+from checker.faults.fault_scope import FOREVER, nanoseconds
 from checker.promises import EVERYTHING, Quorum
 from cluster import systems
 from cluster.container_spec import Role
@@ -395,11 +395,14 @@ def _cause(fault: ClusterFault, script: ClusterScript, circumstance: str, claim:
 
 
 def _struck(script: ClusterScript, evidence: Evidence) -> str | None:
-    """Return the target of the round in which the first violation showed, by its role if known; None if none showed."""
+    """Return the target of the round in which the first violation showed, by its role if known.
+
+    If no violation cites a call, return the only target that was hit, or None if there were several.
+    """
     shown_ns = _first_violation_ns(evidence)
     targets = {id: round.aim.node for round in script.rounds for id in round.fault_ids}
     earlier = [fault for fault in evidence.timeline.logged if fault.id in targets and fault.start_ns <= shown_ns]
-    if not earlier:
+    if not earlier or (shown_ns == FOREVER and len({targets[fault.id] for fault in earlier}) > 1):
         return None
     fault = max(earlier, key=lambda one: one.start_ns)
     leaders = [one.node for one in evidence.timeline.leaders if nanoseconds(one.time_s) <= fault.start_ns]
@@ -409,10 +412,10 @@ def _struck(script: ClusterScript, evidence: Evidence) -> str | None:
 
 
 def _first_violation_ns(evidence: Evidence) -> int:
-    """Return when the call began that completed the run's first violation; negative if no violation cites a call."""
+    """Return when the call began that completed the run's first violation; FOREVER if no violation cites a call."""
     findings = (finding for claim in evidence.results.claims.values() for finding in claim.findings)
     violations = (one for one in findings if one.verdict is Verdict.INVALID and one.operations)
-    return nanoseconds(min((max(call.invoked_s for call in one.operations) for one in violations), default=-1))
+    return min((nanoseconds(max(call.invoked_s for call in one.operations)) for one in violations), default=FOREVER)
 
 
 def _still_lagging(evidence: Evidence) -> str | None:

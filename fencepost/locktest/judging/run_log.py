@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
@@ -119,6 +119,8 @@ class RunLog:
         self._confirming[name] = confirms
 
     def add(self, attempt: Attempt, *, confirms: Cause | None = None, earlier: tuple[str, ...] = ()) -> Run:
+        if (title_of := attempt.case.title_of) is not None:
+            attempt = replace(attempt, case=replace(attempt.case, title=title_of(attempt.evidence)))
         run = Run(attempt, root_causes.causes_of(attempt), confirms, earlier)
         self.append(run)
         return run

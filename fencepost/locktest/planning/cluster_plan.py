@@ -289,8 +289,6 @@ class ClusterPlan:
         planned = self._cases[job.name][0]
         if job.confirms is not None:
             attempt = await self._executor.run(job.case, pool.record_alone)
-            if job.case.title_of is not None:
-                attempt = replace(attempt, case=replace(job.case, title=job.case.title_of(attempt.evidence)))
             return Done(job, state.log.add(attempt, confirms=job.confirms), job.case)
         if self._needs_probe(job):
             await self._probe_quorum(planned.fault)

@@ -20,6 +20,7 @@ from fencepost.exits import Exit
 from fencepost.locktest.clusters import faults, lock_states, pool, rounds, worker
 from fencepost.locktest.clusters.cases import Plan, Planned, cluster_of
 from fencepost.locktest.clusters.pace import Failover, Pace
+from fencepost.locktest.judging.run_log import RunLog
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.locktest.planning import agenda, cluster_plan, forecast
@@ -244,4 +245,15 @@ def test_a_confirming_run_names_the_target_under_which_it_failed(lock, tmp_path,
     for id, action in itertools.product(("fault", "fault-2", "fault-3"), ("inject", "injected", "heal", "healed")):
         lines.append(f"nemesis partition {json.dumps({'fault': id, 'action': action, 'evidence': 'seen'})}")
     lines.insert(len(leaders) + 4 * rounds, TWO_HOLDERS)
-    assert faults.SPLIT.title.format(who) in case.title_of(attempt(case, "\n".join(lines), tmp_path / "run").evidence)
+    run = RunLog().add(attempt(case, "\n".join(lines), tmp_path / "run"))
+    assert faults.SPLIT.title.format(who) in run.attempt.case.title
+
+
+def test_a_confirming_run_that_ended_after_one_round_names_its_target_without_a_cited_call(lock, tmp_path):
+    case = Plan(lock, cluster_of(lock)).alone(Planned(faults.FORWARD, "leader"), None, {})
+    lines = ['nemesis leader {"node": "lock1", "term": 1}', FINE]
+    for action in ("inject", "injected"):
+        lines.append(f"nemesis clock {json.dumps({'fault': 'fault', 'action': action, 'evidence': 'seen'})}")
+    log = RunLog()
+    log.add_cut_short(attempt(case, "\n".join(lines), tmp_path / "run"))
+    assert faults.FORWARD.title.format("the leader") in log.runs[0].attempt.case.title
