@@ -13,6 +13,8 @@ from checker.timeline import Ready, Timeline
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "recovery"
+#: The `kind` of the finding for a probe that gave up.
+NOT_READY = "not-ready"
 
 
 def check(
@@ -59,7 +61,7 @@ def _served(timeline: Timeline, seconds_max: float, accounted_for: Set[str] | No
             message = (
                 f"the cluster did not serve again after healing [{ready.index}]: {ready.error or 'no time recorded'}"
             )
-            data = {"kind": "not-ready", "index": ready.index, "error": ready.error}
+            data = {"kind": NOT_READY, "index": ready.index, "error": ready.error}
         elif ready.seconds > seconds_max:
             message = (
                 f"the cluster served again {ready.seconds:.3f} s after healing [{ready.index}];"

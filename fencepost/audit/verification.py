@@ -13,8 +13,10 @@ from typing import Annotated, Any
 
 import msgspec
 
+import checker
 from checker import verifier
 from checker.certificates.write import seal
+from checker.claims import availability
 from checker.history import HistoryError
 from cluster.code_identity import Subject
 from fencepost import audit_folder
@@ -22,7 +24,7 @@ from fencepost.atomic_files import document
 from fencepost.audit import checksums, signing
 from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result
 from fencepost.exits import Exit, UserError
-from fencepost.locktest.judging.symptoms import is_hang
+from fencepost.locktest.judging.symptoms import is_hang, is_outage
 from fencepost.locktest.results import result as lock_test
 from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.results.verdict import decide
@@ -36,6 +38,7 @@ from fencepost.scenario import ScenarioError
 from fencepost.store import index
 from fencepost.suites import tolerance
 from fencepost.suites.entry_runner import entry_of
+from workloads.script_thread_mapping import STEP
 
 
 class _Resource(msgspec.Struct):
@@ -262,6 +265,15 @@ def _contradicts(stated: State, verdict: str | None) -> bool:
     return stated is not State.UNKNOWN and (stated is State.BROKEN) != (verdict == "invalid")
 
 
+def _has_symptom(case: RunFolder, checked: checker.Results, claim: str) -> bool:
+    """Return whether a case has what only several runs together make a failure: a hang, an outage or a failed step."""
+    findings = checked.claims[claim].findings if claim in checked.claims else ()
+    if any(is_hang(finding) or is_outage(finding) for finding in findings):
+        return True
+    steps = (call for call in checker.read(case.history).operations if STEP in call.value)
+    return claim == availability.CLAIM and any(call.outcome != "ok" for call in steps)
+
+
 def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verification) -> Status:
     """Check each case of a `fencepost test` again, and return the status of the whole test.
 
@@ -270,12 +282,13 @@ def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verifi
     for case in test.runs:
         if case.folder is None or case.state is State.ERROR:
             continue
-        checked = StoredRun(RunFolder(run.path / case.folder)).judge()
+        stored = RunFolder(run.path / case.folder)
+        checked = StoredRun(stored).judge()
         for claim in sorted({*case.guarantees, *checked.violated}):
             stated = case.guarantees.get(claim, State.NOT_EXERCISED)
             verdict = checked.claims[claim].verdict if claim in checked.claims else None
-            if verdict == "unknown" and stated is State.BROKEN and any(map(is_hang, checked.claims[claim].findings)):
-                continue  # only several runs together decide a hang
+            if stated is State.BROKEN and verdict != "invalid" and _has_symptom(stored, checked, claim):
+                continue
             if verdict == "invalid" and stated is State.NOT_PROMISED:
                 found.facts.append(("note", f"{name}: {case.title}: known limit, {claim} is listed as not promised"))
             elif _contradicts(stated, verdict):

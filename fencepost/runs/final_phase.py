@@ -11,7 +11,7 @@ already: a client that first connected after the last fault, and gets its first 
 has succeeded, they start no other, which saves a quarter of their processes.
 
 The workload `steady` uses thousands of keys, so only one goes from client to client. The keys that an earlier run has
-abandoned are demanded too, until they must have expired.
+abandoned are demanded too, for twice the time in which they must expire.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ import asyncio
 import itertools
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from checker import Promises
@@ -73,6 +74,11 @@ def budget_s(scenario: Scenario) -> float:
     return (FAILURES_MIN + 2) * patience_s + _failing_s(scenario) + (FAILURES_MIN + 1) * spec.timeout_ms / 1000
 
 
+def demand_s(scenario: Scenario, lease_ms: int) -> float:
+    """Return the seconds for which an inherited key is demanded. An unseen election may begin its lease again, once."""
+    return 2 * (_patience_s(adapters.promises(scenario) or Promises(), lease_ms) + _late_s(scenario))
+
+
 class FinalPhase:
     """Runs the final phase, in which clients take turns on each key to show that the lock still works.
 
@@ -114,6 +120,7 @@ class FinalPhase:
         #: The longest lease (ms) of the grants that may exist without a holder, by key.
         self._orphans: dict[str, int] = {}
         self._late_s = _late_s(scenario)
+        self._demand_s = partial(demand_s, scenario)
         #: The lease (ms) of each key that an earlier run has abandoned.
         self._inherited: dict[str, int] = {
             str(invoke.key): (invoke.value or {})["lease_ms"]
@@ -298,6 +305,8 @@ class FinalPhase:
     def _limit_s(self, key: str) -> float:
         patience_s = _patience_s(self._promises if key in self._orphans else Promises(), self._orphans.get(key, 0))
         patience_s += self._late_s
+        if key in self._inherited:
+            patience_s = max(patience_s, self._demand_s(self._inherited[key]))
         return patience_s if refused(self._last_acquire[key]) else max(patience_s, self._failing_s)
 
 

@@ -84,6 +84,9 @@ class _Client:
     seen_changes: int = 0
     challenges: list[str] = field(default_factory=list)
     calling: bool = False
+    #: The key and the wait of its latest call.
+    key: str | None = None
+    wait_ms: int | None = None
     calls: int = 0
     node: str | None = None
     has_abandoned: bool = False
@@ -120,6 +123,10 @@ class Steady:
         self._contended = [next(self._fresh) for _ in range(spec.keys)]
         self._kept: deque[str] = deque()
         self._released: deque[str] = deque(maxlen=RELEASED_MAX)
+        #: The keys that a call of unknown outcome may have left taken.
+        self._blocked: set[str | None] = set()
+        #: The waits that the lock has been seen to end with a refusal.
+        self._limited_ms: set[int | None] = set()
         self._nodes: defaultdict[str, _Node] = defaultdict(_Node)
         rivals = max(1, spec.clients // 3)
         self._clients = [_Client(is_rival=thread < rivals) for thread in range(spec.clients)]
@@ -198,6 +205,7 @@ class Steady:
         client.node = client.node or str(event.node)
         node = self._nodes[client.node]
         if event.type == "invoke":
+            client.key, client.wait_ms = event.key, (event.value or {}).get("wait_ms")
             node.clients.add(thread)
             node.calls_ns[thread] = event.time
         else:
@@ -218,6 +226,7 @@ class Steady:
     def _completed(self, client: _Client, event: Event) -> None:
         answered = event.type == "ok" or event.error in (*OBSERVATIONS, GAVE_UP)
         if not answered:
+            self._blocked.add(event.key)
             client.rested_ns = event.time + self._draws.randint(*BACKOFF_MS) * NS_PER_MS
         if event.type == "info" and not answered and event.key in self._contended:
             self._contended[self._contended.index(event.key)] = next(self._fresh)
@@ -225,6 +234,8 @@ class Steady:
         called = client.calling
         client.calling = False
         if event.f == "acquire":
+            if answered and event.type != "ok":
+                self._limited_ms.add(client.wait_ms)
             self._acquired(client, event)
             return
         hold = next((one for one in client.holds if one.key == event.key), None)
@@ -305,6 +316,7 @@ class Steady:
         return not busy or now >= self._end_ns + 2 * CHALLENGES_NS
 
     def _is_in_roll_call(self, client: _Client) -> bool:
-        """Return whether to wait for the client's grant. A rival's earlier acquire may rightly block for a lease."""
-        may_block = client.is_rival and client.calling and not (client.answering or client.holds)
+        """Return whether to wait for the client's grant. A lock that cannot refuse may rightly wait for a lease."""
+        is_acquiring = client.is_rival and client.calling and not client.holds
+        may_block = is_acquiring and client.key in self._blocked and client.wait_ms not in self._limited_ms
         return client.awaited and not may_block and client.calls != self._spec.operations

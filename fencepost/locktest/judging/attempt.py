@@ -4,8 +4,8 @@ A *violation* is a finding that the history proves, and a *doubt* one that it ca
 not show its case. The checker has set aside what its known limits excuse. A case's waiver adds those that follow
 from what the case makes a client do.
 
-Two kinds of finding change sides here (`symptoms`). A hang that nothing explains is a violation. In a period of a
-search, a violation that CPU starvation may explain is a doubt, since a long search is bound to have some.
+Two kinds of finding change sides here (`symptoms`). A hang or an outage that nothing explains is a violation. In a
+period of a search, a violation that CPU starvation may explain is a doubt, since a long search is bound to have some.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from fencepost.locktest.judging import lock_coverage, surprises, symptoms
 from fencepost.locktest.results.result import State
 from fencepost.runs.results import judging
 from fencepost.runs.results.outcome import Outcome
-from nemesis.kinds import RANDOM
+from workloads.behaviours import steady
 
 
 @dataclass(frozen=True)
@@ -60,7 +60,7 @@ class Attempt:
     @property
     def violated(self) -> tuple[str, ...]:
         """The violated claims, whether or not they are waived."""
-        return tuple(dict.fromkeys([*self.evidence.results.violated, *(hang.claim for hang in self._hangs.values())]))
+        return tuple(dict.fromkeys([*self.evidence.results.violated, *(one.claim for one in self._promoted.values())]))
 
     @cached_property
     def _findings(self) -> list[Finding]:
@@ -102,11 +102,11 @@ class Attempt:
     @cached_property
     def violations(self) -> list[Finding]:
         found = [finding for finding in self._proven if finding not in self._starved_in_search]
-        return sorted([*found, *self._hangs.values()], key=lambda finding: worst_first(finding.claim))
+        return sorted([*found, *self._promoted.values()], key=lambda finding: worst_first(finding.claim))
 
     @cached_property
     def doubts(self) -> list[Finding]:
-        found = [doubt for place, doubt in enumerate(self._undecided) if place not in self._hangs]
+        found = [doubt for place, doubt in enumerate(self._undecided) if place not in self._promoted]
         return [*found, *(doubted(finding, STARVATION) for finding in self._starved_in_search)]
 
     def starvation_explains(self, violation: Finding) -> bool:
@@ -115,7 +115,7 @@ class Attempt:
 
     @property
     def _is_period(self) -> bool:
-        return any(spec.fault == RANDOM for spec in self.case.scenario.nemesis)
+        return self.case.scenario.workload.kind == steady.KIND
 
     @cached_property
     def _proven(self) -> list[Finding]:
@@ -126,11 +126,11 @@ class Attempt:
         return list(filter(self.starvation_explains, self._proven)) if self._is_period else []
 
     @cached_property
-    def _hangs(self) -> dict[int, Finding]:
-        """The hangs that are violations, by their position in `_undecided`."""
+    def _promoted(self) -> dict[int, Finding]:
+        """The undecided findings that are violations, by their position in `_undecided`."""
         recovery_ns = self.case.scenario.recovery_ns
-        judged = (symptoms.unexplained_hang(doubt, self.evidence, recovery_ns) for doubt in self._undecided)
-        return {place: hang for place, hang in enumerate(judged) if hang is not None}
+        judged = (symptoms.unexplained(doubt, self.evidence, recovery_ns) for doubt in self._undecided)
+        return {place: violation for place, violation in enumerate(judged) if violation is not None}
 
     @cached_property
     def _undecided(self) -> list[Finding]:

@@ -36,13 +36,8 @@ def lasting_error(log: RunLog, run: Run) -> str | None:
 
 def may_be_transient(doubt: Finding) -> bool:
     """Return whether a repeat can lack a doubt's cause."""
-    kind = doubt.data.get("kind")
-    if kind == surprises.OUTAGE:
-        return False
-    if is_safety(doubt.claim):
-        # An overloaded machine is the only transient reason why the checker cannot decide a safety claim.
-        return kind in (STARVATION, "undecided")
-    return True
+    # An overloaded machine is the only transient reason why the checker cannot decide a safety claim.
+    return not is_safety(doubt.claim) or doubt.data.get("kind") in (STARVATION, "undecided")
 
 
 def _settles(repeat: Attempt, doubted: Attempt, doubt: Finding) -> bool:

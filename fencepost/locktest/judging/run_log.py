@@ -49,6 +49,12 @@ class Run:
         starved = self.attempt.starvation_explains
         return {cause: symptoms.identity(finding) for cause, finding in unproven if not starved(finding)}
 
+    def shows_twice(self, cause: Cause) -> bool:
+        """Return whether the symptom of a cause persisted through a second wait, without starvation to explain it."""
+        if cause not in self.causes or cause not in self.symptoms_without_starvation:
+            return False
+        return symptoms.persists(self.causes[cause], self.attempt.evidence, self.attempt.case.scenario)
+
     def attribute(self, cause: Cause, root: Cause) -> None:
         """Replace one of its causes by that of a shorter case with the same failure."""
         self.causes = {root if one == cause else one: finding for one, finding in self.causes.items()}

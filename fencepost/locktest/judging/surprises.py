@@ -9,7 +9,7 @@ The checker reads only the history, so it cannot know that a step had to succeed
 4. its case tries something that an adapter need not offer, or it blocked and the lock does not promise `timely`.
 
 Any other is a doubt. If the step asked a cluster for as long as a recovery may take, that is an *outage*: rules 3 and 4
-do not explain it, and no repeat settles it. Nor does a clean repeat settle a step that kept failing before any fault.
+do not explain it, and it is a symptom (`symptoms`). No clean repeat settles a step that kept failing before any fault.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from collections.abc import Collection, Iterator
 from checker import Finding, Verdict
 from checker.bounds import FREE_NS, SETTLE_NS
 from checker.claims import acquire_timeouts, availability
+from checker.claims.outages import OUTAGE
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder
 from checker.operations import Operation, refused
@@ -28,7 +29,7 @@ from fencepost.locktest.cases.requirements import Evidence, Unserved
 from fencepost.locktest.judging import symptoms
 
 #: The kinds of doubt, as `data["kind"]` of a finding.
-FAILED_STEP, UNPROVOKED, OUTAGE = "failed-step", "unprovoked", "outage"
+FAILED_STEP, UNPROVOKED = "failed-step", "unprovoked"
 
 
 def failed_steps(case: Case, evidence: Evidence, explained: Collection[str | None]) -> Iterator[Finding]:

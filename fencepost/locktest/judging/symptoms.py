@@ -7,6 +7,9 @@ repeat of a race is a new sample, so a clean one says nothing about a symptom un
    the stalls that overlap it, but only those that were measured. A definite refusal is no matter of time.
 2. The checker cannot decide a hung call, since its client is replaced before a recovery has to be over. A hang is
    a violation all the same if it went on after the last fault, while its node served other calls.
+3. So is a wait for service that ran out without starvation: that of a search, or of a step on a cluster.
+4. Damage lasts, and a race that caused it may never recur. So a symptom that *persists* through a second wait has
+   occurred twice: a lock that also outlives a second lease, or a node that the probe misses after the clients have.
 """
 
 from __future__ import annotations
@@ -16,7 +19,7 @@ from dataclasses import replace
 
 from checker import Finding, Verdict
 from checker.bounds import SETTLE_NS
-from checker.claims import acquire_timeouts, outages
+from checker.claims import acquire_timeouts, availability, outages, recovery
 from checker.error_reasons import Reason
 from checker.faults.disturbed_time import covered_ns
 from checker.faults.fault_scope import FOREVER
@@ -26,6 +29,8 @@ from checker.run_warnings import message_kind
 from checker.severity import proves_itself
 from checker.timeline import NANOSECONDS, Timeline
 from fencepost.locktest.cases.requirements import Evidence
+from fencepost.runs.final_phase import demand_s
+from fencepost.scenario import Scenario
 
 #: The `kind` of the checker's doubt about a call that never returned.
 HUNG = "hung"
@@ -47,6 +52,10 @@ def is_hang(finding: Finding) -> bool:
     return finding.data.get("kind") == HUNG
 
 
+def is_outage(finding: Finding) -> bool:
+    return finding.data.get("kind") == outages.OUTAGE
+
+
 def lacked_cpu(stalls_ns: int, evidence: Evidence) -> bool:
     """Return whether stalls of this total length are much for the run."""
     end_ns = max((event.time for event in evidence.history.events[-1:]), default=0)
@@ -55,9 +64,11 @@ def lacked_cpu(stalls_ns: int, evidence: Evidence) -> bool:
 
 def starvation_explains(finding: Finding, evidence: Evidence, recovery_ns: int, *, in_search: bool) -> bool:
     """Return whether a lack of CPU may have caused a violation. One that cites no call lasted for `recovery_ns`."""
-    # `unexplained_hang` has ruled starvation out for a hang, and the checker for an outage.
-    if proves_itself(finding.claim) or is_hang(finding) or finding.data.get("kind") == outages.OUTAGE:
+    # A hang or an outage that starvation may explain is a doubt already.
+    if proves_itself(finding.claim) or is_hang(finding) or is_outage(finding):
         return False
+    if finding.claim == recovery.CLAIM and any(map(is_outage, evidence.results.claims[recovery.CLAIM].findings)):
+        return False  # the probe only saw the same outage
     stalls_ns = stalled_ns(evidence.timeline)
     if stalls_ns <= STARVED_NS:
         return False
@@ -74,19 +85,37 @@ def starvation_explains(finding: Finding, evidence: Evidence, recovery_ns: int, 
     return 2 * stalls_ns > last.last_time - calls[0].invoke.time
 
 
-def unexplained_hang(doubt: Finding, evidence: Evidence, recovery_ns: int) -> Finding | None:
-    """Return a doubt as a violation, if it is a hang that neither a fault nor the machine explains; otherwise None."""
-    if not is_hang(doubt):
-        return None
+def persists(finding: Finding, evidence: Evidence, scenario: Scenario) -> bool:
+    """Return whether a symptom went on through a second wait of its own run."""
+    if finding.claim == recovery.CLAIM:
+        gave_up = any(event.f == outages.NO_RECOVERY for event in evidence.history.events)
+        found = evidence.results.claims[recovery.CLAIM].findings
+        return gave_up and any(one.data.get("kind") == recovery.NOT_READY for one in found)
+    timeline = evidence.timeline.with_attempts()
+    if finding.claim != availability.CLAIM or finding.key is None or timeline.faults or timeline.leader_changes():
+        return False
+    abandoned, *demands = evidence.history.by_key[finding.key]
+    if abandoned.reason is not Reason.STAGED or not all(refused(call) for call in demands if call.completion):
+        return False
+    taken_ns = max((call.last_time for call in demands), default=0) - abandoned.last_time
+    return taken_ns >= demand_s(scenario, abandoned.value["lease_ms"]) * NANOSECONDS
+
+
+def unexplained(doubt: Finding, evidence: Evidence, recovery_ns: int) -> Finding | None:
+    """Return a hang or an outage as a violation, unless a fault or the machine explains it; otherwise None."""
+    if is_outage(doubt) or (is_hang(doubt) and _hung_by_itself(doubt, evidence, recovery_ns)):
+        return replace(doubt, verdict=Verdict.INVALID)
+    return None
+
+
+def _hung_by_itself(doubt: Finding, evidence: Evidence, recovery_ns: int) -> bool:
     (call,) = _calls(doubt, evidence)
     free_since_ns = call.last_time - round(doubt.data["free_s"] * NANOSECONDS)
     since_ns = max(free_since_ns, _recovered_ns(call, evidence, recovery_ns))
     unprovoked_ns = call.last_time - since_ns
     needed_ns = min(BACKOFF_NS_MAX, (call.last_time - call.invoke.time) // 2)
     starved = 2 * stalled_ns(evidence.timeline, since_ns, call.last_time) > unprovoked_ns
-    if unprovoked_ns < needed_ns or starved:
-        return None
-    return replace(doubt, verdict=Verdict.INVALID)
+    return unprovoked_ns >= needed_ns and not starved
 
 
 def _recovered_ns(call: Operation, evidence: Evidence, recovery_ns: int) -> int:

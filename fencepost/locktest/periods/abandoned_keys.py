@@ -51,8 +51,7 @@ class AbandonedKeys:
 
     def add(self, attempt: Attempt, draws: random.Random) -> None:
         """Take a sample of the keys that a period has abandoned."""
-        evidence = attempt.evidence
-        found = [one for calls in evidence.history.by_key.values() if (one := _abandoned(calls, evidence.timeline))]
+        found = left_by(attempt)
         for taken in Taken:
             alike = [one for one in found if one.taken is taken]
             self._carried += draws.sample(alike, min(SAMPLE, len(alike)))
@@ -68,6 +67,12 @@ class AbandonedKeys:
         due = [key for key in self._carried if is_due(key)]
         self._carried = [key for key in self._carried if not is_due(key)]
         return due
+
+
+def left_by(attempt: Attempt) -> list[Abandoned]:
+    """Return the keys that a period may have left taken."""
+    evidence = attempt.evidence
+    return [one for calls in evidence.history.by_key.values() if (one := _abandoned(calls, evidence.timeline))]
 
 
 def events_of(keys: Sequence[Abandoned], clients: int) -> list[Event]:

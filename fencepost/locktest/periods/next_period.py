@@ -20,7 +20,7 @@ from fencepost.locktest.cases.case_scenario import Case, Cause
 from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.periods import abandoned_keys, periods
-from fencepost.locktest.periods.abandoned_keys import AbandonedKeys, Taken
+from fencepost.locktest.periods.abandoned_keys import Abandoned, AbandonedKeys, Taken
 from fencepost.locktest.periods.bounds import Measurements, outages
 from fencepost.locktest.periods.themes import Rotation, Theme
 from fencepost.scenario import Scenario
@@ -138,12 +138,20 @@ class Chooser:
         is_due = is_last or number % DEMAND_EVERY == 0 or self._seeks_expiry(cluster)
         if not (self._expires and is_due and (keys := cluster.abandoned.take(only_brief=not is_last))):
             return None
+        period = self._demand(f"{_name(cluster, number)}.expiry", keys, self._draws(cluster, -number))
+        return replace(period, shows_expiry=any(key.taken is Taken.CERTAINLY for key in keys))
+
+    def demand_again(self, undecided: Attempt) -> Period:
+        """Return the repeat of a demand, for the same cluster and the keys that may still be taken."""
+        draws = random.Random(f"{undecided.case.scenario.seed}/again")
+        return self._demand(undecided.case.name, abandoned_keys.left_by(undecided), draws)
+
+    def _demand(self, name: str, keys: Sequence[Abandoned], draws: random.Random) -> Period:
         bounds = self.measurements.bounds((), self.boot_s)
-        scenario = periods.quiet(self._plan, self._draws(cluster, -number), bounds, max(key.lease_ms for key in keys))
-        scenario = replace(scenario, name=f"{_name(cluster, number)}.expiry")
-        case = Case(RANDOM_FAULTS, "keys that were abandoned during random faults", scenario, cause_of=_cause)
-        demands = abandoned_keys.events_of(keys, scenario.workload.clients)
-        return Period(case, None, demands, shows_expiry=any(key.taken is Taken.CERTAINLY for key in keys))
+        scenario = periods.quiet(self._plan, draws, bounds, max((key.lease_ms for key in keys), default=0))
+        title = "keys that were abandoned during random faults"
+        case = Case(RANDOM_FAULTS, title, replace(scenario, name=name), cause_of=_cause)
+        return Period(case, None, abandoned_keys.events_of(keys, scenario.workload.clients))
 
     def learn(self, cluster: Cluster, period: Period, attempt: Attempt) -> None:
         """Take note of a period that has ended."""

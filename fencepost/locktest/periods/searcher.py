@@ -16,7 +16,7 @@ from functools import partial
 
 import msgspec
 
-from checker import Finding, Verdict
+from checker import Finding
 from checker.claims import node_exits, recovery
 from checker.faults.known_limits import LIMITS
 from checker.history import Event
@@ -42,8 +42,6 @@ from fencepost.locktest.planning import machine_gaps
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.running.case_executor import Executor
 from fencepost.run_folder import RunFolder
-from fencepost.runs.results.record import Rules
-from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario
 
 #: What a search lists as not tested until it has seen an abandoned lock expire.
@@ -237,14 +235,14 @@ class Searcher:
             self._errors = self._errors + 1 if attempt.error else 0
             if not (attempt.violations or is_repeat):
                 self._follow_up(period, attempt)
-            if _may_be_damaged(attempt):
+            if _may_be_damaged(attempt) and (is_repeat or not _doubts_only_demands(period, attempt)):
                 return
             cluster.had = kinds_until(attempt, cluster.had)
             cluster.last_calls = last_calls(attempt) if self.plan.resilient else ()
 
     def _follow_up(self, period: Period, attempt: Attempt) -> None:
         """Give up on a lock that does not work without faults, or plan the repeat of an undecided period."""
-        # Another cluster does not have the demanded keys, so its repeat would settle no doubt about them.
+        # Another cluster does not have the demanded keys, so `_periods` repeats a demand on its own.
         undecided = attempt.error or (attempt.doubts and not period.demands)
         if period is self._first and attempt.gap and not attempt.error:
             self._state.omissions.give_up(attempt.gap)
@@ -271,6 +269,8 @@ class Searcher:
                 return
             if (demand := self._chooser.demand(cluster, number)) is not None:
                 yield demand
+                if self._may_settle(demand.case):
+                    yield self._chooser.demand_again(self._state.log.of(demand.case.name)[0].attempt)
 
     def _next_period(self, cluster: Cluster, number: int) -> Period | None:
         if cluster.is_trial:
@@ -288,7 +288,7 @@ class Searcher:
     def conclude(self, *, hurried: bool) -> list[tuple[Exit, str]]:
         """Judge the periods that were cut off, note what was not tested, and return why the search is incomplete."""
         omissions = self._state.omissions
-        for attempt in () if hurried else self._executor.cancelled():
+        for attempt in () if hurried else self._executor.cancelled(only_safety=False):
             self._add_cut_off(attempt)
         reasons = periods.ruled_out(self.plan)
         for kind in reasons if self.spec.kinds is None else self.spec.kinds:
@@ -308,7 +308,7 @@ class Searcher:
         self._count(attempt)
         if attempt.violations:
             self.log.add(attempt, self._unfinished[attempt.case.name].had)
-        elif (outage := _overdue(attempt)) is not None:
+        elif (outage := _given_up(attempt)) is not None:
             message = f"the search ended during an outage in {attempt.outcome.folder.path}: {headline(outage)}"
             self.problems.append((Exit.UNKNOWN, message))
 
@@ -331,12 +331,16 @@ def _may_be_damaged(attempt: Attempt) -> bool:
     return bool(attempt.violated or attempt.violations or attempt.doubts or attempt.gap or lost_state or lost_node)
 
 
-def _overdue(attempt: Attempt) -> Finding | None:
-    """Return the finding for a wait that had exceeded its bound when its period was cut off; None if none had."""
-    stored = StoredRun(attempt.outcome.folder)
-    rules = Rules((recovery.CLAIM,), stored.planned_rules.options)
-    findings = stored.judge(attempt.evidence.history, rules).claims[recovery.CLAIM].findings
-    return next((one for one in findings if one.verdict is Verdict.INVALID or "index" in one.data), None)
+def _doubts_only_demands(period: Period, attempt: Attempt) -> bool:
+    """Return whether all that a period left open is whether its abandoned keys expire. Only their cluster can tell."""
+    demanded = {event.key for event in period.demands}
+    return bool(attempt.doubts) and not attempt.violations and all(doubt.key in demanded for doubt in attempt.doubts)
+
+
+def _given_up(attempt: Attempt) -> Finding | None:
+    """Return the finding for a wait that had run out when its period was cut off; None if none had."""
+    judged = attempt.evidence.results.claims.get(recovery.CLAIM)
+    return next((one for one in judged.findings if "index" in one.data), None) if judged else None
 
 
 def last_calls(attempt: Attempt) -> list[Event]:

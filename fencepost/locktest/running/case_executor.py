@@ -134,15 +134,15 @@ class Executor:
         """Yield the cancelled runs that had recorded a safety violation. Part of a history shows nothing else."""
         return (attempt for attempt in self.cancelled() if attempt.violated)
 
-    def cancelled(self) -> Iterator[Attempt]:
-        """Yield the cancelled runs that had begun, judged only for safety."""
+    def cancelled(self, *, only_safety: bool = True) -> Iterator[Attempt]:
+        """Yield the cancelled runs that had begun, judged as far as they got."""
         for path, (case, scenario) in self._running.items():
             if (folder := RunFolder(path)).history.exists():
                 stored = StoredRun(folder)
                 history = checker.read(folder.history)
-                claims = stored.planned_rules.claims
+                claims = (claim for claim in stored.planned_rules.claims if is_safety(claim) or not only_safety)
                 options = stored.planned_rules.options
-                results = stored.judge(history, Rules(tuple(filter(is_safety, claims)), options))
+                results = stored.judge(history, Rules(tuple(claims), options))
                 if history.events:
                     outcome = Outcome(scenario, folder, results, enough="the test ended")
                     write_json(folder.results, outcome.to_dict())

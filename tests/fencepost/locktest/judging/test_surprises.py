@@ -2,6 +2,7 @@
 
 import contextlib
 from copy import deepcopy
+from types import SimpleNamespace
 from unittest import mock
 
 import pytest
@@ -9,12 +10,18 @@ import pytest
 import checker
 from checker.events import HistoryWriter
 from cluster.libraries.message_formats import JsonProtocol
+from fencepost.audit import verification
 from fencepost.locktest.judging.tolerance import Tolerance
+from fencepost.locktest.results import result as results
 from fencepost.report.explanation import explain_finding
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.stored_run import StoredRun
+from fencepost.suites.lock_test_failures import _whole
+from tests.fencepost.findings.recorded_nights import runs_of
 from tests.fencepost.locktest import replay
 from tests.fencepost.locktest.stories import without_docker  # noqa: F401
+from tests.fencepost.suites.made_up_runs import night
 from tests.sampling import first_quick
 
 SECOND = 10**9 // replay.TICK_NS
@@ -57,8 +64,27 @@ def with_failed_step(name, only, step, seconds, folder, *, once=False, tolerance
 )
 def test_a_majority_that_does_not_serve_never_passes(case, step, once, tmp_path):
     result = with_failed_step("etcd-lock", (case, "cluster.power-all"), step, 40, tmp_path, once=once)
-    assert result.exit_code in (1, 2)
-    assert any("available" in run.doubts for run in result.runs if run.name == case)
+    assert (result.exit_code, [(one.claim, one.cases) for one in result.unconfirmed]) == (2, [("available", (case,))])
+
+
+@pytest.mark.slow
+def test_an_outage_of_a_step_in_two_cases_is_a_finding_that_passes_the_check_of_an_audit(tmp_path):
+    recording = replay.load("etcd-lock")
+    steps = {"cluster.power-majority.follower": "served", "cluster.deposed.leader": "leads"}
+    for run in (run for run in recording["runs"] if run["case"] in steps):
+        fail_step(run, steps[run["case"]], 40)
+    with mock.patch.object(replay, "load", return_value=recording):
+        runs = runs_of("etcd-lock", tmp_path, only=tuple(steps))
+    findings = night(tmp_path, *runs)[1].known
+    assert findings
+    assert all("no leader" in finding.shown.sentence for finding in findings)
+
+    test, checked = _whole(runs[0]), SimpleNamespace(problems=[], facts=[])
+    done = results.read(test)
+    done.reruns.clear()  # they were not recorded
+    done.cases[:] = [case for case in done.cases if case.name in steps]
+    assert verification._recheck_test(RunFolder(test), done, "test", checked) is Status.VIOLATION
+    assert not checked.problems
 
 
 @pytest.mark.parametrize(

@@ -36,6 +36,7 @@ class Model:
 
     timeout_s = 1
     has_probe = True
+    renews = False
 
     def __init__(self, number):
         #: Its place among the clusters of the search.
@@ -64,6 +65,10 @@ class Model:
 
     def elected(self):
         pass
+
+    async def probe(self):
+        """Return the value of the event `ready`. A port may be open although no lock is granted."""
+        return {"seconds": 0}
 
     async def elect(self):
         while True:
@@ -124,8 +129,17 @@ class Model:
         del self.locks[key]
         return Outcome("ok")
 
+    async def renew(self, node, client, key, token, lease_ms):
+        await asyncio.sleep(CALL_S)
+        if not self.serves(node, client):
+            return ERROR
+        if key not in self.locks or self.locks[key].token != token or self.locks[key].end_s < self.now_s:
+            return Outcome("fail", error="not-held")
+        self.locks[key].end_s = self.expiry_s(lease_ms / 1000)
+        return Outcome("ok")
+
     async def connect(self, node, client):
-        calls = {name: partial(getattr(self, name), node, client) for name in ("acquire", "release")}
+        calls = {name: partial(getattr(self, name), node, client) for name in ("acquire", "release", "renew")}
         return SimpleNamespace(**calls, close=partial(asyncio.sleep, 0))
 
     async def period(self, scenario, folder, earlier, cut_off_s=None):
@@ -167,16 +181,16 @@ class Model:
         finally:
             walk.cancel()
         record(NEMESIS, "info", "phase", value={"name": "recovery"})
-        record(NEMESIS, "info", "ready", value={"seconds": 0})  # a port may be open although no lock is granted
+        record(NEMESIS, "info", "ready", value=await self.probe())
         record(NEMESIS, "info", "phase", value={"name": "final"})
         await final.run(clients, range(threads), None)
         record(NEMESIS, "info", "phase", value={"name": "end"})
 
 
-def workers(model, noticed, cut_off_s=None):
+def workers(model, noticed, cut_off=None):
     """Return a replacement for `worker.started`. The set `noticed` gets the kinds of item of the second opinion.
 
-    With `cut_off_s`, the search ends that far into its first period with faults.
+    `cut_off` has the end of a period's name, and how many seconds into that period the search ends.
     """
     numbers = itertools.count(1)
 
@@ -185,7 +199,7 @@ def workers(model, noticed, cut_off_s=None):
         cluster = model(next(numbers))
 
         async def record(scenario, folder, earlier):
-            limit_s = cut_off_s if scenario.nemesis else None
+            limit_s = cut_off[1] if cut_off and scenario.name.endswith(cut_off[0]) else None
             with ThreadPoolExecutor(1) as pool:  # a thread runs only one event loop
                 pool.submit(event_loop.run, cluster.period(scenario, folder, earlier, limit_s), VirtualLoop).result()
             patience_s = scenario.recovery_ns / 1e9

@@ -44,7 +44,7 @@ class Executor:
         self.folder, self.periods = RunFolder(Path(tempfile.mkdtemp())), []
         self.load = SimpleNamespace(has_room_for_search=lambda running, _: not running, wait=asyncio.wait)
 
-    def cancelled(self):
+    def cancelled(self, **_):
         return ()
 
     async def run(self, case, record, **_):
@@ -74,10 +74,11 @@ class Executor:
 changed = msgspec.structs.replace
 
 
-def adapter():
+def adapter(*, renews=False):
     folder = Path(tempfile.mkdtemp())
     (folder / "compose.yaml").write_text(json.dumps(stories.COMPOSE))
     source = stories.ADAPTER.format(place=stories.CLUSTER, promises={"tokens": "per-key"})
+    source += "    def renew(self, lock, lease_s): ...\n" * renews
     (folder / "lock.py").write_text(source + "    def token(self, lock): ...\n")
     return str(folder / "lock.py")
 

@@ -1,4 +1,4 @@
-"""One table of broken and correct clusters, against each command that searches. The clusters are models."""
+"""Searches on models of broken and correct clusters: variants of each kind of defect in the table of `test_table`."""
 
 import asyncio
 import itertools
@@ -9,13 +9,14 @@ from unittest import mock
 
 import pytest
 
+from checker.history import NEMESIS
 from fencepost.locktest.periods import reduction
 from fencepost.locktest.periods.searcher import EXPIRY
 from tests.fencepost import typed
 from tests.fencepost.fuzzing import constructed_search
-from tests.fencepost.locktest.periods.model_cluster import Model, workers
+from tests.fencepost.locktest.periods.model_cluster import NODES, Model, workers
 from tests.fencepost.locktest.periods.scripted_search import adapter
-from tests.fencepost.locktest.second_opinion import HANG, OUTAGE, OVERLAP, TOKEN
+from tests.fencepost.locktest.second_opinion import HANG, NOT_BACK, OUTAGE, OVERLAP, TOKEN
 from tests.fencepost.locktest.stories import without_docker  # noqa: F401
 from tests.sampling import first_quick
 
@@ -41,6 +42,44 @@ class NodeNeverReturns(Model):
 class NodeOnceNeverReturns(NodeNeverReturns):
     def is_up(self, node):
         return super().is_up(node) if self.number == 1 else Model.is_up(self, node)
+
+
+class NodeOnceMissesItsProbe(NodeOnceNeverReturns):
+    async def probe(self):
+        if not (missing := [node for node in NODES if not self.is_up(node)]):
+            return await super().probe()
+        await asyncio.sleep(40)
+        return {"seconds": 40, "error": "not ready after 40 s", "missing": missing}
+
+
+class NodeReturnsWithErrors(NodeNeverReturns):
+    """It votes again, but fails every call."""
+
+    is_up = Model.is_up
+
+    def serves(self, node, client):
+        return node not in self.stuck and super().serves(node, client)
+
+
+class NodeReturnsAndHangs(NodeReturnsWithErrors):
+    """The calls that met the fault never end, so that its clients make no others."""
+
+    async def acquire(self, node, *call, **terms):
+        if node in self.stuck or not self.is_up(node):
+            await asyncio.sleep(3600)
+        return await super().acquire(node, *call, **terms)
+
+
+class NeverFailsOver(Model):
+    """Only the first leader can lead, and calls wait for it."""
+
+    async def elect(self):
+        pass
+
+    async def acquire(self, *call, **terms):
+        while not self.is_up(self.leader):
+            await asyncio.sleep(1)
+        return await super().acquire(*call, **terms)
 
 
 class CircuitBreaker(Model):
@@ -85,10 +124,45 @@ class NeverExpires(Model):
         return math.inf
 
 
+class ExpiresTenTimesLate(Model):
+    def expiry_s(self, lease_s):
+        return super().expiry_s(10 * lease_s)
+
+
+class StarvesWhileLeasesEnd(Model):
+    """A correct cluster that has no CPU to end leases for the first 20 s in which their keys are demanded."""
+
+    has_starved = False
+
+    async def phases(self, scenario, record, clock, earlier):
+        async with asyncio.TaskGroup() as group:
+            if scenario.name.endswith(".expiry") and not self.has_starved:
+                self.has_starved = True
+                for lock in self.locks.values():
+                    lock.end_s = max(lock.end_s, self.now_s + 20)
+                group.create_task(self.starve(record))
+            await super().phases(scenario, record, clock, earlier)
+
+    async def starve(self, record):
+        for _ in range(20):
+            await asyncio.sleep(1)
+            record(NEMESIS, "info", "busy", value={"ms": 1000, "node": self.leader})
+
+
+class NeverExpiresAndStarves(NeverExpires, StarvesWhileLeasesEnd):
+    pass
+
+
 class ElectionLosesLeases(Model):
     def elected(self):
         for lock in self.locks.values():
             lock.end_s = math.inf
+
+
+class ElectionOnceLosesLeases(ElectionLosesLeases):
+    def elected(self):
+        if self.number == 1:
+            super().elected()
 
 
 class ElectionLosesGrants(Model):
@@ -108,15 +182,30 @@ class ElectionRepeatsTokens(Model):
 
 
 class ReleaseHangs(Model):
-    """One release in each cluster never returns."""
+    """One such call in each cluster never returns."""
 
-    has_hung = False
+    call, has_hung = "release", False
 
-    async def release(self, node, client, key, token):
-        if self.term > 1 and not self.has_hung:
-            self.has_hung = True
-            await asyncio.sleep(3600)
-        return await super().release(node, client, key, token)
+    async def connect(self, node, client):
+        connection = await super().connect(node, client)
+        usual = getattr(connection, self.call)
+
+        async def hanging(*arguments, **terms):
+            if self.term > 1 and not self.has_hung:
+                self.has_hung = True
+                await asyncio.sleep(3600)
+            return await usual(*arguments, **terms)
+
+        setattr(connection, self.call, hanging)
+        return connection
+
+
+class AcquireHangs(ReleaseHangs):
+    call = "acquire"
+
+
+class RenewalHangs(ReleaseHangs):
+    call, renews = "renew", True
 
 
 #: A cluster, the periods that it gets, the claims that it violates, and what the second opinion notices.
@@ -125,32 +214,42 @@ TABLE = [
     (SlowFailover, 3, set(), set()),
     (SlowFailoverWithoutProbe, 3, set(), set()),
     (NodeNeverReturns, 1, {"recovery"}, {OUTAGE}),
+    (StarvesWhileLeasesEnd, 4, set(), set()),
+    (NodeOnceMissesItsProbe, 1, {"recovery"}, {OUTAGE, NOT_BACK}),
+    (NodeReturnsWithErrors, 1, {"recovery"}, {OUTAGE}),
+    (NodeReturnsAndHangs, 1, {"available", "timely"}, {HANG}),
+    (NeverFailsOver, 1, {"recovery"}, set()),
     (CircuitBreaker, 1, {"recovery"}, {OUTAGE}),
     (OneClientNeverReconnects, 1, {"recovery"}, {OUTAGE}),
     (RecoversEverMoreSlowly, 3, {"recovery"}, {OUTAGE}),
     (NeverExpires, 1, {"available"}, set()),
+    (NeverExpiresAndStarves, 1, {"available"}, set()),
+    (ExpiresTenTimesLate, 1, {"available"}, set()),
+    (ElectionOnceLosesLeases, 1, {"available"}, set()),
     (ElectionLosesLeases, 1, {"available"}, set()),
     (ElectionLosesGrants, 2, {"mutual-exclusion"}, {OVERLAP}),
     (KeepsLocksInMemory, 2, {"mutual-exclusion", "answers"}, {OVERLAP}),
     (ElectionRepeatsTokens, 2, {"fencing"}, {TOKEN}),
     (ReleaseHangs, 2, {"available"}, {HANG}),
+    (AcquireHangs, 2, {"available"}, {HANG}),
+    (RenewalHangs, 2, {"available"}, {HANG}),
 ]
 ROWS = pytest.mark.parametrize(("model", "periods", "claims", "items"), TABLE, ids=[row[0].__name__ for row in TABLE])
 
 
-def run(model, *command, cut_off_s=None):
+def run(model, *command, cut_off=None):
     """Return the command's process, and what the second opinion has noticed in its periods."""
     noticed = set()
     with (
-        constructed_search.searching(workers(model, noticed, cut_off_s), ["kill"]),
+        constructed_search.searching(workers(model, noticed, cut_off), ["kill"]),
         mock.patch.object(reduction, "TRIALS_MAX", 1),
     ):
         return typed.fencepost(*command), noticed
 
 
-def fuzz(model, store, periods=1, cut_off_s=None):
+def fuzz(model, store, periods=1, cut_off=None):
     options = "--seeds", f"1..{periods}", "--json", "--store", store
-    done, noticed = run(model, "fuzz", adapter(), *options, cut_off_s=cut_off_s)
+    done, noticed = run(model, "fuzz", adapter(renews=model.renews), *options, cut_off=cut_off)
     return json.loads(done.stdout), noticed
 
 
@@ -166,7 +265,7 @@ def test_fuzz(model, periods, claims, items, tmp_path):
 @pytest.mark.parametrize("command", ["suite", "audit"])
 @ROWS
 def test_suites_and_audits_agree(command, model, periods, claims, items, tmp_path):
-    lock = Path(adapter())
+    lock = Path(adapter(renews=model.renews))
     scenario = lock.with_name("search.yaml")
     scenario.write_text(json.dumps({"library": lock.name, "seed": 1, "test": {"search": {"periods": periods}}}))
     arguments = {
@@ -187,6 +286,12 @@ def test_an_outage_that_no_other_cluster_repeats_is_no_pass(tmp_path):
     first_quick([(NodeNeverReturns, 25, 0), (NodeNeverReturns, 37, 2), (SlowFailoverWithoutProbe, 45, 0)], 2),
 )
 def test_a_period_that_is_cut_off_is_overdue_only_if_its_current_wait_is(model, cut_off_s, code, tmp_path):
-    result, _ = fuzz(model, tmp_path / "store", cut_off_s=cut_off_s)
+    result, _ = fuzz(model, tmp_path / "store", cut_off=(".1", cut_off_s))
     assert result["exit_code"] == code
     assert EXPIRY in result["not_tested"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("model", "cut_off_s", "code"), [(NeverExpires, 6, 0), (NeverExpires, 20, 2)])
+def test_a_demand_that_is_cut_off_keeps_what_it_has_shown(model, cut_off_s, code, tmp_path):
+    assert fuzz(model, tmp_path / "store", cut_off=(".expiry", cut_off_s))[0]["exit_code"] == code
