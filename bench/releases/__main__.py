@@ -43,7 +43,7 @@ def _options() -> argparse.Namespace:
         "--for", type=duration, default="10m", dest="limit_s", metavar="DURATION", help="per seed (default: 10m)"
     )
     parser.add_argument("--control", action="store_true", help="run the control instead of the buggy release")
-    parser.add_argument("--baseline", action="store_true", help="run the plain script instead of Fencepost")
+    parser.add_argument("--baseline", action="store_true", help="also run the plain script with each seed")
     parser.add_argument("--store", type=Path, default=Path("build/releases"), help="default: %(default)s")
     options = parser.parse_args()
     if options.seeds < 1 or options.limit_s <= 0:
@@ -53,30 +53,37 @@ def _options() -> argparse.Namespace:
     return options
 
 
+def _seed_line(measured: Measurement) -> str:
+    outcome = "no symptom" if measured.symptom_s is None else f"symptom after {measured.symptom_s:.0f} s"
+    return f"{outcome}; {_rates([measured])}; load {os.getloadavg()[0]:.0f}; {measured.remark}"
+
+
+def _summary(measurements: Sequence[Measurement]) -> str:
+    found = sum(measured.symptom_s is not None for measured in measurements)
+    median = f", median {seconds:.0f} s" if math.isfinite(seconds := median_s(measurements)) else ""
+    return f"found with {found} of {len(measurements)} seeds{median}; {_rates(measurements)}"
+
+
 def main() -> None:
     options = _options()
     bug = BUGS[options.bug]
     release = bug.control if options.control else bug.buggy
     images.ensure(release.image)
-    command = ["(plain script)"] if options.baseline else ["fencepost", *with_fencepost.arguments(bug, options.limit_s)]
-    print(f"{options.bug}:", *(f"{name}={value}" for name, value in release.variables.items()), *command, flush=True)
-    measurements = []
+    options.store.mkdir(parents=True, exist_ok=True)
+    variables = (f"{name}={value}" for name, value in release.variables.items())
+    print(f"{options.bug}:", *variables, "fencepost", *with_fencepost.arguments(bug, options.limit_s), flush=True)
+    ours = []
+    scripts = []
     for seed in range(options.seed, options.seed + options.seeds):
+        store = tempfile.mkdtemp(prefix=f"{options.bug}-{release.tag}-seed{seed}-", dir=options.store.resolve())
+        ours.append(with_fencepost.measure(bug, release, seed, options.limit_s, Path(store)))
+        print(f"seed {seed}, Fencepost: {_seed_line(ours[-1])}", flush=True)
         if options.baseline:
-            measured = plain_script.measure(bug, release, seed, options.limit_s)
-        else:
-            options.store.mkdir(parents=True, exist_ok=True)
-            store = tempfile.mkdtemp(prefix=f"{options.bug}-{release.tag}-seed{seed}-", dir=options.store.resolve())
-            measured = with_fencepost.measure(bug, release, seed, options.limit_s, Path(store))
-        measurements.append(measured)
-        outcome = "no symptom" if measured.symptom_s is None else f"symptom after {measured.symptom_s:.0f} s"
-        print(
-            f"seed {seed}: {outcome}; {_rates([measured])}; load {os.getloadavg()[0]:.0f}; {measured.remark}",
-            flush=True,
-        )
-    found = sum(measured.symptom_s is not None for measured in measurements)
-    median = f", median {seconds:.0f} s" if math.isfinite(seconds := median_s(measurements)) else ""
-    print(f"found with {found} of {len(measurements)} seeds{median}; {_rates(measurements)}")
+            scripts.append(plain_script.measure(bug, release, seed, options.limit_s))
+            print(f"seed {seed}, plain script: {_seed_line(scripts[-1])}", flush=True)
+    print(f"Fencepost: {_summary(ours)}")
+    if options.baseline:
+        print(f"plain script: {_summary(scripts)}")
 
 
 if __name__ == "__main__":
