@@ -19,7 +19,7 @@ from nemesis.spec import FaultSpec
 from nemesis.walk.service_watch import ServiceWatch
 from nemesis.walk.walk import Terrain, Walk
 from workloads.behaviours import steady
-from workloads.behaviours.steady import FAULTS_CHANGE, FAULTS_OVER, ROLL_CALL
+from workloads.behaviours.steady import FAULTS_CHANGE, FAULTS_OVER, LULL, ROLL_CALL, SURGE
 
 
 class WalkDriver:
@@ -53,7 +53,14 @@ class WalkDriver:
         )
 
         walk = Walk(
-            self._spec, scenario.seed, terrain, nemesis, self._watch, partial(signal, FAULTS_CHANGE), self._give_up
+            self._spec,
+            scenario.seed,
+            terrain,
+            nemesis,
+            self._watch,
+            on_change=partial(signal, FAULTS_CHANGE),
+            on_give_up=self._give_up,
+            on_lull=lambda lull: signal(LULL if lull else SURGE),
         )
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(scenario.time_limit_ns / 1e9):

@@ -26,6 +26,8 @@ class Gait:
     relay: float = 0.6
     #: One of five or more nodes stays out for most of the walk.
     absent: float = 0.5
+    #: The load drops while nodes return.
+    lull: float = 0.8
 
 
 GAITS: Mapping[str, Gait] = {

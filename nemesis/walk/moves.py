@@ -7,7 +7,7 @@ those at single requests, which `fencepost test` tries one by one.
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
 
@@ -87,6 +87,11 @@ MOVES: Mapping[str, Move] = {
     kinds.TRANSFER: Move(Part.OPERATION, 3),
     kinds.COMMAND: Move(Part.OPERATION, 4),
 }
+
+
+def outages(named: Iterable[str]) -> list[str]:
+    """Return those of the kinds that take nodes away entirely."""
+    return [kind for kind in named if kind in MOVES and MOVES[kind].part is Part.OUTAGE]
 
 
 def draw(kind: str, nodes: tuple[str, ...], draws: random.Random, **more: Value) -> FaultSpec:

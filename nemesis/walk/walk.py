@@ -9,6 +9,8 @@ request shows nothing. So each step waits for what the clients see:
    the node that was hit first must lead and update Y. Whatever its fault did to it then reaches the clients.
 4. Before some relays, the nodes that took over crash too, and must serve again without the first one.
 5. With five nodes or more, one may stay out for many steps.
+6. The load is highest just before a fault. While nodes return it mostly drops, in a *lull*: they start sooner, need no
+   snapshot that would erase their damage, and leave CPU to other clusters.
 
 The walk's gait says how often each of these happens. Every wait that it gives up is recorded, and
 `checker.claims.outages` judges those events. A service that does not come back ends the walk, with everything healed.
@@ -62,7 +64,7 @@ class Walk:
     """Runs one `random` fault with `pace: cluster`.
 
     `on_change` is called before each fault and each healing, and `on_give_up` with the name and the value of the event
-    for a wait that has run out.
+    for a wait that has run out. `on_lull` is told whether there is a lull.
     """
 
     def __init__(
@@ -74,6 +76,7 @@ class Walk:
         watch: ServiceWatch,
         on_change: Callable[[], object],
         on_give_up: Callable[[str, dict[str, object]], object] = lambda *_: None,
+        on_lull: Callable[[bool], object] = lambda _: None,
     ) -> None:
         self._spec = spec
         self._terrain = terrain
@@ -81,6 +84,7 @@ class Walk:
         self._watch = watch
         self._on_change = on_change
         self._on_give_up = on_give_up
+        self._on_lull = on_lull
         self._steps_name = str(dict(spec.options).get("steps", kinds.MIXED))
         self._gait = GAITS[self._steps_name]
         self._stream = f"{seed}/walk"
@@ -290,6 +294,8 @@ class Walk:
     async def _heal(self, fault: Fault | None) -> None:
         if fault is not None:
             self._on_change()
+            if MOVES[fault.kind].part is Part.OUTAGE and self._chance(self._gait.lull):
+                self._on_lull(True)
             await self._nemesis.heal(fault)
             # TCP doubles its pauses, so a connection may stay silent for as long again as it was cut.
             now_s = asyncio.get_running_loop().time()
@@ -323,7 +329,8 @@ class Walk:
         found = [kind for kind in self._spec.named_kinds if MOVES[kind].part in parts]
         if not found:
             return None
-        kind = self._draws.choice([kind for kind in found if kind in self._unused] or found)
+        found = [kind for kind in found if kind in self._unused] or found
+        (kind,) = self._draws.choices(found, [MOVES[kind].weight for kind in found])
         self._unused.discard(kind)
         return kind
 
@@ -331,4 +338,6 @@ class Walk:
         return self._draws.random() < share
 
     async def _pause(self, factor: float = 1) -> None:
+        """Wait at full load for the next action."""
+        self._on_lull(False)
         await asyncio.sleep(self._draws.uniform(0, factor * PAUSE_S))

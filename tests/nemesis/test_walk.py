@@ -3,6 +3,7 @@
 import asyncio
 import itertools
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
@@ -28,11 +29,14 @@ class Cluster:
         #: For each fault, its nodes and those that were already out.
         self.strikes = []
         self.given_up = []
+        #: Whether there is a lull, and whether there was one at each fault and at each healing.
+        self.lull, self.struck_in_lull, self.healed_in_lull = False, [], []
         self.changed_s = self.served_s = self.silence_s = self.now_s = 0
 
     async def inject(self, planned):
         spec = planned.spec
         self.specs.append(spec)
+        self.struck_in_lull.append(self.lull)
         targets = spec.target if isinstance(spec.target, tuple) else ()
         self.strikes.append((set(targets), set().union(*self.active.values())))
         self.active[planned.id], self.changed_s = targets, self.now_s
@@ -40,6 +44,7 @@ class Cluster:
 
     async def heal(self, fault):
         del self.active[fault.id]
+        self.healed_in_lull.append(self.lull)
         self.changed_s = self.now_s
 
     async def serve(self, watch):
@@ -66,7 +71,8 @@ class Cluster:
             clients = asyncio.create_task(self.serve(watch))
             spec = FaultSpec("random", for_ns=seconds * 10**9, options=(("kinds", tuple(kinds)), ("steps", steps)))
             terrain = Terrain(self.nodes, PATIENCE_S, PATIENCE_S, commands=("compact",), **terms)
-            await Walk(spec, seed, terrain, self, watch, lambda: None, lambda *event: self.given_up.append(event)).run()
+            hooks = lambda: None, lambda *event: self.given_up.append(event), partial(setattr, self, "lull")
+            await Walk(spec, seed, terrain, self, watch, *hooks).run()
             clients.cancel()
 
         event_loop.run(run(), VirtualLoop)
@@ -78,6 +84,17 @@ def test_the_service_sets_the_pace():
     fast, slow = (Cluster(failover_s=seconds).walked(seconds=400) for seconds in (0.2, 30))
     assert len(fast.specs) > 10 * len(slow.specs)
     assert any(len(group) == 2 for group in slow.groups)
+
+
+def test_faults_meet_the_full_load_and_most_nodes_return_in_a_lull():
+    cluster = Cluster().walked(seconds=300)
+    assert not any(cluster.struck_in_lull)
+    assert 0.5 < sum(cluster.healed_in_lull) / len(cluster.healed_in_lull) < 1
+
+
+def test_a_rare_kind_takes_few_steps_from_a_frequent_one():
+    drawn = [spec.fault for spec in Cluster().walked(("kill", "stop"), seconds=300, steps="single").specs]
+    assert drawn.count("kill") > 4 * drawn.count("stop") > 0
 
 
 def test_the_seed_decides_the_faults():

@@ -3,11 +3,15 @@
 from collections import Counter
 from dataclasses import replace
 
+import pytest
+
 import checker
+from checker.history import NEMESIS, Event
 from cluster.systems.base import Outcome
 from tests.workloads.simulate import simulate
 from tests.workloads.virtual import MS, LockService, S, invokes, well_formed
 from workloads import kinds
+from workloads.behaviours import steady
 from workloads.spec import WorkloadSpec
 
 SPEC = WorkloadSpec("steady", clients=9, keys=2, rate=300, lease_ms=60_000, hold_ms=(30_000, 40_000))
@@ -28,6 +32,25 @@ def test_lost_grants_choke_neither_the_fresh_keys_nor_the_contended_ones():
     assert len(grants(history, 7, 10)) > 0.8 * len(grants(history, 0, 3))
     nodes = Counter(key for key, _ in {(one.key, one.node) for one in grants(history, 7, 10)})
     assert max(nodes.values()) == 3
+
+
+@pytest.mark.parametrize("rate", [30, 2000])
+def test_a_lull_caps_the_rate_and_the_full_rate_returns_at_once(rate):
+    signals = [(2 * S, steady.LULL), (6 * S, steady.SURGE)]
+
+    class Signalled(steady.Steady):
+        def op(self, ctx):
+            if signals and ctx.time >= signals[0][0]:
+                self.update(ctx, Event(0, 0, NEMESIS, "info", "signal", value={"name": signals.pop(0)[1]}))
+            return super().op(ctx)
+
+    history = simulate(Signalled(replace(SPEC, rate=rate), 1, 8 * S), LockService(0), threads=SPEC.clients)
+
+    def per_second(start_s, end_s):
+        return sum(start_s <= one.time / S < end_s for one in invokes(history)) / (end_s - start_s)
+
+    assert per_second(2.5, 6) == pytest.approx(min(rate, steady.LULL_RATE), rel=0.4)
+    assert per_second(6.1, 7) == pytest.approx(per_second(1, 2), rel=0.4)
 
 
 def test_the_clients_of_a_dead_node_keep_calling_without_spinning():

@@ -38,6 +38,10 @@ KIND = "steady"
 #: Signals: a fault is about to begin or to end; no more faults follow, and every node serves; the time for recovery
 #: is over. The last two end the workload.
 FAULTS_CHANGE, ROLL_CALL, FAULTS_OVER = "faults.change", "faults.roll-call", "faults.over"
+#: Signals: nodes are returning, so no fault is near; the next may come at any moment.
+LULL, SURGE = "faults.lull", "faults.surge"
+#: The most calls a second during a lull.
+LULL_RATE = 100
 
 #: Without this rest after an error, the clients of a dead node would take the CPU from the others.
 BACKOFF_MS = 100, 700
@@ -73,8 +77,10 @@ class _Hold:
 @dataclass(slots=True)
 class _Client:
     is_rival: bool
-    #: When it may make its next acquire, and its next call of any kind.
+    #: When it made its last acquire, and how many mean intervals it waits for the next.
     turn_ns: int = 0
+    intervals: float = 0
+    #: When it may make its next call of any kind.
     rested_ns: int = 0
     holds: list[_Hold] = field(default_factory=list)
     #: A writer's last grant, which it has not yet decided to keep or to release.
@@ -117,6 +123,7 @@ class Steady:
         self._limit_ns = time_limit_ns
         self._ending = False
         self._changes = 0
+        self._rate = spec.rate
         # Runs with other seeds may have left locks on the same servers.
         tag = f"{self._draws.getrandbits(32):08x}"
         self._fresh = (f"{spec.prefix}s{tag}-{number}" for number in itertools.count(1))
@@ -168,10 +175,11 @@ class Steady:
             return self._acquire(thread, next(self._fresh))
         if self._ending:
             return now + IDLE_NS
-        if now < client.turn_ns:
-            return client.turn_ns
-        turns_per_s = self._spec.rate / self._spec.clients / 2
-        client.turn_ns = now + round(self._draws.uniform(0, 2e9 / turns_per_s))
+        turns_per_s = self._rate / self._spec.clients / 2
+        if now < (due_ns := client.turn_ns + round(client.intervals * 1e9 / turns_per_s)):
+            return due_ns
+        client.turn_ns = now
+        client.intervals = self._draws.uniform(0, 2)
         client.changes = self._changes
         return self._rival_turn(thread) if client.is_rival else self._acquire(thread, next(self._fresh))
 
@@ -218,6 +226,10 @@ class Steady:
     def _signalled(self, signal: object, now: int) -> None:
         if signal == FAULTS_CHANGE:
             self._changes += 1
+        elif signal == LULL:
+            self._rate = min(self._spec.rate, LULL_RATE)
+        elif signal == SURGE:
+            self._rate = self._spec.rate
         elif signal in (ROLL_CALL, FAULTS_OVER):
             self._end_ns = min(self._end_ns, now)
             for client in self._clients:

@@ -21,10 +21,11 @@ from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.periods import abandoned_keys, periods
 from fencepost.locktest.periods.abandoned_keys import Abandoned, AbandonedKeys, Taken
-from fencepost.locktest.periods.bounds import Measurements, outages
+from fencepost.locktest.periods.bounds import Measurements
 from fencepost.locktest.periods.themes import Rotation, Theme
 from fencepost.scenario import Scenario
 from nemesis.kinds import FAILOVERS, RANDOM
+from nemesis.walk.moves import outages
 
 #: The row of the periods with faults in the table of guarantees.
 RANDOM_FAULTS = "random faults"

@@ -13,18 +13,19 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from nemesis import kinds
-from nemesis.walk.moves import MOVES
+from nemesis.walk.moves import MOVES, outages
 
 #: The calls a second that the clients may make in a theme's successive periods. The highest is meant to be out of
 #: reach, but under it a snapshot may erase a node's damage before that shows.
-RATES = (5000, 200, 5000, 5000, 30)
+RATES = (5000, 5000, 200, 5000, 5000, 30)
 
 
 @dataclass(frozen=True, slots=True)
 class Theme:
-    """A period has two of the `main` kinds of fault, and often one of the `extras`. `steps` is its walk's gait.
+    """A period has two of the `main` kinds of fault, and often one of the `extras`. One kind takes nodes away.
 
-    If there is an `opening` gait, the theme begins with a brief period of that, and of only its main kinds.
+    `steps` is its walk's gait. If there is an `opening` gait, the theme begins with a brief period of that, and of only
+    its main kinds.
     """
 
     name: str
@@ -44,7 +45,10 @@ class Theme:
             order = {name: (name in tried, draws.expovariate(MOVES[name].weight)) for name in names if name in usable}
             return sorted(order, key=order.__getitem__)[:count]
 
-        chosen = some(self.main, 2) + some(self.extras, draws.choice((0, 1, 1)))
+        chosen = some(self.main, 2)
+        if not outages(chosen):  # a skewed clock or a slow link matters most during a failover
+            chosen += some(outages(self.extras), 1)
+        chosen += some([kind for kind in self.extras if kind not in chosen], draws.choice((0, 1, 1)))
         return tuple(kind for kind in usable if kind in chosen)
 
 

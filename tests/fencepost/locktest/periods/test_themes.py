@@ -13,7 +13,7 @@ from fencepost.locktest.periods import themes
 from fencepost.locktest.periods.bounds import MEASURED_AFTER, Measurements
 from fencepost.locktest.periods.gaps import Gaps
 from fencepost.locktest.periods.totals import Totals
-from nemesis.walk.moves import MOVES
+from nemesis.walk.moves import MOVES, outages
 from tests.checker import script
 from tests.fencepost.locktest.stories import nemesis
 
@@ -33,6 +33,10 @@ def test_kills_partitions_and_clock_jumps_come_in_the_first_three_periods():
 
 def test_every_kind_of_fault_has_a_theme_and_gets_its_turn():
     assert {kind for _, kinds, _ in rotate(72) for kind in kinds} == set(MOVES)
+
+
+def test_every_period_takes_nodes_away():
+    assert all(outages(kinds) for _, kinds, _ in rotate(72))
 
 
 def test_themes_get_equal_time_however_long_their_periods_take_and_each_gets_every_rate():
