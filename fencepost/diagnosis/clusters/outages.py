@@ -42,7 +42,10 @@ def node_died_at_restart(incident: Incident) -> Diagnosis | None:
 
 
 def node_stayed_out(incident: Incident) -> Diagnosis | None:
-    """A node failed its clients after its fault had ended, while the others granted locks."""
+    """A node's clients failed after its fault had ended, while the others granted locks.
+
+    The clients may have given the node up, as a circuit breaker does. So it is blamed only if a probe missed it too.
+    """
     cluster = incident.cluster
     if (failed := _failed_call(incident)) is None or (node := failed.node) is None or cluster.roams:
         return None
@@ -51,9 +54,12 @@ def node_stayed_out(incident: Incident) -> Diagnosis | None:
     if fault is None or not (serving := _serving_instead(cluster, failed, since=fault.end or OPEN)):
         return None
     waited = wording.duration(failed.last_time / NANOSECONDS - (fault.end_s or 0))
+    name, what = "clients not served", f"the clients of {node} got no lock"
+    if any(node in probe.missing for probe in cluster.timeline.ready if fault.start < probe.index):
+        name, what = "node did not rejoin", f"{node} served no client"
     return Diagnosis(
-        "node did not rejoin",
-        f"{node} served no client for {waited} after its fault, while {wording.listed(serving)} granted locks",
+        name,
+        f"{what} for {waited} after its fault, while {wording.listed(serving)} granted locks",
         wording.when([fault], cluster),
         (*wording.events([fault], cluster, fault.start, failed.index), _failure(failed, incident)),
     )

@@ -129,10 +129,13 @@ def outage(*parts, node):
 
 
 def test_outages_are_told_apart_and_get_no_advice():
-    stayed_out = outage(fault("kill", "n2", 5, 6), grant(20, 3, key="b"), node=2)
+    missed = 36, 'nemesis ready {"error": "n2 is not ready", "missing": ["n2"]}'
+    stayed_out = outage(fault("kill", "n2", 5, 6), grant(20, 3, key="b"), missed, node=2)
+    given_up = outage(fault("kill", "n2", 5, 6), grant(20, 3, key="b"), (7, 'nemesis ready {"seconds": 1}'), node=2)
     leaderless = outage(fault("kill", "n1", 5), node=2)
-    assert [(one.name, one.cause) for one in (stayed_out, leaderless)] == [
+    assert [(one.name, one.cause) for one in (stayed_out, given_up, leaderless)] == [
         ("node did not rejoin", ""),
+        ("clients not served", ""),
         ("no leader", ""),
     ]
     assert outage(fault("kill", "n1", 5), leader(8, "n3"), node=2) is None
