@@ -79,6 +79,8 @@ WAIT_S, OVERRUN_S, BETWEEN_S = 2.0, 0.3, 1.0
 RETRY, ABANDON = "retry", "abandon"
 #: The start of every combined case's name.
 PREFIX = "combined"
+#: The case that shows whether each acquire has its own lease.
+MIXED_LEASES = "mixed-leases"
 #: The combinations that each seed adds.
 SLICE = 30
 
@@ -304,12 +306,12 @@ def _outlast(script: Script) -> None:
 def mixed_leases(subject: LockUnderTest) -> Case:
     """Return the control of `_other_lease`. A lock may have one lease per client or key, which is a known limit."""
     script = Script(subject)
-    script.acquire_and_release("earlier", VICTIM)
+    script.acquire_and_release("earlier", RIVAL)  # a client may keep the lock object of its first acquire
     script.take_over(lease_s=2 * _long_s(subject))
     _outlast(script)
     waiver = Waiver(frozenset(EXCLUSION), "a longer lease for one acquire", after=("takeover",), usual=True)
     title = "one client asks for a longer lease than the others"
-    case = script.case("mixed-leases", NO_FAULT, title, waiver=waiver, optional=True)
+    case = script.case(MIXED_LEASES, NO_FAULT, title, waiver=waiver, optional=True)
     return case.without(set(case.scenario.checks) - {availability.CLAIM, *EXCLUSION})
 
 

@@ -49,6 +49,8 @@ class Timing:
     recovery_s: float = RECOVERY_S
     #: If not 0, a connected majority that serves no client for longer violates `progress`.
     progress_s: float = 0
+    #: Whether a key can have a short lease at one time and a long one at another.
+    mixes_leases: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +78,8 @@ class Pace:
     restart_excused: bool = False
     #: Whether each client has been seen to use only its own node, so that no reply can come from another.
     direct: bool = False
+    #: Whether the lock has been seen to give each acquire of a key its own lease.
+    mixes_leases: bool = False
     #: Whether a partition has caused a failover. That can take far longer than after a kill.
     partitioned: bool = False
     #: How often each fault has waited for `GIVE_UP_S` without a failover.
@@ -140,8 +144,14 @@ class Pace:
         doubt_s = 1.25 * (measured_s or 0) if blind and deposes and not (fault.silences or self.direct) else 0
         patience_s = max(patience_s, fault.min_s, doubt_s + FAILOVER_S_MIN / 2)
         # TCP doubles its pauses, so a connection may stay silent for as long again as it was cut.
-        seconds = patience_s, max(failover_s, fault.min_s), doubt_s, restart_s, self.recovery_s + fault.min_s
-        return Timing(*map(math.ceil, seconds))
+        return Timing(
+            patience_s=math.ceil(patience_s),
+            failover_s=math.ceil(max(failover_s, fault.min_s)),
+            doubt_s=math.ceil(doubt_s),
+            restart_s=math.ceil(restart_s),
+            recovery_s=math.ceil(self.recovery_s + fault.min_s),
+            mixes_leases=self.mixes_leases,
+        )
 
     def was_too_short(self, failover: Failover, timing: Timing) -> bool:
         """Return whether a fault ended sooner than a failover has since taken, and would last longer with `timing`."""

@@ -456,6 +456,8 @@ class Key:
         self._grants: dict[str, Lane] = {}
         self._fillers: list[str] = []
         self._last = ""
+        #: Whether the steps that are added now ask for the test's lease, whatever the state needs.
+        self._has_short_lease = False
         if placement is None:
             self._prefix = ""
             self.holder = self.rival = self.witness = round.lane(1)
@@ -476,8 +478,11 @@ class Key:
 
     def warm_up(self, after: tuple[str, ...]) -> str:
         """Add a turn for each caller, and take all but one permit of a semaphore."""
+        # A call that times out may leave a grant behind, and the round then waits for its lease.
+        self._has_short_lease = self.round.script.timing.mixes_leases
         for number, lane in enumerate(dict.fromkeys((self.holder, self.rival, self.witness)), 1):
             after = (self.served_by(f"warm-up{number}", lane, after),)
+        self._has_short_lease = False
         for number in range(1, self.subject.promises.permits if self.placement else 1):
             after = (self.acquire(f"permit{number}", self.round.lane(2), after, retry_s=self._grant_within_s),)
             self._fillers += after
@@ -500,7 +505,7 @@ class Key:
     def _asked_lease_s(self) -> float:
         lease_s: float = 0 if self.placement is None else math.ceil(self.placement.state.lease_s(self.round.script))
         # A lock that is kept alive outlasts any lease, and some libraries have only one lease for all their locks.
-        return self.subject.lease_s if self.subject.kept_alive or not lease_s else lease_s
+        return self.subject.lease_s if self.subject.kept_alive or self._has_short_lease or not lease_s else lease_s
 
     @property
     def _grant_within_s(self) -> float:

@@ -27,6 +27,7 @@ from cluster.errors import PlaceError
 from cluster.places.base import SHAPING
 from cluster.plurals import counted
 from fencepost.locktest.cases.case_scenario import Case
+from fencepost.locktest.cases.combined_cases import MIXED_LEASES
 from fencepost.locktest.cases.requirements import Evidence
 from fencepost.locktest.clusters import disk_follow_ups, failovers, faults, quorum_probe
 from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned, Roles
@@ -382,6 +383,7 @@ class ClusterPlan:
         roles = await cluster.worker.roles()
         self._fresh_roles = self._fresh_roles or roles
         pace.boot_s = self.pool.boot_s
+        pace.mixes_leases = any(run.attempt.state is State.HELD for run in self._state.log.of(MIXED_LEASES))
         built = self._plan.shared(planned, roles, pace, fresh=not cluster.used)
         case = self._disks.inheriting(planned, built.case)
         attempt = self._disks.judged(built, await self._executor.run(case, cluster.worker.record))

@@ -44,7 +44,7 @@ class Forecast:
                 return
             if on_cluster:
                 ends = self._cluster_ends(begun, queue, sum(job.on_cluster for job in running))
-                agenda.required_s = max((end_s for job, end_s in ends if job.comes_first), default=0)
+                agenda.required_s = max((end_s for job, end_s in ends if job.required), default=0)
             else:
                 ends = self._request_ends(begun, queue)
             ends_s += (end_s for _, end_s in ends)

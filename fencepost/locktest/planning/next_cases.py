@@ -3,7 +3,7 @@
 1. Every planned case runs once. Only the time limit leaves one out.
 2. A violation is rerun on a server of its own until it recurs, in its shortest case first. A case without a clear
    result is repeated once, and once more if it turned out too short for the service. If it lacked CPU, it runs again
-   while nothing else does.
+   while nothing else does: a required node fault at once, while its cluster is there, and otherwise last.
 3. Each rerun asks a *question*: whether a cause recurs, or whether a kind of fault can give a result. A question is
    dropped once `RERUNS_MAX` reruns have left it open. That is the only budget.
 4. The order is by `Value`, and then each kind of fault has a case before any has two. Among equals the longest goes
@@ -73,11 +73,6 @@ class Job:
     recency: int = 0
 
     @property
-    def comes_first(self) -> bool:
-        """Whether the other cases wait for it to start. A quiet repeat runs after them instead."""
-        return self.required and not self.quiet
-
-    @property
     def precedence(self) -> tuple[Value, int]:
         """A sort key. An essential case keeps its priority even if it ran in a recent suite."""
         gives_way = self.recency and self.value is Value.USUAL and not self.case.essential
@@ -123,7 +118,7 @@ def next_cases(
             turns[job.kind] += 1
         value = _value(job, first_of_kind=turn == 0, limited=limited)
         valued = job if value is job.value else replace(job, value=value)
-        ranked.append(((valued.precedence, turn if limited else 0), valued))
+        ranked.append(((valued.precedence, not job.quiet, turn if limited else 0), valued))
     return [job for _, job in sorted(ranked, key=lambda one: one[0])]
 
 
@@ -134,7 +129,7 @@ def _longest_first(job: Job) -> float:
 
 def _value(job: Job, *, first_of_kind: bool, limited: bool) -> Value:
     if job.quiet:
-        return Value.QUIET
+        return Value.URGENT if job.required else Value.QUIET
     if job.confirms and not limited:
         # The confirmations of one cause run in series, so a late start would delay the end of the test.
         return Value.URGENT
@@ -231,7 +226,9 @@ def _confirmation(job: Job, steps: Sequence[tuple[Cause, Case]], history: _Histo
         tried = len(history.done) - len(history.own)
     if tried < len(steps):
         cause, case = steps[tried]
-        yield replace(job, case=case, question=question, confirms=cause, quiet=history.starved and tried > 0)
+        quiet = history.starved and tried > 0
+        required = job.required and not quiet
+        yield replace(job, case=case, question=question, confirms=cause, quiet=quiet, required=required)
 
 
 def _repeats(job: Job, history: _History, log: RunLog, *, is_random: bool) -> Iterator[Job]:
@@ -261,7 +258,9 @@ def _clarifications(job: Job, history: _History, log: RunLog) -> Iterator[Job]:
         yield replace(job, question=(job.kind, attempt.state))
     if lacked_cpu:
         seconds = max(job.seconds, attempt.seconds)
-        yield replace(job, question=(job.kind, attempt.state, STARVED), quiet=True, seconds=seconds)
+        # If it lacks CPU even then, another program is the cause, and may have ended by the end of the test.
+        required = job.required and not history.last.job.quiet
+        yield replace(job, question=(job.kind, attempt.state, STARVED), quiet=True, seconds=seconds, required=required)
 
 
 def _lacked_cpu(history: _History, log: RunLog) -> bool:

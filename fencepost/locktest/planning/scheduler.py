@@ -114,8 +114,7 @@ class Scheduler:
         jobs = undecided_for_lack_of_cpu(self._done, self._state.log)
         if crowded := ", ".join(job.name for job in jobs if not job.quiet):
             self._state.omissions.note(
-                f"these cases lacked CPU beside the test's other cases, and did not get to run alone: {crowded};"
-                " allow more time, or use fewer --jobs"
+                f"these cases lacked CPU, and were not repeated alone: {crowded}; allow more time, or use fewer --jobs"
             )
         if alone := ", ".join(job.name for job in jobs if job.quiet):
             self._state.omissions.note(
@@ -186,7 +185,7 @@ class Scheduler:
         """Return the jobs that need not wait for a required fault to start."""
         elsewhere = self._load.dask is not None and self._can_overlap()
         can_go_first = self._can_overlap() or self._server.can_stop
-        if elsewhere or not can_go_first or not any(job.comes_first for job in waiting):
+        if elsewhere or not can_go_first or not any(job.required for job in waiting):
             return waiting
         return [job for job in waiting if job.value <= Value.REQUIRED]
 

@@ -200,22 +200,33 @@ class Load:
         """Yield an observer of a case's events.
 
         A call that times out before any fault shows an overwhelmed server. Its clients retry, so it does not recover
-        until it gets fewer cases: the minimum is halved, and grows by one with each case that has no such call.
+        until it gets fewer cases: the minimum is halved, and grows by one with each case that has no such call. A
+        user's own nodes count as overwhelmed once they wait for a CPU, since a lost case costs a run alone.
         """
         invoked: dict[int | str, int] = {}
         faulted = overwhelmed = False
 
+        def overwhelm() -> None:
+            nonlocal overwhelmed
+            if not overwhelmed:
+                self._minimum //= 2
+            overwhelmed = True
+
+        def timed_out(event: Event) -> bool:
+            return event.type == "info" and event.time - invoked.get(event.process, event.time) >= NANOSECONDS
+
         def observe(event: Event) -> None:
-            nonlocal faulted, overwhelmed
+            nonlocal faulted
             self.starting.discard(name)
             if event.process == NEMESIS:
                 faulted |= "action" in (event.value or {})
                 self._starved_s = asyncio.get_running_loop().time() if event.f == BUSY else self._starved_s
+                if event.f == BUSY and "node" in (event.value or {}) and not self._light:
+                    overwhelm()
             elif event.type == "invoke":
                 invoked[event.process] = event.time
-            elif event.type == "info" and not (faulted or overwhelmed):
-                overwhelmed = event.time - invoked.get(event.process, event.time) >= NANOSECONDS
-                self._minimum //= 1 + overwhelmed
+            elif timed_out(event) and not faulted:
+                overwhelm()
 
         yield observe
         self._minimum = min(self._share, self._minimum + (not overwhelmed))

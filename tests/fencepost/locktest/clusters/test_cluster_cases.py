@@ -8,6 +8,7 @@ import pytest
 
 from checker import Promises
 from checker.faults.exemptions import RENEWED_WITH_LEFT
+from fencepost.locktest.cases import combined_cases
 from fencepost.locktest.clusters import faults, lock_states
 from fencepost.locktest.clusters.cases import Plan, Planned, cluster_of
 from fencepost.locktest.clusters.pace import Pace
@@ -185,3 +186,15 @@ def test_a_warm_up_outlasts_the_lease_of_an_acquire_that_timed_out():
     leases_ns = {step: dict(step.value)["lease_ms"] * 10**6 for step in scenario.workload.steps if "warm-up" in step.id}
     assert max(leases_ns.values()) > scenario.recovery_ns
     assert all(step.retry_ns > lease_ns for step, lease_ns in leases_ns.items())
+
+
+def test_a_warm_up_has_the_short_lease_once_a_client_was_seen_to_change_its_lease():
+    plan = plan_of("pottery")
+    steps = plan.shared(Planned(faults.RESTART_ALL, None), {}, Pace(mixes_leases=True)).script.steps
+    leases_ms = {step.id: dict(step.value).get("lease_ms") for step in steps}
+    (short_ms,) = {lease_ms for id, lease_ms in leases_ms.items() if "warm-up" in id}
+    assert short_ms == plan.subject.spec.lease_ms < leases_ms["held-own"]
+
+    control = {step.id: step for step in combined_cases.mixed_leases(plan.subject).scenario.workload.steps}
+    earlier, later = control["earlier"], control["takeover"]
+    assert (earlier.client, earlier.key) == (later.client, later.key)

@@ -163,9 +163,10 @@ def test_on_one_cluster_the_forecast_awaits_the_failover_and_ignores_a_late_repe
     monkeypatch.setattr(FixedLoad, "has_room_for_cluster", lambda _, running, *__, **___: not running)
     world, _ = tested(fragile=("cluster.no-fault",))
     seen_s, required_s, _ = world.estimates[0]
-    first, repeat = world.of("cluster.no-fault")
+    first, at_once, repeat = world.of("cluster.no-fault")
+    assert at_once.start_s == pytest.approx(first.end_s, abs=2), "it needs no new cluster before the first fault"
     last_s = max(span.end_s for span in world.runs if span.name in REQUIRED and span is not repeat)
-    assert seen_s >= world.of(FAILOVERS[0])[0].end_s > first.end_s
+    assert seen_s >= world.of(FAILOVERS[0])[0].end_s > at_once.end_s
     assert required_s == pytest.approx(last_s - seen_s, rel=0.3)
 
 

@@ -67,6 +67,12 @@ def test_on_a_users_own_service_request_cases_get_only_the_cpu_that_is_left(meas
     assert most(idle, 2) == most(idle, 0) > most(saturated, 0) > most(saturated, 2) == 1
 
 
+def test_a_users_own_nodes_that_wait_for_a_cpu_get_fewer_cases(measured):
+    node = Event(0, 0, NEMESIS, "info", BUSY, value={"ms": 900, "node": "n1"})
+    assert most(measured(node, light=False).has_room, 0) < most(measured(STARVED, light=False).has_room, 0)
+    assert most(measured(node).has_room, 0) == most(measured(STARVED).has_room, 0)
+
+
 def searched(monkeypatch, cluster_cores, *, cores=2, other_cores=lambda _: 0, **options):
     """Return how many clusters run in each second of ten minutes, if each takes `cluster_cores` after a boot of 5 s."""
     started, counts, idle_s = [], [], [0.0]
