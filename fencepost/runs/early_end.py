@@ -10,6 +10,7 @@ a stuck lock would only wait for its lease.
 from __future__ import annotations
 
 import math
+from typing import NamedTuple
 
 import checker
 from checker.bounds import SETTLE_NS
@@ -21,6 +22,12 @@ from fencepost.runs.results.stored_run import StoredRun
 from workloads.interpreter import KILLED
 
 REASON = "the steps showed a violation"
+
+
+class StoppedEarly(NamedTuple):
+    """Tells another process that a run stopped itself, so that its final phase shows nothing."""
+
+    reason: str
 
 
 class EarlyEnd:

@@ -40,3 +40,9 @@ def confirmations(
         small = (first, state(first), 1, order), *second
         tries = *small, (first, state(first), RACE_COPIES, reverse), (first, None, 1, order)
         yield [(cause, plan.alone(planned, one, fresh, copies, nodes, pace)) for cause, one, copies, nodes in tries]
+
+
+def replay(plan: Plan, planned: Planned, built: ClusterCase, fresh: Roles, pace: Pace) -> Case:
+    """Return the case with which a user repeats a run. The run's own scenario would miss if another node leads."""
+    order, _ = plan.orders(built.script.rounds[0].aim.node, built.roles, fresh)
+    return plan.alone(planned, None, fresh, 1, order, pace)

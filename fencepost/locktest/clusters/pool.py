@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from fencepost.locktest.clusters import faults, worker
 from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.clusters.faults import ClusterFault
+from fencepost.locktest.running.case_executor import Ending
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
 from nemesis.spec import FaultSpec
@@ -76,8 +77,8 @@ class Pool:
         cluster.on_disk, self.boot_s = fault.on_disk, self.boot_s or time.monotonic() - began
         return cluster
 
-    async def record_alone(self, scenario: Scenario, folder: RunFolder) -> str | None:
-        """Run a case on a fresh cluster. Return the description of a harness failure, or None."""
+    async def record_alone(self, scenario: Scenario, folder: RunFolder) -> Ending:
+        """Run a case on a fresh cluster, and return how it ended."""
         cluster = await self._new(scenario, folder)
         try:
             return await cluster.worker.record(scenario, folder)

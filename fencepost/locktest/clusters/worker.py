@@ -28,9 +28,10 @@ from cluster.libraries.fork_launcher import Launcher, shared_launcher
 from cluster.redaction import redact
 from fencepost.locktest.clusters.cases import FOLLOWER, LEADER, Roles
 from fencepost.locktest.running import case_directories
+from fencepost.locktest.running.case_executor import Ending
 from fencepost.run_folder import RunFolder
 from fencepost.runs import event_loop, phases, userns_fork
-from fencepost.runs.early_end import REASON, EarlyEnd
+from fencepost.runs.early_end import REASON, EarlyEnd, StoppedEarly
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.provenance.tested_code import fingerprint
 from fencepost.runs.results.stored_run import StoredRun
@@ -74,16 +75,16 @@ class Worker:
         """Return the current role of each node of the shared cluster that reports one. Raises PlaceError."""
         return dict(await self._ask("roles"))
 
-    async def record(self, scenario: Scenario, folder: RunFolder, earlier: Sequence[Event] = ()) -> str | None:
-        """Run a case and record its history in `folder`. Return the description of a harness failure, or None.
+    async def record(self, scenario: Scenario, folder: RunFolder, earlier: Sequence[Event] = ()) -> Ending:
+        """Run a case, record its history in `folder`, and return how it ended.
 
         The history starts with the `earlier` calls.
         """
         try:
-            await self._ask("record", scenario, folder, earlier)
+            reason = await self._ask("record", scenario, folder, earlier)
         except PlaceError as problem:
             return str(problem)
-        return None
+        return None if reason is None else StoppedEarly(reason)
 
 
 @contextlib.asynccontextmanager
@@ -164,8 +165,11 @@ class _Cluster:
             return {node: LEADER if node == leader.node else FOLLOWER for node in place.nodes}
         return {}
 
-    async def record(self, scenario: Scenario, folder: RunFolder, earlier: Sequence[Event]) -> None:
-        """Run a case. On a cluster of its own, too many holders or a crash skip the remaining rounds."""
+    async def record(self, scenario: Scenario, folder: RunFolder, earlier: Sequence[Event]) -> str | None:
+        """Run a case, and return the reason if it stopped early.
+
+        On a cluster of its own, too many holders or a crash skip the remaining rounds.
+        """
         interrupts = Interrupts()
         self._recovery_s = scenario.recovery_ns / 1e9
         end_early = EarlyEnd(folder, interrupts, expected=self.service is None)
@@ -190,6 +194,7 @@ class _Cluster:
             if self.service is not None:
                 run.service.first_grant_budget_s = self._recovery_s
             await run.run()
+        return interrupts.enough
 
 
 def _patient(scenario: Scenario) -> Scenario:

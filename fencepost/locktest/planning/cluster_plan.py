@@ -31,7 +31,7 @@ from fencepost.locktest.cases.combined_cases import MIXED_LEASES
 from fencepost.locktest.cases.requirements import Evidence
 from fencepost.locktest.clusters import disk_follow_ups, failovers, faults, quorum_probe
 from fencepost.locktest.clusters.cases import ClusterCase, Plan, Planned, Roles
-from fencepost.locktest.clusters.confirmations import confirmations
+from fencepost.locktest.clusters.confirmations import confirmations, replay
 from fencepost.locktest.clusters.faults import ClusterFault
 from fencepost.locktest.clusters.pace import Failover, Pace
 from fencepost.locktest.clusters.pool import Cluster, Pool
@@ -40,7 +40,7 @@ from fencepost.locktest.judging.run_log import Run
 from fencepost.locktest.planning.next_cases import Done, Job, Value
 from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.results.result import State
-from fencepost.locktest.running import fixed_addresses
+from fencepost.locktest.running import case_directories, fixed_addresses
 from fencepost.locktest.running.case_executor import Executor
 from fencepost.scenario import fault_plan
 from nemesis.faults.clients import client_name
@@ -307,6 +307,10 @@ class ClusterPlan:
         if planned.fault.untargeted and not run.causes and (reason := disk_follow_ups.off_disk(run.attempt)):
             self._skip_disks(reason)
         self._add(self._disks.cases(self._pending()))
+        if run.causes and not planned.fault.untargeted:
+            again = replay(self._plan, planned, built, self._fresh_roles, self._pace)
+            scenario = replace(again.scenario, name=planned.name, checks=built.case.scenario.checks)
+            case_directories.replace_repro(scenario, again.title, run.attempt.outcome.folder)
         reruns = confirmations(self._plan, planned, built, run, self._fresh_roles, self._pace)
         return Done(job, run, job.case, list(reruns))
 

@@ -41,6 +41,11 @@ def prepare_case(scenario: Scenario, rules: record.Rules, title: str, folder: Ru
             _link(file, folder.path / file.name)
 
 
+def replace_repro(scenario: Scenario, title: str, folder: RunFolder) -> None:
+    """Store another scenario than the run's own as the one that `repro` runs."""
+    write_text(folder.repro, f"# {title}\n{dump_repro(scenario)}")
+
+
 def write_reports(outcome: Outcome) -> None:
     events = checker.read(outcome.folder.history).events
     results = outcome.to_dict()

@@ -30,7 +30,7 @@ from fencepost.locktest.running.load import Load
 from fencepost.locktest.running.servers_used import ServersUsed
 from fencepost.run_folder import RunFolder
 from fencepost.runs import phases
-from fencepost.runs.early_end import EarlyEnd
+from fencepost.runs.early_end import EarlyEnd, StoppedEarly
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results import judging
 from fencepost.runs.results.outcome import Outcome
@@ -42,8 +42,10 @@ from fencepost.scenario import Scenario
 from fencepost.store.layout import folder_name
 from nemesis.faults.clients import client_name
 
-#: Runs a case's scenario in its directory, and returns the description of a harness failure or None.
-Record = Callable[[Scenario, RunFolder], Awaitable[str | None]]
+#: How a run in another process ended: a harness failure's description, an early stop, or None if it was whole.
+Ending = str | StoppedEarly | None
+#: Runs a case's scenario in its directory.
+Record = Callable[[Scenario, RunFolder], Awaitable[Ending]]
 
 logger = logging.getLogger(__name__)
 
@@ -85,7 +87,9 @@ class Executor:
         interrupts = Interrupts()
         self._running[folder.path] = case, scenario
         if record is not None:
-            failure = await record(scenario, folder)
+            ending = await record(scenario, folder)
+            failure = ending if isinstance(ending, str) else None
+            interrupts.enough = ending.reason if isinstance(ending, StoppedEarly) else None
         else:
             shared = not case.own_server and not (case.alone and self._starts_servers)
             placed = self._shared(scenario, folder) if shared else scenario

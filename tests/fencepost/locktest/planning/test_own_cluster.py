@@ -28,7 +28,7 @@ from fencepost.locktest.planning.state import LockTestState
 from fencepost.locktest.running import case_executor, fixed_addresses
 from fencepost.run_folder import RunFolder
 from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
-from fencepost.scenario.reader import for_test
+from fencepost.scenario.reader import for_test, read
 from tests.fencepost.locktest.scripted_lock import FINE, SLOW, TWO_HOLDERS, FixedLoad, attempt, schedule
 from tests.sampling import first_quick
 
@@ -60,6 +60,7 @@ class World:
 
     folder: RunFolder
     fragile: tuple = ()
+    broken: tuple = ()
     state: LockTestState = field(default_factory=LockTestState)
     runs: list = field(default_factory=list)
     #: The lifetimes of the shared servers and the clusters.
@@ -82,7 +83,8 @@ class World:
         span.end_s = now()
         starved = case.name in self.fragile and (self.beside(span, self.runs) or len(self.beside(span, self.sets)) > 1)
         path = self.folder.path / str(self.runs.index(span))
-        return replace(attempt(case, STARVED if starved else FINE, path), seconds=seconds)
+        history = TWO_HOLDERS if case.name in self.broken else FINE
+        return replace(attempt(case, STARVED if starved else history, path), seconds=seconds)
 
     @contextlib.asynccontextmanager
     async def _set(self, name):
@@ -122,8 +124,8 @@ def tested(lock, tmp_path, monkeypatch):
     failover = Failover(True, FAILOVER_S, FAILOVER_S + 4)
     monkeypatch.setattr(cluster_plan.failovers, "observe", lambda round, _: failover if round.fault.deposes else None)
 
-    def run(limit_s=math.inf, *, jobs=3, fixed=False, fragile=()):
-        world = World(RunFolder(tmp_path), fragile)
+    def run(limit_s=math.inf, *, jobs=3, fixed=False, fragile=(), broken=()):
+        world = World(RunFolder(tmp_path), fragile, broken)
         monkeypatch.setattr(worker, "started", world.cluster)
         monkeypatch.setattr(fixed_addresses, "are_used", lambda _: fixed)
         limited = replace(lock, spec=replace(lock.spec, budget_ns=None if math.isinf(limit_s) else limit_s * 10**9))
@@ -168,6 +170,24 @@ def test_on_one_cluster_the_forecast_awaits_the_failover_and_ignores_a_late_repe
     last_s = max(span.end_s for span in world.runs if span.name in REQUIRED and span is not repeat)
     assert seen_s >= world.of(FAILOVERS[0])[0].end_s > at_once.end_s
     assert required_s == pytest.approx(last_s - seen_s, rel=0.3)
+
+
+@pytest.mark.slow
+def test_the_replay_of_a_fault_at_the_leader_hits_whichever_node_leads(tested, lock):
+    world, code = tested(150, broken=("cluster.kill.leader",))
+    first = world.state.log.of("cluster.kill.leader")[0]
+    kills = [one for one in read(first.attempt.outcome.folder.repro).nemesis if one.fault == "kill"]
+    assert (code, sorted(one.target for one in kills)) == (Exit.VIOLATED, [(node,) for node in lock.base.node_names()])
+
+
+async def test_a_run_that_stopped_itself_in_a_worker_is_known_to_have_ended_early(lock, tmp_path):
+    case = Plan(lock, cluster_of(lock)).shared(Planned(faults.NONE, None), {}).case
+    server = mock.Mock(**{"system.tokens_span_keys": False})
+    executor = case_executor.Executor(lock, RunFolder(tmp_path), server)
+    executor.folder.code.mkdir()
+    process = worker.Worker(mock.AsyncMock(return_value="a violation"))
+    outcome = (await executor.run(case, process.record)).outcome
+    assert (outcome.enough, outcome.failure) == ("a violation", None)
 
 
 def test_only_a_few_callers_open_their_connections_at_once(lock):
