@@ -112,7 +112,12 @@ def _of_cluster(failure: Failure, attempt: Attempt, blame: Blame) -> clusters.Di
     """Return what went wrong in the cluster, unless the client's code is to blame."""
     if failure.source is not None or mistakes.blames_client(failure.mistake):
         return None
-    return clusters.diagnose(blame.finding, blame.history, StoredRun(attempt.outcome.folder).drawing_options.promises)
+    return cluster_diagnosis(attempt, blame.finding)
+
+
+def cluster_diagnosis(attempt: Attempt, finding: Finding) -> clusters.Diagnosis | None:
+    promises = StoredRun(attempt.outcome.folder).drawing_options.promises
+    return clusters.diagnose(finding, attempt.evidence.history, promises)
 
 
 def _violation_of(attempt: Attempt, claim: str) -> Finding | None:

@@ -2,7 +2,7 @@
 
 A race that shows once in forty kills has no short schedule, so what shrinks is the search itself. Each *trial* is a
 fresh cluster that gets only some kinds of fault. Damage can stay hidden for many periods, so a sighting counts all the
-kinds that its cluster has had.
+kinds that its cluster has had. A bug whose run already shows what to change is not reduced.
 """
 
 from __future__ import annotations
@@ -39,6 +39,7 @@ class Reduction:
 
     example: Run
     suspects: Sequence[str]
+    has_fix: bool = False
     sightings: Counter[Kinds] = field(default_factory=Counter)
     trials: Counter[Kinds] = field(default_factory=Counter)
 
@@ -48,7 +49,7 @@ class Reduction:
 
     def next_trial(self, *, confirmed: bool, reduces: bool) -> Kinds | None:
         """Return the kinds for another trial; None if there is nothing left to learn, or no trial left."""
-        candidates = list(self._smaller()) if reduces else []
+        candidates = list(self._smaller()) if reduces and not self.has_fix else []
         if not confirmed:
             candidates.insert(0, self.kinds)
         if not candidates or self.trials.total() >= TRIALS_MAX:

@@ -12,10 +12,11 @@ from collections import Counter
 from collections.abc import Collection, Hashable, Sequence
 from pathlib import Path
 
+from checker import Finding
 from fencepost.atomic_files import masked_json
 from fencepost.findings.same_bug import SearchKey, family_of, key_in_search
 from fencepost.locktest.cases.case_scenario import Cause
-from fencepost.locktest.judging import confirmation, doubts, root_causes, triggers
+from fencepost.locktest.judging import confirmation, doubts, failures, root_causes, triggers
 from fencepost.locktest.judging.attempt import Attempt, headline
 from fencepost.locktest.judging.run_log import Run, RunLog
 from fencepost.locktest.periods.reduction import Effort, Kinds, Reduction, listed
@@ -100,6 +101,9 @@ class SearchLog:
         self._write_sighting(attempt, frozenset(suspects(attempt.violations[0].claim)))
         bugs = {_key(cause): cause.claim for cause in causes}
         reduced = [self._reduce(bug, run, suspects(claim)) for bug, claim in bugs.items()]
+        for cause, finding in causes.items():
+            if (reduction := self.reductions[_key(cause)]).example is run:
+                reduction.has_fix |= _has_fix(attempt, finding)
         if any(reduced):
             log.prepend(run)
         elif unconfirmed or causes.keys() - known.keys() or self._is_news(attempt):
@@ -138,6 +142,12 @@ def _repeated(attempt: Attempt, causes: Collection[Cause], known: Collection[Cau
     if attempt.error:  # an unhealed fault explains any symptom
         return []
     return [cause for cause in causes if cause in known and not cause.proves_itself]
+
+
+def _has_fix(attempt: Attempt, finding: Finding) -> bool:
+    """Return whether the period's history shows what to change in the cluster."""
+    diagnosis = failures.cluster_diagnosis(attempt, finding)
+    return diagnosis is not None and bool(diagnosis.fix)
 
 
 def _key(cause: Cause) -> SearchKey:

@@ -3,11 +3,14 @@
 import asyncio
 from dataclasses import replace
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
 from cluster.errors import PlaceError
+from fencepost.diagnosis.clusters import Diagnosis
 from fencepost.locktest import seeded_runs
+from fencepost.locktest.judging import failures
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import read
 from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
@@ -58,6 +61,13 @@ def test_a_bug_is_reduced_to_the_faults_that_it_needs_and_keeps_its_id(needed):
     results = [search(needing(*needed), seed=seed, periods=30)[0] for seed in (1, 2)]
     assert [(one.exit_code, replay_of(one).kinds) for one in results] == [(1, needed)] * 2
     assert len({bug.id for one in results for bug in one.parts}) == 1
+
+
+@pytest.mark.parametrize(("fix", "clusters"), [("confirm on a majority", 1), ("", 2)])
+def test_a_bug_is_reduced_only_if_its_run_does_not_show_the_fix(fix, clusters):
+    with mock.patch.object(failures, "cluster_diagnosis", return_value=Diagnosis("lost grant", "", fix=fix)):
+        result, _ = search(needing("pause"), periods=30)
+    assert (result.exit_code, min(2, result.search.clusters)) == (1, clusters)
 
 
 def test_a_bug_that_never_recurs_fails_after_a_bounded_reduction():
