@@ -4,8 +4,8 @@
    exception to refuse a call. So a failed acquire counts only while no known grant can be in force, and a failed
    release only while its own grant is in force.
 2. In the final phase, a client that tries to acquire a key must succeed once all earlier grants have certainly ended.
-3. A call must not hang on a healthy service. The harness replaces a hung client before the recovery bound has passed,
-   so the result is `unknown`: only the replacement was seen to work.
+3. A call must not hang on a healthy service. If a fault or the machine may explain a hang (`checker.claims.hangs`),
+   the result is `unknown`: only the client's replacement was seen to work.
 
 The result is also `unknown` if the history ends while calls are failing, before the bound has passed. If no acquire or
 no release ever succeeded, the adapter is probably wrong; the default minimums of `coverage` report that.
@@ -20,6 +20,7 @@ from functools import cached_property
 from itertools import groupby, takewhile
 
 from checker.bounds import FAILURES_MIN, FREE_NS, GRACE_NS, LONG_LEASE_NS, SETTLE_NS
+from checker.claims import hangs
 from checker.claims.holder_lookup import Holders
 from checker.claims.possible_holds import Span, by_period, spans_of_key
 from checker.error_reasons import EXPECTED, Reason
@@ -70,7 +71,8 @@ def add(
     for name in keys:
         if name not in reported and any(one.outcome != "ok" for one in history.by_key[name]):
             key = _Key(claim, history.by_key[name], narrator, time, options)
-            found = [*key.failing(worked), *key.unrecovered(exempted), *key.hung()]
+            # A hang on a key that does not recover is no problem of its own.
+            found = [*key.failing(worked), *key.unrecovered(exempted)] or list(key.hung())
             findings += sorted(found, key=_violations_first)[:1]
     plain = (one for one in history.operations if one.f == "release" and not one.value.get("raises"))
     if "release" not in worked and any(one.reason is Reason.RAISED for one in plain):
@@ -289,7 +291,9 @@ class _Key:
                     f"{call.f} hung {_period(call, call)}, and for the last {free_s:.1f} s"
                     " there was no fault or other holder; the client was replaced"
                 )
-                finding = self._finding(Verdict.UNKNOWN, "hung", headline, [(call, "never returned")])
+                is_proven = hangs.is_unexplained(call, since, self._time, self._bound_ns)
+                verdict = Verdict.INVALID if is_proven else Verdict.UNKNOWN
+                finding = self._finding(verdict, hangs.HUNG, headline, [(call, "never returned")])
                 yield replace(finding, data={**finding.data, "free_s": free_s})
 
     @cached_property

@@ -191,7 +191,7 @@ def commit_of(run: RunFolder) -> str | None:
 
 
 def _evidence(results: Mapping[str, Any], claim: str) -> Mapping[str, Any]:
-    """Return the finding behind a test's failure. One run alone leaves a hung call undecided."""
+    """Return the finding behind a test's failure. The checker leaves a wait that ran out undecided."""
     if (found := explanation.first_violation(results, claim)) is not None:
         return found[1]
     undecided = results_of(results).claims.get(claim)

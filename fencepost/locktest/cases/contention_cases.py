@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from fencepost.locktest.cases import requirements
-from fencepost.locktest.cases.baseline_cases import OWN, QUEUE_S, WAIT_S
+from fencepost.locktest.cases.baseline_cases import NO_FAULT, OWN, QUEUE_S, WAIT_S
 from fencepost.locktest.cases.case_scenario import EXPIRY_SLACK_S, KEY, RIVAL, VICTIM, WITNESS, Case, Script
 from fencepost.locktest.lock_under_test import LockUnderTest
 from nemesis.faults.clients import client_name
@@ -37,6 +37,8 @@ FILE_DELAYS_MS = ((20, 20, 20), (20, 34, 80), (0, 30, 50), (20, 26, 46))
 LATENCY_MS, ELECTION_LATENCY_MS = 20, 120
 #: Common connection pools keep 4, 5 or 10 connections, and lend at most 15.
 THREADS_HOLDING, THREADS_WAITING = 12, 16
+#: Four clients with this many turns miss a call that hangs once in 300 times in 1 of 50 runs.
+MANY_TURNS = 300
 
 
 def cases(subject: LockUnderTest) -> Iterator[Case]:
@@ -110,6 +112,16 @@ def _free(subject: LockUnderTest) -> Case:
     steps += take_turns(script, clients[:3], turns=10)
     script.require(requirements.contended(steps))
     return script.case("contend-free", CONTENTION, "several clients try a free lock at once", event=CONTENTION)
+
+
+def many_calls(subject: LockUnderTest) -> Case:
+    """Return the case that confirms a rare hang. The case that it happened to hit has too few calls for that."""
+    script = Script(subject, LEASE_S)
+    clients = VICTIM, *others(script)
+    for place in script.in_parallel(len(clients)):
+        script.take_turns(f"turns-{place}", clients[place], MANY_TURNS, 0, key=f"k{place + 3}")
+    title = "several clients acquire and release locks of their own, many times"
+    return script.case("many-calls.alone", NO_FAULT, title, alone=True)
 
 
 def _queue(subject: LockUnderTest) -> Case:

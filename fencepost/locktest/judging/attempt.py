@@ -4,8 +4,8 @@ A *violation* is a finding that the history proves, and a *doubt* one that it ca
 not show its case. The checker has set aside what its known limits excuse. A case's waiver adds those that follow
 from what the case makes a client do.
 
-Two kinds of finding change sides here (`symptoms`). A hang or an outage that nothing explains is a violation. In a
-period of a search, a violation that CPU starvation may explain is a doubt, since a long search is bound to have some.
+Two kinds of finding change sides here (`symptoms`). A wait for service that ran out is a violation. In a period of a
+search, a violation that CPU starvation may explain is a doubt, since a long search is bound to have some.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class Attempt:
     @property
     def violated(self) -> tuple[str, ...]:
         """The violated claims, whether or not they are waived."""
-        return tuple(dict.fromkeys([*self.evidence.results.violated, *(one.claim for one in self._promoted.values())]))
+        return tuple(dict.fromkeys([*self.evidence.results.violated, *(one.claim for one in self._outages)]))
 
     @cached_property
     def _findings(self) -> list[Finding]:
@@ -102,11 +102,11 @@ class Attempt:
     @cached_property
     def violations(self) -> list[Finding]:
         found = [finding for finding in self._proven if finding not in self._starved_in_search]
-        return sorted([*found, *self._promoted.values()], key=lambda finding: worst_first(finding.claim))
+        return sorted([*found, *self._outages], key=lambda finding: worst_first(finding.claim))
 
     @cached_property
     def doubts(self) -> list[Finding]:
-        found = [doubt for place, doubt in enumerate(self._undecided) if place not in self._promoted]
+        found = [doubt for doubt in self._undecided if not symptoms.is_outage(doubt)]
         return [*found, *(doubted(finding, STARVATION) for finding in self._starved_in_search)]
 
     def starvation_explains(self, violation: Finding) -> bool:
@@ -126,11 +126,9 @@ class Attempt:
         return list(filter(self.starvation_explains, self._proven)) if self._is_period else []
 
     @cached_property
-    def _promoted(self) -> dict[int, Finding]:
-        """The undecided findings that are violations, by their position in `_undecided`."""
-        recovery_ns = self.case.scenario.recovery_ns
-        judged = (symptoms.unexplained(doubt, self.evidence, recovery_ns) for doubt in self._undecided)
-        return {place: violation for place, violation in enumerate(judged) if violation is not None}
+    def _outages(self) -> list[Finding]:
+        """The waits that ran out, as violations. One that starvation may explain has another kind."""
+        return [replace(doubt, verdict=Verdict.INVALID) for doubt in self._undecided if symptoms.is_outage(doubt)]
 
     @cached_property
     def _undecided(self) -> list[Finding]:

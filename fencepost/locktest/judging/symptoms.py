@@ -5,21 +5,18 @@ repeat of a race is a new sample, so a clean one says nothing about a symptom un
 
 1. CPU starvation explains a symptom if the run's stalls add up to half its length. The checker has already subtracted
    the stalls that overlap it, but only those that were measured. A definite refusal is no matter of time.
-2. The checker cannot decide a hung call, since its client is replaced before a recovery has to be over. A hang is
-   a violation all the same if it went on after the last fault, while its node served other calls.
-3. So is a wait for service that ran out without starvation: that of a search, or of a step on a cluster.
-4. Damage lasts, and a race that caused it may never recur. So a symptom that *persists* through a second wait has
+2. A wait for service that ran out is a symptom too, unless it was starved: that of a search, or of a cluster's step.
+3. Damage lasts, and a race that caused it may never recur. So a symptom that *persists* through a second wait has
    occurred twice: a lock that also outlives a second lease, or a node that the probe misses after the clients have.
 """
 
 from __future__ import annotations
 
 from collections.abc import Hashable
-from dataclasses import replace
 
-from checker import Finding, Verdict
-from checker.bounds import SETTLE_NS
+from checker import Finding
 from checker.claims import acquire_timeouts, availability, outages, recovery
+from checker.claims.hangs import HUNG
 from checker.error_reasons import Reason
 from checker.faults.disturbed_time import covered_ns
 from checker.faults.fault_scope import FOREVER
@@ -32,12 +29,8 @@ from fencepost.locktest.cases.requirements import Evidence
 from fencepost.runs.final_phase import demand_s
 from fencepost.scenario import Scenario
 
-#: The `kind` of the checker's doubt about a call that never returned.
-HUNG = "hung"
 #: A run lacked CPU if it was starved for longer than both of these.
 STARVED_NS, STARVED_SHARE = 2 * NANOSECONDS, 0.1
-#: A client may back off after a fault, but not for this long once its node serves again.
-BACKOFF_NS_MAX = 10 * NANOSECONDS
 
 
 def identity(finding: Finding) -> Hashable:
@@ -45,6 +38,8 @@ def identity(finding: Finding) -> Hashable:
     if not finding.operations:
         return finding.claim, finding.data.get("kind")
     call = max(finding.operations, key=lambda one: one.index)
+    if is_hang(finding):  # its error only tells how the harness stopped waiting
+        return HUNG, call.f
     return finding.claim, finding.data.get("kind"), call.f, message_kind(call.error or "")
 
 
@@ -99,37 +94,6 @@ def persists(finding: Finding, evidence: Evidence, scenario: Scenario) -> bool:
         return False
     taken_ns = max((call.last_time for call in demands), default=0) - abandoned.last_time
     return taken_ns >= demand_s(scenario, abandoned.value["lease_ms"]) * NANOSECONDS
-
-
-def unexplained(doubt: Finding, evidence: Evidence, recovery_ns: int) -> Finding | None:
-    """Return a hang or an outage as a violation, unless a fault or the machine explains it; otherwise None."""
-    if is_outage(doubt) or (is_hang(doubt) and _hung_by_itself(doubt, evidence, recovery_ns)):
-        return replace(doubt, verdict=Verdict.INVALID)
-    return None
-
-
-def _hung_by_itself(doubt: Finding, evidence: Evidence, recovery_ns: int) -> bool:
-    (call,) = _calls(doubt, evidence)
-    free_since_ns = call.last_time - round(doubt.data["free_s"] * NANOSECONDS)
-    since_ns = max(free_since_ns, _recovered_ns(call, evidence, recovery_ns))
-    unprovoked_ns = call.last_time - since_ns
-    needed_ns = min(BACKOFF_NS_MAX, (call.last_time - call.invoke.time) // 2)
-    starved = 2 * stalled_ns(evidence.timeline, since_ns, call.last_time) > unprovoked_ns
-    return unprovoked_ns >= needed_ns and not starved
-
-
-def _recovered_ns(call: Operation, evidence: Evidence, recovery_ns: int) -> int:
-    """Return from when on no fault excuses a call. That of another client counts too, since it can block the server."""
-    faults = evidence.timeline.with_attempts().during(0, call.last_time)
-    if not faults:
-        return 0
-    ends_s = [fault.end_s for fault in faults if fault.end_s is not None]
-    if len(ends_s) < len(faults):
-        return call.last_time
-    healed_ns = round(max(ends_s) * NANOSECONDS)
-    later = (one for one in evidence.history.operations if one.invoke.time >= healed_ns and one.node == call.node)
-    served_ns = min((one.last_time for one in later if one.outcome == "ok"), default=healed_ns + recovery_ns)
-    return max(healed_ns + SETTLE_NS, min(served_ns, healed_ns + recovery_ns))
 
 
 def _calls(finding: Finding, evidence: Evidence) -> list[Operation]:

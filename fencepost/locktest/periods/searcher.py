@@ -40,12 +40,11 @@ from fencepost.locktest.periods.search_log import SearchLog, kinds_until
 from fencepost.locktest.periods.totals import Totals
 from fencepost.locktest.planning import machine_gaps
 from fencepost.locktest.planning.state import LockTestState
+from fencepost.locktest.results.result import EXPIRY
 from fencepost.locktest.running.case_executor import Executor
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
 
-#: What a search lists as not tested until it has seen an abandoned lock expire.
-EXPIRY = "expiry of abandoned locks"
 #: What a period usually takes after its last fault has begun.
 ENDING_S = 8
 #: How many clusters in a row may fail to start, with no other running, before the search gives up.
@@ -288,7 +287,7 @@ class Searcher:
     def conclude(self, *, hurried: bool) -> list[tuple[Exit, str]]:
         """Judge the periods that were cut off, note what was not tested, and return why the search is incomplete."""
         omissions = self._state.omissions
-        for attempt in () if hurried else self._executor.cancelled(only_safety=False):
+        for attempt in () if hurried else self._executor.cancelled(only_proof=False):
             self._add_cut_off(attempt)
         reasons = periods.ruled_out(self.plan)
         for kind in reasons if self.spec.kinds is None else self.spec.kinds:
@@ -317,7 +316,7 @@ class Searcher:
         for kind, reason, blocks in self._gaps.untested(self._kinds):
             omissions.not_tested(kind, reason, blocks=blocks or self.spec.kinds is not None)
         if self._chooser.owes_expiry and self.spec.kinds is None:
-            omissions.not_tested(EXPIRY, "a longer search is needed")
+            omissions.not_tested(EXPIRY, "the search ended before one had to expire")
         omissions.note(*self._gaps.advice(self.plan.subject.promises, self._chooser.measurements.outage_s))
         if shortfall := self._gaps.shortfall(with_faults=self.spec.kinds != ()):
             self.problems.append((Exit.COVERAGE, shortfall))

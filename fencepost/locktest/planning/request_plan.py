@@ -22,6 +22,7 @@ from cluster.libraries.fork_launcher import shared_launcher
 from fencepost.locktest.cases import (
     baseline_requests,
     combined_cases,
+    contention_cases,
     neighbour_cases,
     request_cases,
     server_cases,
@@ -85,6 +86,10 @@ class RequestPlan:
             # If this shorter rerun does not repeat the violation, the next one runs whole.
             shown_s = max((one.completed_s or math.inf for one in run.causes[cause].operations), default=math.inf)
             alone[0][0] = cause, replace(case, alone=True, shown_s=shown_s)
+        for tries, (cause, finding) in zip(alone, run.causes.items(), strict=True):
+            if root_causes.is_stray_hang(finding):
+                tries.append((cause, contention_cases.many_calls(self._subject)))
+                tries.insert(1, tries[-1])
         again = case.slowed() if hurried and not job.question else case
         # A repeat of a violation differs from its confirming runs only in the forks.
         return Done(job, run, replace(case, alone=True) if run.causes else again, alone)

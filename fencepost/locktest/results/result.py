@@ -32,6 +32,8 @@ FILE = "test.json"
 #: Stands for both the fault and the claim in the checks of `fencepost try`.
 BASICS = "basic use"
 UNCONFIRMED = "seen, but no rerun has repeated it"
+#: What a search lists as not tested, beside kinds of fault, until it has seen an abandoned lock expire.
+EXPIRY = "expiry of abandoned locks"
 #: A brief summary counts the untested faults if there are more than these.
 _NAMED_FAULTS_MAX = 2
 
@@ -311,9 +313,9 @@ class LockTestResult(msgspec.Struct, frozen=True):
 
     def _brief_omissions(self) -> Iterator[str]:
         if faults := self.untested:
-            others = [fault for fault in faults if fault not in self.unsupported]
+            others = [fault for fault in faults if fault not in (*self.unsupported, EXPIRY)]
             if len(others) > _NAMED_FAULTS_MAX:
-                faults = [*self.unsupported, f"{len(others)} kinds of fault"]
+                faults = [*(fault for fault in faults if fault not in others), f"{len(others)} kinds of fault"]
             yield f"not tested: {', '.join(faults)}"
         if self.only:
             yield f"only -k {', '.join(self.only)}"

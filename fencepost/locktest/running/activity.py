@@ -33,8 +33,8 @@ class CountingExecutor(Executor):
     async def run(self, *arguments: Any, **options: Any) -> Attempt:
         return self._counted(await super().run(*arguments, **options))
 
-    def cancelled(self, *, only_safety: bool = True) -> Iterator[Attempt]:
-        return map(self._counted, super().cancelled(only_safety=only_safety))
+    def cancelled(self, *, only_proof: bool = True) -> Iterator[Attempt]:
+        return map(self._counted, super().cancelled(only_proof=only_proof))
 
     def _counted(self, attempt: Attempt) -> Attempt:
         if (results := attempt.outcome.results) is not None:

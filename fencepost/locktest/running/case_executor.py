@@ -14,7 +14,7 @@ from pathlib import Path
 
 import checker
 from checker.history import Event
-from checker.severity import is_safety
+from checker.severity import proves_itself
 from cluster.errors import PlaceError
 from cluster.redaction import redact
 from cluster.systems.base import redirects_clients
@@ -135,16 +135,16 @@ class Executor:
         return Attempt(case, outcome, history, seconds)
 
     def cut_short(self) -> Iterator[Attempt]:
-        """Yield the cancelled runs that had recorded a safety violation. Part of a history shows nothing else."""
+        """Yield the cancelled runs that had recorded a safety violation or an exit. A symptom would need a rerun."""
         return (attempt for attempt in self.cancelled() if attempt.violated)
 
-    def cancelled(self, *, only_safety: bool = True) -> Iterator[Attempt]:
+    def cancelled(self, *, only_proof: bool = True) -> Iterator[Attempt]:
         """Yield the cancelled runs that had begun, judged as far as they got."""
         for path, (case, scenario) in self._running.items():
             if (folder := RunFolder(path)).history.exists():
                 stored = StoredRun(folder)
                 history = checker.read(folder.history)
-                claims = (claim for claim in stored.planned_rules.claims if is_safety(claim) or not only_safety)
+                claims = (claim for claim in stored.planned_rules.claims if proves_itself(claim) or not only_proof)
                 options = stored.planned_rules.options
                 results = stored.judge(history, Rules(tuple(claims), options))
                 if history.events:

@@ -137,7 +137,7 @@ LIVENESS = {
     "hangs after a restart": ({}, RESTART + acquire(1.5, 2, "info abandoned", took=7), "hung"),
     "hangs during a pause": ({}, fault("pause", "n1", 1, 8) + acquire(1.5, 2, "info abandoned", took=7), "valid"),
     "hangs behind a holder": (SESSION, acquire(1, 1) + acquire(1.5, 2, "info abandoned", took=7), "valid"),
-    "release hangs": ({}, [*acquire(1, 1), (2, "1 release a"), (9, "1 info no answer within 7 s")], "hung"),
+    "release hangs": ({}, [*acquire(1, 1), (2, "1 release a"), (9, "1 info no answer within 7 s")], "invalid"),
     "refuses by raising": (SESSION, acquire(3, 1) + attempts((10, 40, 70), RAISED), "valid"),
     "errors do not add up": (
         {},

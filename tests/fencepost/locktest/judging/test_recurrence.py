@@ -41,6 +41,16 @@ def test_a_clean_repeat_clears_no_symptom_and_two_runs_fail(symptom, claim, case
     assert (done.exit_code, [one.claim for one in (*done.failures, *done.unconfirmed)]) == (code, [claim])
 
 
+def test_a_rare_hang_is_confirmed_by_a_run_with_many_calls():
+    done = on_redis(once(HANG, CASES[:1]) | {"many-calls.alone": Story(after=HANG)}, CASES)
+    assert (done.exit_code, [one.cases for one in done.parts]) == (1, [CASES[:1]])
+
+
+def test_hangs_add_up_however_the_harness_stopped_waiting():
+    timed_out = HANG.replace("abandoned", "no answer within 20 s")
+    assert on_redis(once(HANG, CASES[:1]) | once(timed_out, CASES[1:]), CASES).exit_code == 1
+
+
 def test_two_different_symptoms_do_not_add_up():
     assert on_redis(once(HANG, CASES[:1]) | once(LATE, CASES[1:]), CASES).exit_code == 2
 

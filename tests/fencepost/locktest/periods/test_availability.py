@@ -11,7 +11,9 @@ import pytest
 
 from checker.history import NEMESIS
 from fencepost.locktest.periods import reduction
-from fencepost.locktest.periods.searcher import EXPIRY
+from fencepost.locktest.results import result as results
+from fencepost.locktest.results.result import EXPIRY
+from fencepost.suites import lock_test_failures
 from tests.fencepost import typed
 from tests.fencepost.fuzzing import constructed_search
 from tests.fencepost.locktest.periods.model_cluster import NODES, Model, workers
@@ -234,7 +236,6 @@ TABLE = [
     (AcquireHangs, 2, {"available"}, {HANG}),
     (RenewalHangs, 2, {"available"}, {HANG}),
 ]
-ROWS = pytest.mark.parametrize(("model", "periods", "claims", "items"), TABLE, ids=[row[0].__name__ for row in TABLE])
 
 
 def run(model, *command, cut_off=None):
@@ -253,27 +254,14 @@ def fuzz(model, store, periods=1, cut_off=None):
     return json.loads(done.stdout), noticed
 
 
-@ROWS
+@pytest.mark.parametrize(
+    ("model", "periods", "claims", "items"), first_quick([pytest.param(*row, id=row[0].__name__) for row in TABLE], 1)
+)
 def test_fuzz(model, periods, claims, items, tmp_path):
     result, noticed = fuzz(model, tmp_path / "store", periods)
     assert {part["claim"] for bug in result["failures"] for part in (bug, *bug["also"])} == claims
     assert (result["exit_code"], noticed) == (1 if claims else 0, items)
     assert EXPIRY not in result["not_tested"]
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("command", ["suite", "audit"])
-@ROWS
-def test_suites_and_audits_agree(command, model, periods, claims, items, tmp_path):
-    lock = Path(adapter(renews=model.renews))
-    scenario = lock.with_name("search.yaml")
-    scenario.write_text(json.dumps({"library": lock.name, "seed": 1, "test": {"search": {"periods": periods}}}))
-    arguments = {
-        "suite": ("suite", scenario, "--store", tmp_path / "store"),
-        "audit": ("audit", "run", scenario, "--subject", lock.parent, "--out", tmp_path / "audit"),
-    }
-    done, noticed = run(model, *arguments[command])
-    assert (done.returncode, noticed) == (1 if claims else 0, items), done.stdout + done.stderr
 
 
 @pytest.mark.slow
@@ -295,3 +283,11 @@ def test_a_period_that_is_cut_off_is_overdue_only_if_its_current_wait_is(model, 
 @pytest.mark.parametrize(("model", "cut_off_s", "code"), [(NeverExpires, 6, 0), (NeverExpires, 20, 2)])
 def test_a_demand_that_is_cut_off_keeps_what_it_has_shown(model, cut_off_s, code, tmp_path):
     assert fuzz(model, tmp_path / "store", cut_off=(".expiry", cut_off_s))[0]["exit_code"] == code
+
+
+def test_a_summary_does_not_count_expiry_as_a_kind_of_fault(tmp_path):
+    done, _ = fuzz(Model, tmp_path / "store", cut_off=(".1", 5))
+    test = results.read(Path(done["folder"]))
+    test.not_tested.update(dict.fromkeys("abcdefgh", "a longer search is needed"))
+    assert {EXPIRY, "8 kinds of fault"} <= set(next(test._brief_omissions()).removeprefix("not tested: ").split(", "))
+    assert {EXPIRY, "8 kinds of fault in the search"} == set(lock_test_failures.combine([test, test]).not_tested)

@@ -1,0 +1,42 @@
+"""Decides whether a call that never returned is a violation. Part of `checker.claims.reacquire_after_heal`.
+
+The harness replaces a hung client before a recovery has to be over, so that bound cannot decide. A hang is a violation
+all the same if it went on after the last fault while its node served other calls, and CPU starvation does not cover
+half of that time.
+"""
+
+from __future__ import annotations
+
+from checker.bounds import SETTLE_NS
+from checker.faults.disturbed_time import DisturbedTime, covered_ns
+from checker.history import Operation
+from checker.timeline import NANOSECONDS
+
+#: The `kind` of a finding about such a call.
+HUNG = "hung"
+#: A client may back off after a fault, but not for this long once its node serves again.
+BACKOFF_NS_MAX = 10 * NANOSECONDS
+
+
+def is_unexplained(call: Operation, free_since_ns: int, time: DisturbedTime, recovery_ns: int) -> bool:
+    """Return whether neither a fault nor the machine explains a hang. No other holder has since `free_since_ns`."""
+    timeline = time.exemptions.timeline
+    since_ns = max(free_since_ns, _recovered_ns(call, time, recovery_ns))
+    unprovoked_ns = call.last_time - since_ns
+    needed_ns = min(BACKOFF_NS_MAX, (call.last_time - call.invoke.time) // 2)
+    starved_ns = covered_ns((*timeline.busy, *timeline.starved), since_ns, call.last_time)
+    return unprovoked_ns >= max(needed_ns, 2 * starved_ns)
+
+
+def _recovered_ns(call: Operation, time: DisturbedTime, recovery_ns: int) -> int:
+    """Return from when on no fault excuses a call. That of another client counts too, since it can block the server."""
+    faults = time.exemptions.timeline.with_attempts().during(0, call.last_time)
+    if not faults:
+        return 0
+    ends_s = [fault.end_s for fault in faults if fault.end_s is not None]
+    if len(ends_s) < len(faults):
+        return call.last_time
+    healed_ns = round(max(ends_s) * NANOSECONDS)
+    later = (one for one in time.operations if one.invoke.time >= healed_ns and one.node == call.node)
+    served_ns = min((one.last_time for one in later if one.outcome == "ok"), default=healed_ns + recovery_ns)
+    return max(healed_ns + SETTLE_NS, min(served_ns, healed_ns + recovery_ns))
