@@ -87,7 +87,7 @@ class Result:
             return
         if self.failure is not None:
             yield f"Fencepost failed: {self.failure}"
-        for found in explanation.worst_first(self.results)[:1]:
+        for found in explanation.in_reading_order(self.results)[:1]:
             stored = StoredRun(RunFolder(self.folder))
             told = explanation.explain_finding(*found, read(self.history).events, stored.drawing_options, stored.wire)
             yield from explanation_text.lines(explanation.with_logs(told, stored.folder), width)

@@ -83,6 +83,11 @@ def _write(path: Path, text: str) -> None:
         raise
 
 
+def is_unwritable(path: Path, problem: OSError) -> bool:
+    """Return whether an error means that the directory `path` cannot be written, and not that a file is missing."""
+    return not isinstance(problem, FileNotFoundError) or not path.is_dir()
+
+
 def unwritable(path: Path, problem: OSError) -> str:
     """Return the message for a failed write to the store. It adds the path, which the OS error often lacks."""
     return f"the store cannot be written: {path}: {problem.strerror or problem}"

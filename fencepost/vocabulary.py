@@ -55,6 +55,7 @@ FIXES = {
     "a refused acquire that writes": "change the lock and its expiry only if this acquire got it",
     "a deleted lock file": "keep the file; or delete it only while locked, and compare inodes after locking",
     "an empty lock file": "write the owner to a temporary file and link() it into place, so that it is never empty",
+    "a grant without a write": "a read only shows that the lock was free: acquire it again after the wait",
     "blind retry": "turn the client's retries off, or make a retry recognize its own first attempt",
     "failing open": "let the error propagate, and report success only after an explicit yes",
     "an election that ends silently": "call the stop callback in a `finally` block around the renewal loop",
@@ -67,6 +68,7 @@ FIXES = {
 #: The fixes that differ for a file lock, which has no server to make a step atomic.
 FILE_FIXES = {
     "check then act": "the file can change after the check: check and change it under one flock() of a guard file",
+    "release without an owner check": "remove the file only if it still names you, under one flock() of a guard file",
     "renewal without an owner check": "check the owner and extend the lease under one flock() of a guard file",
     "client clocks": "take a lock over only after seeing it unchanged for a lease, on a monotonic clock",
     "a token drawn outside the lock": "draw the token while holding the lock",

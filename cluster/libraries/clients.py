@@ -110,6 +110,8 @@ class LibraryClients:
         self._down: set[str] = set()
         self._launcher = fork_launcher.current.get()
         self._reaper = Reaper() if self._launcher is None else self._launcher.reaper
+        #: Whether Python clients record each line of the lock's code that they run.
+        self.traces = self._launcher is not None and self._launcher.traces
         self._numbers = itertools.count(1)
         self._released: set[int] | None = set() if SECOND_RELEASE in self.adapter.unpromised else None
         self._file_recorders: Mapping[str, FileRecorder] | None = None
@@ -274,13 +276,13 @@ class LibraryClients:
 
     def _tracing(self, client: str) -> dict[str, str]:
         """Return the variables that make a client record the lines that it runs."""
-        if (launcher := self._launcher) is None:
+        if (launcher := self._launcher) is None and not self.traces:
             return {}
         record = str(self._folder / "clients" / client)
         variables = {line_trace.LIBRARY_VARIABLE: self.library}
-        if launcher.traces:
+        if self.traces:
             variables[line_trace.VARIABLE] = record + line_trace.SUFFIX
-        if launcher.covers:
+        if launcher is not None and launcher.covers:
             variables[request_sites.VARIABLE] = record + request_sites.SUFFIX
             variables[line_coverage.VARIABLE] = record + line_coverage.SUFFIX
             variables[line_coverage.IMPORTS_VARIABLE] = "1" * launcher.covers_imports

@@ -13,6 +13,8 @@ import msgspec
 
 #: A connection with a larger message is no longer decoded.
 MESSAGE_BYTES_MAX = 1024 * 1024
+#: The label of the reply to a write that affected no row or document.
+NO_CHANGE = "no change"
 
 
 class DecodeError(ValueError):

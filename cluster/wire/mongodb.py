@@ -6,7 +6,7 @@ import re
 import struct
 from collections.abc import Iterator
 
-from cluster.wire.decoder_interface import FrameBuffer, Message
+from cluster.wire.decoder_interface import NO_CHANGE, FrameBuffer, Message
 
 _OP_QUERY, _OP_MSG = 2004, 2013
 _MORE_TO_COME, _DOCUMENT_SEQUENCE = 0x2, 1
@@ -15,6 +15,8 @@ _HEADER = struct.Struct("<iiiiI")
 #: A command's name is the first key of its BSON document, after the document's length and the value's type.
 _NAME = re.compile(rb".{5}([A-Za-z]{1,32})\0", re.DOTALL)
 _CODE = re.compile(rb"\x10code\0(.{4})", re.DOTALL)
+#: A write's count of documents is 0. It is the first field of the reply, or of findAndModify's `lastErrorObject`.
+_NO_DOCUMENTS = re.compile(rb"\0.{4}(\x03lastErrorObject\0.{4})?\x10n\0\0\0\0\0", re.DOTALL)
 
 
 class MongoDB:
@@ -30,7 +32,8 @@ class MongoDB:
     def replies(self, chunk: bytes) -> Iterator[Message]:
         for offset, frame in self._replies.feed(chunk):
             code = _CODE.search(frame) if b"\x02errmsg\0" in frame else None
-            label = f"error {int.from_bytes(code[1], 'little')}" if code else "ok"
+            success = NO_CHANGE if _NO_DOCUMENTS.match(frame, _HEADER.size) else "ok"
+            label = f"error {int.from_bytes(code[1], 'little')}" if code else success
             yield Message(label, offset, _HEADER.unpack_from(frame)[2])
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from cluster.wire.decoder_interface import DecodeError, FrameBuffer, Message
+from cluster.wire.decoder_interface import NO_CHANGE, DecodeError, FrameBuffer, Message
 
 _VERB = re.compile(
     rb"\s*(alter|begin|call|commit|create|deallocate|delete|discard|do|drop|insert|listen|lock|notify|release|replace"
@@ -25,6 +25,9 @@ _INFALLIBLE = re.compile(
     rb"|use|xa)\b",
     re.IGNORECASE,
 )
+#: The statements whose replies count the affected rows, and PostgreSQL's command tags if there were none.
+_WRITES = ("INSERT", "UPDATE", "DELETE")
+_NO_ROWS = (b"INSERT 0 0\0", b"UPDATE 0\0", b"DELETE 0\0")
 #: PostgreSQL's requests for TLS and for GSSAPI, each answered by a single byte.
 NEGOTIATIONS = (b"\x04\xd2\x16\x2f", b"\x04\xd2\x16\x30")
 _MYSQL_COMMANDS = {1: "quit", 2: "use", 14: "ping", 24: "long data", 25: "close"}
@@ -67,6 +70,8 @@ class PostgreSQL:
         self._prepared: dict[bytes, tuple[str, bool]] = {}
         self._negotiating = False
         self._label, self._infallible, self._result = "sync", False, "ok"
+        #: The command tags of the current reply.
+        self._tags: list[bytes] = []
 
     def requests(self, chunk: bytes) -> Iterator[Message]:
         start = 0
@@ -100,9 +105,13 @@ class PostgreSQL:
                 self._result = f"error {code[1].decode()}" if code else "error"
             elif frame[:1] == b"D":
                 self._result = {b"t": "true", b"f": "false"}.get(frame[11:], "rows")
+            elif frame[:1] == b"C":
+                self._tags.append(frame[5:])
             elif frame[:1] == b"Z":
-                yield Message(self._result)
+                unchanged = self._result == "ok" and self._tags and all(tag in _NO_ROWS for tag in self._tags)
+                yield Message(NO_CHANGE if unchanged else self._result)
                 self._result = "ok"
+                self._tags = []
 
 
 def _postgresql_length(buffer: bytes) -> int | None:
@@ -121,6 +130,8 @@ class MySQL:
     def __init__(self) -> None:
         self._requests, self._replies = FrameBuffer(_mysql_length), FrameBuffer(_mysql_length)
         self._waiting = False
+        #: Whether the next reply counts the rows that a write affected.
+        self._counts_rows = False
         #: The IDs of the prepared statements that cannot fail, and whether the next reply names another.
         self._infallible: set[bytes] = set()
         self._prepares_infallible = False
@@ -128,12 +139,14 @@ class MySQL:
     def requests(self, chunk: bytes) -> Iterator[Message]:
         for offset, frame in self._requests.feed(chunk):
             self._waiting = True
+            self._counts_rows = False
             if frame[3] == 1 and len(frame) == _MYSQL_TLS_REQUEST_BYTES:
                 raise DecodeError("encrypted")
             if frame[3]:
                 yield Message("login", offset)
             elif frame[4] == _MYSQL_QUERY:
                 text = frame[5:].lstrip(b"\0\1")
+                self._counts_rows = _statement(text) in _WRITES and b";" not in text.rstrip(b"; \n")
                 yield Message(_statement(text), offset, infallible=_is_infallible(text, nested_comments=False))
             elif frame[4] == _MYSQL_PREPARE:
                 self._prepares_infallible = _is_infallible(frame[5:], nested_comments=False)
@@ -151,7 +164,8 @@ class MySQL:
                     self._infallible.add(frame[5:9])
                 self._waiting = self._prepares_infallible = False
                 error = f"error {int.from_bytes(frame[5:7], 'little')}"
-                yield Message({0: "ok", 255: error}.get(frame[4], "rows"), offset)
+                success = NO_CHANGE if self._counts_rows and frame[5:6] == b"\0" else "ok"
+                yield Message({0: success, 255: error}.get(frame[4], "rows"), offset)
 
 
 def _mysql_length(buffer: bytes) -> int | None:

@@ -56,17 +56,17 @@ def explain(
     elif (test := result.read(run)) is not None:
         bug = bug_ids.of_failure(_failure(test, run, claim, number, as_json), run)
     elif claim is None and number == 1:
-        telling = (entry for entry in bug_entry.read(run) if entry.id or entry.cause or entry.steps)
+        telling = (entry for entry in bug_entry.read(run) if entry.id or entry.is_diagnosed)
         bug = next((bug_ids.Found(entry, run) for entry in telling), None)
     if bug is not None:
         if bug.folder is None or not RunFolder(bug.folder).history.exists():
-            bug_entry.show(bug.entry.lines(), make_console(as_json))
+            bug_entry.show(bug.entry.lines(verbose=True), make_console(as_json))
             raise Finished(Exit.VIOLATED)
         run, claim, number = bug.folder, bug.entry.claim, 1
     results, events = _results(run)
     if claim is not None and claim not in (checked := results.claims):
         raise UserError(f"--claim: found {claim!r}; expected a check of this run: {', '.join(checked) or 'none'}")
-    violations = story.worst_first(results, claim)
+    violations = story.in_reading_order(results, claim)
     if not violations:
         what = "no check failed" if claim is None else f"{claim} was not violated"
         make_console(as_json).print(f"{run}: {what}", markup=False)
@@ -84,7 +84,7 @@ def explain(
         raise Finished(Exit.VIOLATED)
     console = make_console(False)
     if bug is not None:
-        bug_entry.show(bug.entry.lines(), console)
+        bug_entry.show(bug.entry.lines(verbose=True), console)
     else:
         console.print(indented(vocabulary.plain(explanation.headline)), style="bold red", highlight=False, markup=False)
     console.print()
@@ -135,10 +135,10 @@ def _results(path: Path) -> tuple[checker.Results, Sequence[Event]]:
 
 @app.command("open")
 def open_report(run: RunArgument = Path("store/latest")) -> None:
-    """Open a run's report in the browser."""
+    """Open a run's report in the browser, or print its path if there is no browser."""
     report = RunFolder(run).report
     if not report.is_file():
         raise UserError(f"{run}: has no report.html; `fencepost check {run} --report FILE` creates one")
     if not webbrowser.open(report.resolve().as_uri()):
-        raise UserError(f"no browser could be started; the report is at {report.resolve()}")
+        print(indented(str(report.resolve())))
     raise Finished(Exit.VALID)

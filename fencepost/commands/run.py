@@ -93,6 +93,7 @@ def run(
         make_console(as_json, quiet=quiet, verbose=verbose),
         stop_at_first=stop_at_first,
         accept_new_host_keys=accept_new_host_keys,
+        verbose=verbose,
     )
     if as_json:
         print_json(outcome.to_dict())
@@ -174,7 +175,7 @@ def repro(
     # The details of each run matter less if it is known what to look for.
     is_brief = not verbose and plan.test is None
     replay = Replay(entry, console, same_bug.in_a_replay) if entry is not None and is_brief else None
-    result = _Repeater(plan, folder, console, replay, step).run(times or 1)
+    result = _Repeater(plan, folder, console, replay, step, verbose).run(times or 1)
     _print_result(result, plan, quiet=quiet, as_json=as_json)
     raise Finished(_bisection_code(result, step) if bisect else result.exit)
 
@@ -234,6 +235,7 @@ class _Repeater:
     console: Console
     replay: Replay | None
     step: bisecting.Step | None
+    verbose: bool = False
 
     def run(self, times: int) -> Repetition:
         call = changed_calls.call_of(self.plan)
@@ -272,12 +274,12 @@ class _Repeater:
         if times > 1:
             self.console.rule(f"{number} of {times}", style="dim")
         if not is_replaceable:
-            return run_or_test.run(self.plan, self.store, self.console)
+            return run_or_test.run(self.plan, self.store, self.console, verbose=self.verbose)
         outcome = run_or_test.run(self.plan, self.store, self.console, summary=False)
         if changed_calls.request_is_gone([outcome]):
             self.console.print("no verdict: the targeted request did not occur")
         else:
-            self.console.print(tables.outcome_table(outcome), soft_wrap=True)
+            self.console.print(tables.outcome_table(outcome, verbose=self.verbose), soft_wrap=True)
         return outcome
 
     def _test(self, call: changed_calls.ChangedCall) -> Repetition:

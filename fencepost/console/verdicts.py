@@ -9,7 +9,8 @@ import os
 import shutil
 import sys
 import textwrap
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import islice
 
 import typer
 
@@ -64,8 +65,22 @@ def results_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str
     names = [*minimums, *(name for name, found in results.coverage.items() if found and name not in minimums)]
     if names:
         yield row("coverage", ", ".join(_covered(results, name, minimums.get(name)) for name in names))
-    for warning in results.warnings:
-        yield typer.style("warning     ", fg="yellow") + indented(warning)
+    yield from _warnings(results)
+
+
+def brief_lines(results: Results, explained: Collection[str]) -> Iterator[str]:
+    """Yield one line for each failed or undecided claim that is not `explained`, and then the warnings."""
+    for name, result in results.claims.items():
+        label = {Verdict.INVALID: "also failed", Verdict.UNKNOWN: "undecided"}.get(result.verdict)
+        if label is not None and name not in (COVERAGE, *explained):
+            found = (one.message.partition("\n")[0] for one in result.findings if one.verdict is result.verdict)
+            text = escape_controls(": ".join([name, *islice(found, 1)]))
+            yield row(label, textwrap.shorten(text, max(width() - 12, 40), placeholder=" ..."))
+    yield from _warnings(results)
+
+
+def _warnings(results: Results) -> Iterator[str]:
+    return (typer.style("warning     ", fg="yellow") + indented(warning) for warning in results.warnings)
 
 
 def _below_floor(results: Results) -> Iterator[str]:
@@ -82,7 +97,9 @@ def _exemptions(result: ClaimResult, room: int) -> list[str]:
 
 def _covered(results: Results, name: str, needed: int | None) -> str:
     found = results.coverage.get(name, 0)
-    text = f"{name.replace('_', ' ')} {found:,}" + (f" (needs {needed:,})" if needed is not None else "")
+    # The checks also count the grants of the final phase.
+    label = "grants before the final phase" if name == "grants" else name.replace("_", " ")
+    text = f"{label} {found:,}" + (f" (needs {needed:,})" if needed is not None else "")
     return typer.style(text, fg="yellow") if needed and found < needed else text
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 
@@ -19,40 +18,23 @@ from checker.operations import LOST, refused
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import Fault
 from cluster.libraries.call_options import FORK
-from cluster.libraries.runtime.file_operations import READS
-from cluster.wire.incidental_requests import HANDSHAKE, INCIDENTAL
 from cluster.wire.log import Record
+from fencepost.diagnosis import request_effects as effects
+from fencepost.diagnosis.exchanges import Exchanges
+from fencepost.diagnosis.exchanges import end_of as end_of
+from fencepost.diagnosis.exchanges import start_of as start_of
+from fencepost.diagnosis.request_effects import AFTERMATH, OVERWRITES
 from nemesis.faults.clients import client_name
 from nemesis.kinds import CLIENT_KILL
 
 #: A lease that is rounded to whole seconds falls short by any time up to this.
 ROUNDING_NS = NANOSECONDS
-#: These follow a release without changing the lock.
-AFTERMATH = ("PUBLISH", "NOTIFY", "COMMIT", "UNWATCH", "quit")
-#: These replace a key's value, and so its owner. Their reply is "OK" only if they did.
-_OVERWRITES = ("SET", "SETEX", "PSETEX")
-#: The labels of replies that report a failure of the request, rather than the state of a lock.
-_ERROR = re.compile(r"error\b.*|5\d\d|40[013]|429")
-#: Replies that say that a request changed nothing.
-_NO_EFFECT = ("0", "nil", "false", "EAGAIN", "EEXIST", "ENOENT")
-#: These count only the members that they added, so their reply is 0 after an overwrite too.
-_UPSERTS = ("HSET", "ZADD")
-#: Requests that cannot change a lock.
-_READ = re.compile(r"(H?GET|H?EXISTS|P?TTL|[HL]LEN|[SZ]CARD|ZCOUNT|WATCH|SCRIPT|find|exists|getData|getChildren)\b.*")
 #: A server may notice this late that a lease has expired.
 _EXPIRY_LAG_NS = 700_000_000
 #: The `f` that stands for the orderly end of a client's process.
 EXIT = "exit"
 #: What a reader calls a call, where that is not its `f`.
 _CALL_NAMES = {LOST: "check of its lock", FORK: "release in a forked child", "drop": "garbage collection"}
-
-
-def start_of(call: Operation) -> int:
-    return call.invoke.time
-
-
-def end_of(call: Operation) -> int:
-    return OPEN if call.completion is None else call.completion.time
 
 
 def _as_exit(event: Event) -> Event:
@@ -65,20 +47,15 @@ def _as_exit(event: Event) -> Event:
     return replace(event, process=value["targets"][0], type="invoke" if value["action"] == "inject" else "ok", f=EXIT)
 
 
-class Blame:
+class Blame(Exchanges):
     """The evidence around one finding. Times are ns since the start of the run."""
 
     def __init__(
         self, finding: Finding, history: History, wire: Sequence[Record], clients: int, *, on_files: bool = False
     ) -> None:
+        super().__init__(history, wire, clients)
         self.on_files = on_files or any(record.file for record in wire)
         self.finding = finding
-        self.history = history
-        self.wire = wire
-        self._clients = clients
-        self._records = {one.index: one for one in wire}
-        self._fates = {one.of: one for one in wire if one.kind not in ("request", "reply", "truncated")}
-        self._replies = {one.of: one for one in reversed(wire) if one.kind == "reply"}
         self.stale_token = bool(finding.data.get("stale_token"))
         cited = {one.index for one in finding.operations}
         #: The calls that the finding cites, in the order in which they ended.
@@ -89,41 +66,18 @@ class Blame:
     def timeline(self) -> Timeline:
         return Timeline.of(self.history.events)
 
-    def client(self, call: Operation) -> int:
-        return call.process % self._clients
-
-    def requests(self, call: Operation) -> list[Record]:
-        """Return the requests that the call's client sent during it."""
-        name, start, end = client_name(self.client(call)), start_of(call), end_of(call)
-        return [one for one in self.wire if one.kind == "request" and one.client == name and start <= one.time <= end]
-
     def named(self, call: Operation) -> str:
         """Return a call's name for a sentence, such as "client 1's release"."""
         other_lock = " of another lock" if call.key and self.finding.key not in (None, call.key) else ""
         action = "drop" if call.value.get("drops") else call.f
         return f"client {self.client(call)}'s {_CALL_NAMES.get(action, action)}{other_lock}"
 
-    def sent_by(self, call: Operation, start: int, end: int) -> list[Record]:
-        """Return the requests of the call's client in a period, without those that only concern its connection."""
-        name = client_name(self.client(call))
-        sent = (record for record in self.wire if record.kind == "request" and record.client == name)
-        return [record for record in sent if start <= record.time <= end and record.label not in HANDSHAKE + INCIDENTAL]
-
-    def lock_requests(self, call: Operation) -> list[Record]:
-        return self.sent_by(call, start_of(call), end_of(call))
-
-    def declined(self, request: Record) -> bool:
-        return self.reply(request) in _NO_EFFECT and request.label not in _UPSERTS
-
-    def is_read(self, request: Record) -> bool:
-        return request.label.partition(" ")[0] in READS if request.file else bool(_READ.fullmatch(request.label))
-
-    def is_harmless(self, request: Record) -> bool:
-        """Return whether a request's label or reply says that it changed nothing."""
-        return self.is_read(request) or self.declined(request) or bool(_ERROR.fullmatch(self.reply(request) or ""))
-
-    def answer(self, request: Record) -> str:
-        return "no reply" if (reply := self.reply(request)) is None else f"the reply {reply}"
+    @cached_property
+    def unwritten_grant(self) -> Operation | None:
+        """The first of the overlapping grants that the server never made."""
+        if self.overlap is None or len(set(map(self.client, self.overlap))) == 1:  # a nested acquire need not write
+            return None
+        return next(filter(self.is_unwritten, self.overlap), None)
 
     def is_outdated(self, request: Record) -> bool:
         """Return whether another client acquired and released the lock between a request's call and the violation."""
@@ -201,7 +155,7 @@ class Blame:
                 continue
             # A holder can end its grant without a request: it can stop its renewals, or close a file.
             silent = own and (call.f != LOST or self.on_files)
-            if silent or not self.wire or not all(map(self.is_read, self.lock_requests(call))):
+            if silent or not self.wire or not all(map(self.changed_nothing, self.lock_requests(call))):
                 found.append(call)
         return sorted(found, key=start_of)
 
@@ -216,7 +170,7 @@ class Blame:
     @cached_property
     def spent_wait(self) -> Operation | None:
         """The grant that ended one lease after its acquire began to wait, rather than after it got the lock."""
-        if self.overlap is None or self.finding.claim in OF_SEVERAL:
+        if self.overlap is None or self.finding.claim in OF_SEVERAL or self.unwritten_grant:
             return None
         holder, rival = self.overlap
         if not holder.lease_ns or not holder.value.get("wait_ms") or self.shape == "race":
@@ -232,35 +186,6 @@ class Blame:
         vague = expiry < granted and self.finding.data.get("endless")
         fits = expiry < self.decided(rival) < granted + holder.lease_ns - ROUNDING_NS
         return holder if fits and not outlasted and not vague else None
-
-    def arrival(self, message: Record) -> int | None:
-        """Return when the proxy passed a message on, or None if no peer received it."""
-        fate = self._fates.get(message.index, message)
-        received = fate is message or (fate.kind == "delivered" and not (fate.abandoned and message.kind == "reply"))
-        return fate.time if received else None
-
-    def answered(self, request: Record, call: Operation) -> bool:
-        """Return whether the server got the request, and its reply reached the client before the call ended."""
-        arrival = self.reply_arrival(request)
-        return arrival is not None and arrival <= end_of(call)
-
-    def reply_arrival(self, request: Record) -> int | None:
-        reply = self._replies.get(request.index)
-        return None if reply is None or self.arrival(request) is None else self.arrival(reply)
-
-    def reply(self, request: Record) -> str | None:
-        """Return the label of the reply to a request, or None if there was none."""
-        return reply.label if (reply := self._replies.get(request.index)) else None
-
-    def failed(self, request: Record, call: Operation) -> bool:
-        """Return whether a request got an error reply, or a fault kept its reply from the call."""
-        lost = request is self.targeted and not self.answered(request, call)
-        return lost or _ERROR.fullmatch(self.reply(request) or "") is not None
-
-    def last_request(self, call: Operation) -> Record | None:
-        """Return the call's last request that may have changed the lock."""
-        requests = self.requests(call)
-        return next((one for one in reversed(requests) if one.label not in AFTERMATH), next(iter(requests), None))
 
     @cached_property
     def late_renewal(self) -> Operation | None:
@@ -296,12 +221,6 @@ class Blame:
         return request if self.failed(request, release) else None
 
     @cached_property
-    def targeted(self) -> Record | None:
-        """The first request that a fault hit, itself or at its reply."""
-        message = self._records.get(next(iter(self._fates), None) or -1)
-        return self._records.get(message.of or -1) if message is not None and message.kind == "reply" else message
-
-    @cached_property
     def late_clean_up(self) -> Record | None:
         """A write with which an acquire reacted to a failed request, if it arrived during another client's grant."""
         failed = self.targeted
@@ -324,7 +243,7 @@ class Blame:
         if [one.label for one in self.requests(call) if one.label not in AFTERMATH] in (["DEL"], ["UNLINK"]):
             return None
         for one in self.wire:
-            overwrites = (one.kind, one.client) == ("request", release.client) and one.label in _OVERWRITES
+            overwrites = (one.kind, one.client) == ("request", release.client) and one.label in OVERWRITES
             if overwrites and self.reply(one) == "OK" and end_of(self.grants[0]) < one.time < start_of(call):
                 sender = self.sender(one)
                 if sender is None or (sender.f, sender.key) == ("renew", call.key):
@@ -332,8 +251,37 @@ class Blame:
         return None
 
     @property
-    def foreign_release(self) -> Record | None:
+    def suspected_release(self) -> Record | None:
+        """Another client's release request during the lost grant, whatever its effect. Bug IDs are named after it."""
         return None if self.foreign_write else self._release_of_lost_grant
+
+    @cached_property
+    def foreign_release(self) -> Record | None:
+        """The request of another client's release that can have ended the lost grant."""
+        if self.unwritten_grant is not None:  # there was nothing to free
+            return None
+        if (suspect := self.suspected_release) is None:
+            return self.stale_removal
+        call = self.sender(suspect)
+        earlier = (request for request in (self.writes(call) if call else ()) if request.index < suspect.index)
+        during = (request for request in earlier if (self.arrival(request) or 0) > end_of(self.grants[0]))
+        return next((one for one in (suspect, *during) if not self.changed_nothing(one)), None)
+
+    @cached_property
+    def stale_removal(self) -> Record | None:
+        """The operation with which a former holder's release removed the file that marked its successor's grant."""
+        if self.overlap is None or not self.on_files:
+            return None
+        holder, rival = self.overlap
+        markers = self.files_left_by(holder)
+        for call in self.history.by_key[holder.key]:
+            if call.f != "release" or self.client(call) in (self.client(holder), self.client(rival)):
+                continue
+            for request in filter(effects.is_removal, self.requests(call)):
+                during = end_of(holder) < (self.arrival(request) or 0) < end_of(rival)
+                if during and effects.file_name(request) in markers and not self.is_harmless(request):
+                    return request
+        return None
 
     @cached_property
     def _release_of_lost_grant(self) -> Record | None:
@@ -385,10 +333,13 @@ class Blame:
 
     @cached_property
     def short_lease(self) -> Operation | None:
-        """The grant that was lost in the last second of its lease, if nothing but a delay had happened to it.
+        """The grant whose lease was too short, as it is when a server rounds it down. A delay cannot shorten one."""
+        grant = self.lost_in_last_second
+        return None if grant is None or self.unwritten_grant or self.stale_removal else grant
 
-        A delay cannot shorten a lease, so the lease itself is too short, as it is when a server rounds it down.
-        """
+    @cached_property
+    def lost_in_last_second(self) -> Operation | None:
+        """The grant that was lost in the last second of its lease, if the only faults were delays."""
         faults = (one for one in self.timeline.faults if one.took_effect and one.start < self.cited[-1].end)
         if not self.grants or self._release_of_lost_grant or any(one.kind not in DELAYING_FAULTS for one in faults):
             return None
@@ -417,19 +368,13 @@ class Blame:
         overlap = self.finding.claim in EXCLUSION and self.grants[1:] and not self.stale_token
         return self.last_request(max(self.grants, key=self.decided)) if overlap else None
 
-    def decided(self, call: Operation) -> int:
-        """Return when the server answered a call's last request; without one, when the call ended."""
-        request = self.last_request(call)
-        reply = request and self._replies.get(request.index)
-        return end_of(call) if reply is None else reply.time
-
     @property
     def request(self) -> Record | None:
         """The request at fault, if the evidence singles one out."""
-        if self.short_lease is not None:
+        if self.short_lease is not None or self.unwritten_grant is not None:
             return None
         if self.targeted is not None and self.targeted.file:  # a call's last file operation only cleans up
-            return self.targeted
+            return self.stale_removal or self.targeted
         renewal = self.late_renewal and self.last_request(self.late_renewal)
         foreign = self.foreign_write or self.foreign_release or self.late_clean_up
         return foreign or renewal or self.failed_release or self.targeted
@@ -438,9 +383,5 @@ class Blame:
     def call(self) -> Operation | None:
         """The call that sent the request at fault. Without such a request, the call that completed the violation."""
         if (request := self.request) is None:
-            return self.late_renewal or (self.cited[-1] if self.cited else None)
+            return self.unwritten_grant or self.late_renewal or (self.cited[-1] if self.cited else None)
         return self.sender(request)
-
-    def sender(self, request: Record) -> Operation | None:
-        own = (one for one in reversed(self.history.operations) if client_name(self.client(one)) == request.client)
-        return next((one for one in own if start_of(one) <= request.time <= end_of(one)), None)

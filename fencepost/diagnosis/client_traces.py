@@ -78,8 +78,8 @@ def _previous_time(request: Record, wire: Sequence[Record]) -> int:
     return max((one.time for one in own if one.index < request.index), default=0)
 
 
-def discard(test: RunFolder) -> None:
-    """Delete the traces of a test's cases, which are large and name this machine's paths."""
-    for file in test.cases.glob("*/clients/*"):
+def discard(run: RunFolder) -> None:
+    """Delete the traces of a run, or of a test's cases. They are large and name this machine's paths."""
+    for file in (*run.path.glob("clients/*"), *run.cases.glob("*/clients/*")):
         if file.suffix in (line_trace.SUFFIX, request_sites.SUFFIX):
             file.unlink()

@@ -7,13 +7,16 @@ violation. Where the evidence fits several calls equally, or a server's fault, n
 
 from __future__ import annotations
 
+from itertools import filterfalse
+
 from checker import operations
 from checker.claims import lost_lock, release_answers
 from checker.history import Operation
+from cluster.wire.log import Record
 from fencepost.diagnosis import mistakes, observations
 from fencepost.diagnosis.blame import ROUNDING_NS, Blame, end_of
-from fencepost.diagnosis.observations.calls import NEW_LEASE
 from fencepost.diagnosis.observations.observation import Culprit
+from fencepost.diagnosis.request_effects import NEW_LEASE
 from nemesis.faults.clients import client_name
 
 
@@ -24,6 +27,8 @@ def find(blame: Blame) -> Culprit | None:
         lease = next((request for request in blame.requests(grant) if NEW_LEASE.search(request.label)), None)
         return Culprit(grant, lease, "whose lease began before the wait")
     mistake = mistakes.recognize(blame)
+    if mistake is not None and mistake.name == mistakes.UNWRITTEN:
+        return Culprit(blame.unwritten_grant)
     if mistake is None and (observed := observations.observe(blame).culprit) is not None:
         return observed
     if blame.server_faults:
@@ -41,7 +46,7 @@ def _of_check(blame: Blame, mistake: mistakes.Mistake | None) -> Culprit | None:
 
 def _of_violation(blame: Blame, mistake: mistakes.Mistake | None) -> Culprit | None:
     if (request := blame.request) is not None and request.time <= end_of(blame.cited[-1]):
-        exposed_it = request is blame.targeted and not blame.is_outdated(request)
+        exposed_it = request is blame.targeted and not blame.is_outdated(request) and not _had_no_effect(blame, request)
         if mistake is not None or exposed_it:
             return Culprit(blame.call, request)
     if (renewal := blame.late_renewal) is not None:
@@ -51,6 +56,19 @@ def _of_violation(blame: Blame, mistake: mistakes.Mistake | None) -> Culprit | N
     if blame.finding.claim == release_answers.CLAIM and not blame.faults:
         return _of_wrong_answer(blame)
     return None
+
+
+def _had_no_effect(blame: Blame, request: Record) -> bool:
+    """Return whether a request that a fault delayed cannot have admitted a second holder.
+
+    The reply to a holder's own request can mislead it, even if that request changed nothing.
+    """
+    holders = {client_name(blame.client(grant)) for grant in blame.overlap or ()}
+    if not holders or request.client in holders:
+        return False
+    call = blame.sender(request)
+    later = (other for other in (blame.writes(call) if call else ()) if other.index > request.index)
+    return all(map(blame.changed_nothing, (request, *later)))
 
 
 def _of_wrong_answer(blame: Blame) -> Culprit | None:
@@ -86,7 +104,9 @@ def _of_overlap(blame: Blame, holder: Operation, rival: Operation) -> Culprit | 
     if len(blame.refusals) == 1 and not harmless:
         return None  # the refused acquire may have freed the lock
     if sent := blame.sent_by(holder, end_of(holder), end_of(rival)):
-        return Culprit(blame.sender(sent[-1]), sent[-1], "the holder's last request before it lost the lock")
+        if (write := next(filterfalse(blame.changed_nothing, reversed(sent)), None)) is None:
+            return None
+        return Culprit(blame.sender(write), write, "the holder's last write before it lost the lock")
     return None if blame.finding.data.get("endless") else Culprit(holder, why="whose lease ended early")
 
 

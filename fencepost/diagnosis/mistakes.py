@@ -19,7 +19,9 @@ from checker.operations import CAMPAIGN_RAISED, LOST
 from checker.severity import is_safety
 from cluster.wire.log import Record
 from fencepost import vocabulary
-from fencepost.diagnosis.blame import AFTERMATH, Blame, end_of, start_of
+from fencepost.diagnosis import request_effects as effects
+from fencepost.diagnosis.blame import Blame, end_of, start_of
+from fencepost.diagnosis.request_effects import AFTERMATH
 from nemesis.faults.clients import client_name
 from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, KILL
 
@@ -31,7 +33,7 @@ _Entry = TypeVar("_Entry", bound="DataclassInstance")
 
 SPENT_WAIT = "a lease that starts before the wait"
 UNREPLICATED = "an unreplicated grant"
-_FILE_LOCKS = ("flock ", "lockf ", "fcntl ")
+UNWRITTEN = "a grant without a write"
 _OF_FALSE_GRANTS = (*EXCLUSION, fencing.CLAIM, lost_lock.CLAIM, release_answers.CLAIM)
 
 
@@ -120,6 +122,19 @@ def _spent_wait(blame: Blame) -> str | None:
     )
 
 
+def _grant_without_write(blame: Blame) -> str | None:
+    if (grant := blame.unwritten_grant) is None:
+        return None
+    last = blame.lock_requests(grant)[-1]
+    refusal = next(filter(blame.was_refused, reversed(blame.writes(grant))), None)
+    if refusal is None or refusal is last:  # it may hold a lease from earlier, or have misread the reply
+        return None
+    return (
+        f"{blame.named(grant)} succeeded without any successful write: {refusal.label} was refused, and then"
+        f" {last.label} got {blame.answer(last)}"
+    )
+
+
 def _failing_open(blame: Blame) -> str | None:
     if len({one.node for one in blame.wire}) > 1:  # a majority may have answered
         return None
@@ -164,6 +179,8 @@ def _interleaved(blame: Blame) -> str | None:
         return None
     if blame.late_clean_up is not None:  # a request that failed was no check
         return None
+    if blame.unwritten_grant is not None:
+        return None
     arrivals = _executed_requests(blame, call)
     # A write may have taken one permit of a semaphore, and then the other client rightly got another.
     takes_permit = (blame.finding.claim, call.f) == (semaphore_permits.CLAIM, "acquire")
@@ -171,6 +188,9 @@ def _interleaved(blame: Blame) -> str | None:
         if (around := _requests_around(other, arrivals)) is None:
             continue
         check, act = around
+        acts = (request for _, request in arrivals if request.index >= act.index)
+        if blame.overlap is not None and all(map(blame.changed_nothing, acts)):
+            continue
         if check.label != act.label and (blame.is_harmless(check) or not takes_permit):
             between = f"{check.label} and {act.label}"
             return f"client {blame.client(other)} acquired the lock between {between} of one {call.f}"
@@ -206,7 +226,7 @@ def _deleted_file(blame: Blame) -> str | None:
     if blame.overlap is None:
         return None
     requests = (request for grant in blame.overlap for request in blame.requests(grant))
-    locked = {request.label.partition(" ")[2] for request in requests if request.label.startswith(_FILE_LOCKS)}
+    locked = {effects.file_name(request) for request in requests if effects.takes_kernel_lock(request)}
     start = min(map(start_of, blame.overlap))
     end = max(map(end_of, blame.overlap))
     for request in blame.wire:
@@ -238,11 +258,12 @@ def _empty_file(blame: Blame) -> str | None:
 def _unchecked_release(blame: Blame) -> str | None:
     if (request := blame.foreign_release) is None or blame.call is None:
         return None
-    freed_nothing = blame.is_read(request) or (blame.declined(request) and blame.call.outcome == "fail")
+    freed_nothing = blame.declined(request) and blame.call.outcome == "fail"
     if freed_nothing or (blame.refusals and blame.held_until > (blame.arrival(request) or 0)):
         return None
     sender, holder = blame.client(blame.call), blame.client(blame.grants[0])
-    return f"{request.label} from client {sender} reached the server while client {holder} held the lock"
+    effect = "succeeded" if request.file else "reached the server"
+    return f"{request.label} from client {sender} {effect} while client {holder} held the lock"
 
 
 def _refused_write(blame: Blame) -> str | None:
@@ -259,7 +280,7 @@ def _unchecked_renewal(blame: Blame) -> str | None:
     if (write := blame.foreign_write) is not None:
         holder = blame.client(blame.grants[0])
         return f"{write.label} from {write.client.replace('-', ' ')} succeeded while client {holder} held the lock"
-    if (renewal := blame.late_renewal) is None:
+    if (renewal := blame.late_renewal) is None or blame.ignored_refusal(renewal):
         return None
     return f"client {blame.client(renewal)} renewed the lock after losing it to client {blame.client(blame.grants[-1])}"
 
@@ -271,6 +292,7 @@ RULES: dict[str, Callable[[Blame], str | None]] = {
     UNREPLICATED: _unreplicated_grant,
     "an election that ends silently": _silent_election,
     "no local deadline": _no_deadline,
+    UNWRITTEN: _grant_without_write,
     "failing open": _failing_open,
     "blind retry": _blind_retry,
     "a token drawn outside the lock": _token_outside_lock,

@@ -21,7 +21,7 @@ from checker.operations import LOST
 from cluster.libraries.runtime import line_trace
 from cluster.redaction import redact
 from fencepost import secret_files
-from fencepost.diagnosis import culprit
+from fencepost.diagnosis import culprit, mistakes, observations, request_effects
 from fencepost.diagnosis.blame import EXIT, Blame, end_of, start_of
 from fencepost.diagnosis.client_traces import Entry, Traces
 from fencepost.diagnosis.frames import Frame, Source
@@ -47,8 +47,8 @@ class Line(NamedTuple):
 
 def find(blame: Blame, traces: Traces) -> Line | None:
     """Return the line at fault, or None if the clients were not traced or the evidence names no line."""
-    if blame.finding.claim in EXCLUSION and not blame.stale_token and (removal := next(_removals(blame, traces), None)):
-        return removal
+    if (line := _removal(blame, traces) or _entered_unwritten(blame, traces)) is not None:
+        return line
     if (found := culprit.find(blame)) is None:
         return None
     call = found.call
@@ -64,6 +64,33 @@ def find(blame: Blame, traces: Traces) -> Line | None:
     if entry is None or not entry.frames:
         return None
     return _despite_failure(found, entry, during, blame) or Line(client, entry, _because(did, found.why))
+
+
+def _removal(blame: Blame, traces: Traces) -> Line | None:
+    if blame.finding.claim not in EXCLUSION or blame.stale_token or blame.unwritten_grant:
+        return None
+    # A client rightly takes a stale lock over. If the run shows why the lock went stale, that is the bug.
+    observed = Observation() if mistakes.recognize(blame) else observations.observe(blame)
+    takers = blame.grants if observed.hint and observed.culprit else ()
+    removals = _removals(blame, traces)
+    return next((line for line in removals if _call_at(blame, line.client, line.entry.time) not in takers), None)
+
+
+def _entered_unwritten(blame: Blame, traces: Traces) -> Line | None:
+    """Return the line with which an acquire went from a refused write to its last read, after which it succeeded."""
+    if (grant := blame.unwritten_grant) is None:
+        return None
+    last = blame.lock_requests(grant)[-1]
+    refusal = next(filter(blame.was_refused, reversed(blame.writes(grant))), last)
+    write, read = (traces.sender(request, blame.wire, grant) for request in (refusal, last))
+    if refusal is last or write is None or read is None:
+        return None
+    # The stacks part in the function that made both requests. Those below it are correct helpers.
+    pairs = enumerate(zip(reversed(write.frames), reversed(read.frames), strict=False), 1)
+    if (depth := next((depth for depth, (one, other) in pairs if one != other), None)) is None:
+        return None
+    did = f"went on after {refusal.label} was refused, and {blame.named(grant)} succeeded"
+    return Line(last.client, read._replace(frames=read.frames[-depth:]), did, True)
 
 
 def _client_of(found: Culprit, blame: Blame) -> str:
@@ -128,15 +155,28 @@ def _removals(blame: Blame, traces: Traces) -> Iterator[Line]:
                 opened.pop(one.detail, None)
         for client in sorted(traces.by_client.keys() - {holder}):
             for one in traces.between(client, start_of(grant), end_of(blame.grants[-1])):
-                if one.kind == line_trace.REMOVAL and one.time > opened.get(one.detail, one.time):
+                of_holder = one.kind == line_trace.REMOVAL and one.time > opened.get(one.detail, one.time)
+                if of_holder and not _removed_nothing(blame, client, one):
                     did = f"removed the file that {blame.named(grant)} had opened"
                     yield Line(client, one, did, True, _removed(blame, client, one))
 
 
-def _removed(blame: Blame, client: str, removal: Entry) -> Observation:
+def _removed_nothing(blame: Blame, client: str, removal: Entry) -> bool:
+    """Return whether a removal failed. The trace has only the attempt, and the wire log its result."""
+    own = (record for record in blame.wire if (record.kind, record.client) == ("request", client))
+    requests = filter(request_effects.is_removal, own)
+    request = min(requests, key=lambda one: abs((blame.arrival(one) or one.time) - removal.time), default=None)
+    return request is not None and blame.is_harmless(request)
+
+
+def _call_at(blame: Blame, client: str, time: int) -> Operation | None:
     calls = (*blame.process_events, *blame.history.operations)
     own = (call for call in calls if client_name(blame.client(call)) == client)
-    call = next((call for call in own if start_of(call) <= removal.time <= end_of(call)), None)
+    return next((call for call in own if start_of(call) <= time <= end_of(call)), None)
+
+
+def _removed(blame: Blame, client: str, removal: Entry) -> Observation:
+    call = _call_at(blame, client, removal.time)
     who = client.replace("-", " ") if call is None else blame.named(call)
     seen = f"{who} removed a lock file that another client was using"
     if call in blame.process_events:

@@ -21,6 +21,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.stored_results import finding_of
+from fencepost.vocabulary import plain
 
 
 class Example:
@@ -38,7 +39,10 @@ class Example:
         found = finding_of(violation.evidence, claim)
         self._told = explanation.explain_finding(claim, found, events, stored.drawing_options, stored.wire)
         own = (entry for entry in bug_entry.read(run.path) if entry.id == violation.signature.id)
-        entry = next(own, None) or bug_report.entry_of(run, found, self._told, events)
+        # Only the run itself could name a line, since its traces are gone.
+        sentence = plain(self._told.headline)
+        traced = (entry for entry in bug_entry.read(run.path) if entry.where and entry.sentence == sentence)
+        entry = next(own, None) or next(traced, None) or bug_report.entry_of(run, found, self._told, events)
         self._entry = replace(entry, id=violation.signature.id)
         nodes = len({event.node for event in events if event.node is not None})
         faults = len({(event.value or {}).get("fault") for event in events if event.process == NEMESIS} - {None})

@@ -155,6 +155,16 @@ class Finding:
         return entry.shown_with(*(("Also", vocabulary.plain(row)) for row in rows))
 
     @property
+    def on_page(self) -> BugEntry:
+        """The entry for the finding's own page, which has a section for the logs."""
+        return replace(self.shown, logs=()) if self.logs else self.shown
+
+    @property
+    def needs_steps(self) -> bool:
+        """Whether its page needs `steps` and their picture, because the entry does not show what happened."""
+        return bool(self.steps) and not self.shown.steps and self.shown.diagram is None
+
+    @property
     def broken_builds(self) -> set[str]:
         return {night.build for night in self.nights if night.seen}
 

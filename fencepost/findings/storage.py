@@ -158,9 +158,11 @@ def page(finding: Finding) -> str:
     )
     seen, runs = sum(night.seen for night in finding.nights), sum(night.runs for night in finding.nights)
     also = f"\n- also violates: {escaped(', '.join(finding.also))}" if finding.also else ""
-    entry = finding.shown.shown_with(replay=f"fencepost repro {finding.id}/repro.yaml{times_option(finding)}")
-    story = f"![What happened](picture.svg)\n\n{bug_report.steps(finding.steps)}\n\n" if finding.steps else ""
-    return f"""# {escaped(entry.sentence)}
+    entry = finding.on_page
+    story = f"![What happened](picture.svg)\n\n{bug_report.steps(finding.steps)}\n\n" if finding.needs_steps else ""
+    return f"""# {escaped(entry.title)}
+
+    fencepost repro {finding.id}/repro.yaml{times_option(finding)}
 
 {entry.markdown()}
 {story}## History

@@ -460,7 +460,7 @@ class AdapterChecks:
         what = "fencing tokens"
         if self._tokens == sorted(set(self._tokens)):
             return CheckResult(what, f"increase from grant to grant: {self._tokens[0]} to {self._tokens[-1]}")
-        return CheckResult(what, f"differ by key ({', '.join(map(str, self._tokens[:8]))}, ...)", CheckStatus.NOTE)
+        return CheckResult(what, f"differ by key ({', '.join(map(str, self._tokens[:8]))}, ...)")
 
     # ---- calls
 

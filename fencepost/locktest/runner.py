@@ -21,7 +21,7 @@ from cluster import systems, venvs
 from cluster.libraries.fork_launcher import shared_launcher
 from cluster.systems.server import missing
 from fencepost import vocabulary
-from fencepost.atomic_files import unwritable, write_json, write_text
+from fencepost.atomic_files import is_unwritable, unwritable, write_json, write_text
 from fencepost.console.progress import Status, shown
 from fencepost.diagnosis import client_traces
 from fencepost.exits import Exit, UserError
@@ -105,6 +105,8 @@ def run(
                     client_traces.discard(folder)
                     kept_data.discard_server_data(folder, done)
             except OSError as problem:
+                if not is_unwritable(folder.path, problem):
+                    raise
                 raise UserError(unwritable(folder.path, problem)) from problem
             if (files := code_copy.left_out(folder, "secrets", "others")) is not None:
                 console.print(tables.row("not stored", files), soft_wrap=True)

@@ -89,7 +89,7 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) 
     points = plot_data.points(calls)
     found_faults = plot_data.faults(view.timeline)
     clock_offsets = clocks.offsets(view.timeline)
-    violation = next(iter(story.worst_first(checked)), None)
+    violation = next(iter(story.in_reading_order(checked)), None)
     stored = [] if about.folder is None else bug_entry.read(about.folder.path)
     explanation = None if violation is None else story.explain(*violation, view, about.wire)
     if explanation is not None and about.folder is not None:
@@ -100,7 +100,7 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) 
         .render(
             about=about,
             story=explanation,
-            entries=[entry for entry in stored if entry.claim in checked.violated and (entry.id or entry.cause)],
+            entries=[entry for entry in stored if entry.claim in checked.violated and (entry.id or entry.is_diagnosed)],
             log_rows=[] if explanation is None else _log_rows(explanation),
             severity=severity.headline_of(checked),
             warnings=checked.warnings,

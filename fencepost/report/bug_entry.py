@@ -22,6 +22,7 @@ from fencepost import audit_folder, vocabulary
 from fencepost.atomic_files import write_json
 from fencepost.command_hints import NAME, command
 from fencepost.diagnosis.clusters import Diagnosis
+from fencepost.diagnosis.frames import Source
 from fencepost.report import node_logs
 from fencepost.report.request_diagram import Diagram
 from fencepost.run_folder import RunFolder
@@ -34,6 +35,11 @@ WIDTH = 100
 LOG_WIDTH = WIDTH - 11
 #: The labels of the rows that are code or commands, and so are never wrapped.
 VERBATIM = ("", "Before", "Logs", "Docs", "Calls", "Report", "Bisect", "Replay")
+#: The lines of `Where` beside the place and its code, in a summary without `-v`.
+CALLERS_MAX = 3
+_THROUGH, _CALLED_FROM = "through ", "called from "
+#: The file, line and function with which `Where` begins if the clients were traced.
+_LINE = re.compile(r".+?:\d+ in \S+")
 
 #: A label and its text. An empty label continues the row above.
 Row = tuple[str, str]
@@ -76,6 +82,27 @@ class BugEntry:
     def safety(self) -> bool:
         return is_safety(self.claim)
 
+    @property
+    def title(self) -> str:
+        """The sentence with the place. Many bugs end in the same sentence, so a list of them needs both."""
+        if not self.where:
+            return self.sentence
+        place = line[0] if (line := _LINE.match(self.where[0])) else self.where[0]
+        kind, colon, rest = self.sentence.partition(": ")
+        return f"{kind} at {place}: {rest}" if colon else f"{self.sentence}, at {place}"
+
+    @property
+    def is_diagnosed(self) -> bool:
+        """Whether it says more than the checker's finding does."""
+        return bool(self.where or self.cause or self.steps or self.seen)
+
+    def with_few_callers(self) -> BugEntry:
+        """Return the entry with at most `CALLERS_MAX` other frames. The adapter's and the nearest callers say most."""
+        callers = [place for place, line in enumerate(self.where) if line.startswith(_CALLED_FROM)]
+        callees = [place for place, line in enumerate(self.where) if line.startswith(_THROUGH)]
+        dropped = [*callers[-1:], *callers[:-1], *callees][CALLERS_MAX:]
+        return replace(self, where=tuple(line for place, line in enumerate(self.where) if place not in dropped))
+
     def shown_with(self, *rows: Row, replay: str = "") -> BugEntry:
         """Return the entry with what only its reader's situation can add."""
         return replace(self, more=(*self.more, *rows), replay=replay or self.replay)
@@ -99,10 +126,10 @@ class BugEntry:
     def is_code(self, label: str) -> bool:
         return label in VERBATIM or (label == "Seen" and bool(self.steps))
 
-    def lines(self, prefix: str = "") -> Iterator[str]:
+    def lines(self, prefix: str = "", *, verbose: bool = False) -> Iterator[str]:
         """Yield the entry for a terminal, with control characters escaped. `prefix` is a text such as "1. "."""
         yield from wrapped(prefix, self.sentence)
-        for name, text in self.rows():
+        for name, text in (self if verbose else self.with_few_callers()).rows():
             label = " " * len(prefix) + (name and f"{name}:").ljust(8)
             if name == "Docs":  # here, the reader can start Fencepost as this process was started
                 yield indented(label + command(["docs", self.docs]))
@@ -114,7 +141,7 @@ class BugEntry:
     def text(self) -> str:
         """Return the entry and its diagram as plain text, as JUnit needs it."""
         drawn = [] if self.diagram is None else ["", *self.diagram.lines()]
-        return "\n".join([*self.lines(), *drawn])
+        return "\n".join([*self.lines(verbose=True), *drawn])
 
     def markdown(self) -> str:
         """Return the rows and the diagram as Markdown. The caller makes a heading of the sentence."""
@@ -126,6 +153,17 @@ class BugEntry:
             drawn = "\n".join(self.diagram.lines())
             lines += ["", "Calls and requests:", "", textwrap.indent(drawn, "    ")]
         return "\n".join(lines) + "\n"
+
+
+def where(source: Source) -> tuple[str, ...]:
+    """Return the lines of `Where` for a line of the lock's code."""
+    line, *callers = source.frames
+    return (
+        f"{line.place} {vocabulary.plain(source.did)}",
+        *([f"  {line.code}"] if line.code else []),
+        *(_THROUGH + callee.place for callee in reversed(source.through)),
+        *(_CALLED_FROM + caller.place for caller in callers),
+    )
 
 
 def labelled(label: str, lines: Sequence[str]) -> list[Row]:

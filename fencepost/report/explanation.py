@@ -22,6 +22,7 @@ from checker.promises import EVERYTHING, Promises
 from checker.timeline import Timeline
 from checker.verdict import Finding, Verdict
 from cluster.wire.log import Record
+from fencepost.diagnosis import first_violations
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.report import isolation, missing_calls, node_logs, plot_data, suspect_slow_calls
 from fencepost.report.call_pairing import Call, Ending
@@ -164,6 +165,13 @@ def violations(results: AnyResults, claim: str | None = None) -> list[tuple[str,
 def worst_first(results: AnyResults, claim: str | None = None) -> list[tuple[str, Finding]]:
     """Return the violations in the order in which a reader should see them: safety before availability."""
     return sorted(_violations(results, claim), key=lambda violation: severity.worst_first(violation[0]))
+
+
+def in_reading_order(results: AnyResults, claim: str | None = None) -> list[tuple[str, Finding]]:
+    """Return the violations that are worth explaining, and then the others as `worst_first` does."""
+    found = [finding for _, finding in worst_first(results, claim)]
+    first = first_violations.select(found)
+    return [(finding.claim, finding) for finding in (*first, *(other for other in found if other not in first))]
 
 
 def first_violation(results: AnyResults, claim: str | None = None) -> tuple[str, Mapping[str, Any]] | None:

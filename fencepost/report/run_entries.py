@@ -1,9 +1,10 @@
-"""Makes the entry of a violation in a single run. Its clients are not traced, so the place is at most a request."""
+"""Makes the entry of a violation in a single run. Only the clients of a script are traced, and so give a line."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from pathlib import Path
 
 from checker import Finding, History
 from checker.history import Event
@@ -11,8 +12,10 @@ from checker.timeline import Timeline
 from checker.verdict import name_fault
 from cluster.wire.log import Record
 from fencepost import vocabulary
-from fencepost.diagnosis import mistakes
+from fencepost.diagnosis import mistakes, observations, source_lines
 from fencepost.diagnosis.blame import Blame, start_of
+from fencepost.diagnosis.client_traces import Traces
+from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
 from fencepost.report.explanation import Explanation
 
@@ -42,6 +45,13 @@ class LibraryRun:
         wire = [record for record in self._wire if record.index in kept or record.of in kept]
         return Blame(finding, self._history, wire, self._clients)
 
+    def blame_of_script(self, finding: Finding, *, on_files: bool) -> Blame | None:
+        """Return the evidence of the whole run, as for a case of a test, unless `blame` already shows a mistake."""
+        recent = self.blame(finding)
+        if recent is None or mistakes.recognize(recent) is not None:
+            return recent
+        return Blame(finding, self._history, self._wire, self._clients, on_files=on_files)
+
 
 def entry_of(finding: Finding, told: Explanation, blame: Blame | None) -> BugEntry:
     faults = [name_fault(fault.kind, fault.targets, fault.cuts) for fault in finding.faults if fault.took_effect]
@@ -52,3 +62,17 @@ def entry_of(finding: Finding, told: Explanation, blame: Blame | None) -> BugEnt
     if blame.request is not None and blame.call is not None and mistake.name not in mistakes.OF_DESIGN:
         entry = replace(entry, where=(vocabulary.plain(f"{blame.request.label} in {blame.call.f}"),))
     return mistake.explaining(entry)
+
+
+def of_script(entry: BugEntry, blame: Blame, traces: Traces, root: Path) -> BugEntry:
+    """Return the entry with the line at fault and with what its run shows. Files are named relative to `root`.
+
+    This takes every fault for relevant, as it is in a script and not in a random run.
+    """
+    line = source_lines.find(blame, traces)
+    if line is not None:
+        entry = replace(entry, where=bug_entry.where(source_lines.describe(line, blame, traces, root)))
+    if entry.cause:
+        return entry
+    observed = (line and line.observed) or observations.observe(blame)
+    return replace(entry, seen=vocabulary.plain(observed.seen), hint=observed.hint, shown_as=observed.shown_as)

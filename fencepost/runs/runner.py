@@ -27,6 +27,7 @@ from cluster.registry import UnknownNameError
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import DISK_FULL_ERRORS, unwritable, write_json, write_text
 from fencepost.console.progress import Progress, shown
+from fencepost.diagnosis import client_traces
 from fencepost.exits import UserError
 from fencepost.run_folder import RunFolder
 from fencepost.runs import (
@@ -103,11 +104,13 @@ def run(
     stop_at_first: bool = False,
     accept_new_host_keys: bool = False,
     summary: bool = True,
+    verbose: bool = False,
 ) -> Outcome:
     """Run a scenario, show its progress and store everything in a new run directory. Raises UserError.
 
     `stop_at_first` checks during the run and stops the workload at the first violation. `accept_new_host_keys` trusts
-    and records the keys of unknown SSH hosts. Without `summary`, the caller prints the outcome.
+    and records the keys of unknown SSH hosts. Without `summary`, the caller prints the outcome. With
+    `verbose`, that has the table of all checks beside a diagnosed bug too.
     """
     if scenario.test is not None:
         raise UserError(f"{scenario.name} describes a whole `fencepost test`; use the repro.yaml of one of its cases")
@@ -121,7 +124,7 @@ def run(
         with _best_effort("the first attempt's directory could not be moved into the retry's"):
             shutil.move(first.folder.path, outcome.folder.path / "in-namespaces")
     if summary:
-        console.print(tables.outcome_table(outcome), soft_wrap=True)
+        console.print(tables.outcome_table(outcome, verbose=verbose), soft_wrap=True)
     return outcome
 
 
@@ -144,6 +147,7 @@ def _run_here(
                 outcome = _run(scenario, folder, console, stop_at_first)
         except KeyboardInterrupt as signal:
             outcome = Outcome(scenario, folder, None, interrupted=str(signal) or "SIGINT")
+        client_traces.discard(folder)
         if not _needs_server_data(outcome):
             server_data.discard(folder.path)
         try:
@@ -162,6 +166,12 @@ def _needs_server_data(outcome: Outcome) -> bool:
     if outcome.results is None or outcome.expected or outcome.verdict is not checker.Verdict.INVALID:
         return False
     return server_data.may_explain(outcome.scenario, outcome.results.violated)
+
+
+def _traced_adapter(scenario: Scenario) -> Path | None:
+    """Return the directory of the adapter if its clients are to be traced. That would throttle a random workload."""
+    adapter = adapters.for_scenario(scenario) if scenario.workload.steps else None
+    return None if adapter is None else adapter.root
 
 
 def _is_simulated(scenario: Scenario) -> bool:
@@ -206,7 +216,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
         progress.enter("drawing")
         try:
             with _best_effort("issue.md could not be written"):
-                bug_report.write(folder, outcome.to_dict(), history.events)
+                bug_report.write(folder, outcome.to_dict(), history.events, _traced_adapter(scenario))
             warning = analysis.write_report(
                 folder.report, history.events, outcome.to_dict(), analysis.run_info(outcome)
             )
@@ -351,6 +361,8 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
     new_loop = places.loop_factory(scenario.place)
     try:
         run = phases.Run(scenario, folder, interrupts, observe, progress.enter)
+        if (processes := run.service.clients.processes) is not None:
+            processes.traces = _traced_adapter(scenario) is not None
         with stalls:
             spans, served_by = run.service.system.tokens_span_keys, run.service.version()
         record.write(folder, scenario, judging.rules_of(scenario, spans, adapters.promises(scenario)))

@@ -109,6 +109,7 @@ class SuiteFindings:
                 "state": str(self.state(one)),
                 "signature": asdict(one.signature),
                 "headline": one.headline,
+                "title": one.shown.title,
                 "ids": one.latest_ids,
                 "entry": asdict(replace(one.shown, diagram=None)),
             }

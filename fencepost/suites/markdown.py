@@ -40,7 +40,7 @@ def _lines(summary: Summary, found: SuiteFindings) -> Iterator[str]:
         yield from (f"> **{'Not trustworthy' if reason in summary.distrust else 'Incomplete'}**: {escaped(reason)}", "")
     for lead in (one for one in found.leads if one.urgent):
         bug = lead.entry(elsewhere=True)
-        yield f"### {'New' if lead.finding in found.new else 'Known'}: {escaped(bug.sentence)} (`{lead.finding.id}`)"
+        yield f"### {'New' if lead.finding in found.new else 'Known'}: {escaped(bug.title)} (`{lead.finding.id}`)"
         yield from ("", bug.markdown())
     for label, text in found.briefs():
         yield from (f"**{label}:** {escaped(text)}", "")

@@ -12,15 +12,16 @@ from checker.timeline import NANOSECONDS
 from cluster.wire.fallback_decoder import UNLABELLED
 from fencepost.diagnosis.blame import Blame, end_of, start_of
 from fencepost.diagnosis.observations.observation import Culprit, Observation, ending, seconds
+from fencepost.diagnosis.request_effects import NEW_LEASE
 
-#: Requests that create, or keep alive, a lease that exists apart from any lock.
-NEW_LEASE = re.compile(r"lease/?grant|session/create", re.IGNORECASE)
+#: Requests that keep alive a lease that exists apart from any lock.
 _KEEP_ALIVE = re.compile(r"keepalive|session/renew", re.IGNORECASE)
 _REJECTION = re.compile(r"error\b.*|[45]\d\d")
 #: A call that gives up may send this many requests to clean up.
 _CLEAN_UP_REQUESTS_MAX = 3
 #: A client has read a reply within this time.
 _READ_NS = NANOSECONDS // 10
+HEED_RENEWAL = "read the reply to each renewal, and mark the lock as lost unless it confirms the owner"
 _DEADLINE = "compute one deadline, and bound every sleep, retry and request by what is left of it"
 
 
@@ -152,7 +153,7 @@ def _unnoticed_loss(blame: Blame, call: Operation) -> Observation | None:
         why = "after the lock had changed hands"
         return Observation(
             f"{refusal.label} of client {blame.client(holder)} got {blame.answer(refusal)} {why}",
-            "read the reply to each renewal, and mark the lock as lost unless it confirms the owner",
+            HEED_RENEWAL,
             Culprit(blame.sender(refusal), refusal, why),
         )
     seen = f"the last request of client {blame.client(holder)}, {last.label},"

@@ -8,12 +8,14 @@ from checker.operations import refused, thread_of, wait_end
 from checker.timeline import NANOSECONDS
 from cluster.libraries.call_options import FORK
 from fencepost.diagnosis.blame import Blame, end_of, start_of
-from fencepost.diagnosis.observations.calls import crossed_replies
+from fencepost.diagnosis.observations.calls import HEED_RENEWAL, crossed_replies
 from fencepost.diagnosis.observations.observation import Culprit, Observation, ending, seconds
+from fencepost.diagnosis.request_effects import may_write
 
 #: Events that are at most this far apart count as simultaneous. A traced client is slow.
 _MOMENT_NS = NANOSECONDS // 2
 OWN_LOCKS_ONLY = "release a lock only in the process that acquired it, and only while that process still holds it"
+_HEED_REFUSAL = "raise, or keep waiting, when the server refuses the lock"
 
 
 def observe(blame: Blame) -> Observation | None:
@@ -74,16 +76,35 @@ def _granted_locally(blame: Blame, holder: Operation, rival: Operation) -> Obser
 
 def _ignored_refusal(blame: Blame, holder: Operation, rival: Operation) -> Observation | None:
     requests = blame.lock_requests(rival)
-    if not requests or not blame.declined(last := requests[-1]):
+    if not requests or not blame.was_refused(last := requests[-1]):
         return None
-    # Some scripts return nothing when they grant the lock.
+    # Some locks go on after a refusal in every acquire.
     granting = [request for request in blame.lock_requests(holder) if request.label == last.label]
     if not granting or blame.declined(granting[-1]):
         return None
     seen = f"{blame.named(rival)} reported success, although its last request, {last.label}, got {blame.answer(last)}"
     # After a fault, the client may have read another reply than this one.
-    hint = "" if blame.faults else "raise, or keep waiting, when the server refuses the lock"
+    hint = "" if blame.faults else _HEED_REFUSAL
     return Observation(seen, hint, Culprit(rival))
+
+
+def _unwritten(blame: Blame, _holder: Operation, _rival: Operation) -> Observation | None:
+    if (grant := blame.unwritten_grant) is None:
+        return None
+    last = blame.lock_requests(grant)[-1]
+    seen = f"{blame.named(grant)} succeeded without any successful write; its last request, {last.label}, got"
+    hint = _HEED_REFUSAL if blame.was_refused(last) and not blame.faults else ""
+    return Observation(f"{seen} {blame.answer(last)}", hint, Culprit(grant))
+
+
+def _ignored_refusal_of_renewal(blame: Blame, _holder: Operation, _rival: Operation) -> Observation | None:
+    if (renewal := blame.late_renewal) is None or (write := blame.ignored_refusal(renewal)) is None:
+        return None
+    return Observation(
+        f"{blame.named(renewal)} reported success, although {write.label} got {blame.answer(write)}",
+        HEED_RENEWAL,
+        Culprit(renewal),
+    )
 
 
 def _own_late_release(blame: Blame, holder: Operation, rival: Operation) -> Observation | None:
@@ -119,9 +140,12 @@ def _release_by_other_thread(blame: Blame, holder: Operation, _rival: Operation)
 def _renewals_stopped(blame: Blame, holder: Operation, rival: Operation) -> Observation | None:
     failed = blame.targeted
     sent = blame.sent_by(holder, end_of(holder), blame.decided(rival))
-    if failed is None or sent[-1:] != [failed] or blame.sender(failed) or not blame.failed(failed, rival):
+    if failed is None or failed not in sent or blame.sender(failed) or not blame.failed(failed, rival):
         return None
-    if (silence_ns := blame.decided(rival) - failed.time) < _MOMENT_NS:
+    # The same round may still close its file or roll its transaction back.
+    if any(may_write(later) or later.time - failed.time > _MOMENT_NS for later in sent[sent.index(failed) + 1 :]):
+        return None
+    if (silence_ns := blame.decided(rival) - sent[-1].time) < _MOMENT_NS:
         return None
     return Observation(
         f"after {failed.label} failed in the background, the holder sent no request for {seconds(silence_ns)}",
@@ -227,7 +251,9 @@ _RULES = (
     _recovery,
     _clean_up,
     _granted_locally,
+    _unwritten,
     _ignored_refusal,
+    _ignored_refusal_of_renewal,
     _own_late_release,
     _release_by_other_thread,
     _renewals_stopped,

@@ -23,6 +23,7 @@ from dataclasses import dataclass, field
 from checker.faults.exemptions import RENEWED_WITH_LEFT
 from fencepost.locktest.clusters.faults import ClusterFault
 from fencepost.locktest.lock_under_test import LockUnderTest
+from fencepost.locktest.results.result import Aside
 from fencepost.scenario.lock_test import LEASES_MS
 
 #: What is assumed until the service has been measured. MongoDB's default election timeout is 10 s.
@@ -162,7 +163,7 @@ class Pace:
         """Yield what the user should know about a service that fails over or restarts slowly."""
         if (self.failover_s or 0) > FAILOVER_S:
             took = f"the slowest failover took {self.failover_s:.0f} s and a start {self.boot_s:.0f} s"
-            yield f"{took}, so the cluster cases were lengthened to match"
+            yield Aside(f"{took}, so the cluster cases were lengthened to match")
         expiry_s = subject.expiry_s(subject.lease_s)
         longer = {"failover": self.failover_s} if self.failover_s and self.failover_s > expiry_s else {}
         longer |= {"restart": self.restart_s} if self.restart_s > expiry_s * (not self.restart_excused) else {}

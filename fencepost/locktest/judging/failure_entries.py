@@ -59,7 +59,8 @@ def _rank(found: Found) -> tuple[object, ...]:
     """Return a sort key that puts first the failure that says most: one with a run, the simplest, with a request."""
     cause = found.cause
     complex_case = not found.runs, found.clues.hangs, found.is_generated, not found.clues.faultless
-    vague = cause.origin == CONTENTION, cause.late is None, cause.origin != NO_FAULT
+    has_request = cause.late is not None and found.failure.request is not None
+    vague = cause.origin == CONTENTION, not has_request, cause.origin != NO_FAULT
     unrepeated = not any(run.confirms for run in found.runs)
     names = cause.origin, cause.fault, triggers.details(cause)
     return worst_first(cause.claim), complex_case, vague, unrepeated, names

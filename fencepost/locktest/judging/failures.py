@@ -18,6 +18,7 @@ from cluster.wire.fallback_decoder import UNLABELLED
 from fencepost.diagnosis import clusters, culprit, mistakes, observations, source_lines
 from fencepost.diagnosis.blame import Blame
 from fencepost.diagnosis.client_traces import Traces
+from fencepost.diagnosis.first_violations import in_order
 from fencepost.findings.lock_tests import Trigger
 from fencepost.findings.same_bug import Clues
 from fencepost.locktest.cases.baseline_cases import NO_FAULT, RARE
@@ -80,13 +81,14 @@ def of_cause(cause: Cause, showing: Sequence[Run], log: RunLog, folder: Path, ro
 
     example = _example(cause, runs, log)
     attempt = example.attempt
-    finding = example.causes.get(cause) or _violation_of(attempt, cause.claim)
-    assert finding is not None
+    finding = _finding_of(cause, example)
     blame = root_causes.blame_of(attempt, finding)
     traces = Traces(attempt.outcome.folder)
+    request = f"{requests} in {cause.origin}" if requests else root_causes.dropped_request(attempt)
+    is_innocent = blame.suspected_release is not None and blame.foreign_release is None
     failure = Failure(
         cause.claim,
-        f"{requests} in {cause.origin}" if requests else root_causes.dropped_request(attempt),
+        None if is_innocent else request,
         _title(cause, attempt, blame),
         headline(finding),
         tuple(sorted(cases)),
@@ -121,7 +123,7 @@ def cluster_diagnosis(attempt: Attempt, finding: Finding) -> clusters.Diagnosis 
 
 
 def _violation_of(attempt: Attempt, claim: str) -> Finding | None:
-    return next((finding for finding in attempt.violations if finding.claim == claim), None)
+    return next((finding for finding in in_order(attempt.violations) if finding.claim == claim), None)
 
 
 def _defining_runs(cause: Cause, showing: Sequence[Run]) -> Sequence[Run]:
@@ -146,12 +148,35 @@ def _needs_no_fault(cause: Cause, runs: Sequence[Run]) -> bool:
 
 
 def _example(cause: Cause, runs: Sequence[Run], log: RunLog) -> Run:
-    """Return the run that explains a cause. A confirming run is best, since it has the lines of the lock's code."""
+    """Return the run that explains a cause. A confirming run is best, since it has the lines of the lock's code.
+
+    But the first violation of one history says more than a later violation of another.
+    """
     confirming = confirmation.confirming_run(log, cause)
-    if confirming is None:
-        return runs[0]
-    under_another_fault = cause not in confirming.causes and confirming.confirms != cause
-    return runs[0] if under_another_fault else confirming
+    usable = confirming is not None and (cause in confirming.causes or confirming.confirms == cause)
+    candidates = [confirming, *runs] if confirming is not None and usable else runs
+    return min(candidates, key=lambda run: _is_sequel(cause, run, runs))
+
+
+def _finding_of(cause: Cause, run: Run) -> Finding:
+    finding = run.causes.get(cause) or _violation_of(run.attempt, cause.claim)
+    assert finding is not None
+    return finding
+
+
+def _is_sequel(cause: Cause, run: Run, runs: Sequence[Run]) -> bool:
+    """Return whether a run shows only what followed the first violation in another run of the same script.
+
+    CPU starvation can excuse the first overlap, and leave a later one that has another cause.
+    """
+    if run.attempt.case.event == CONTENTION:  # its steps have no order
+        return False
+    own = root_causes.symptom_of(run.attempt, _finding_of(cause, run))
+    for other in (other for other in runs if other.name == run.name and cause in other.causes):
+        shown = (root_causes.symptom_of(other.attempt, finding) for finding in other.attempt.violations)
+        if own.step and own != root_causes.symptom_of(other.attempt, other.causes[cause]) and own in shown:
+            return True
+    return False
 
 
 def _title(cause: Cause, attempt: Attempt, blame: Blame) -> str:
@@ -175,7 +200,7 @@ def _mistake_elsewhere(cause: Cause, runs: Sequence[Run], blame: Blame) -> mista
     """Return the mistake that another run shows more plainly, unless the example points to something else."""
     if observations.observe(blame).hint:
         return None
-    for run in runs:
+    for run in (run for run in runs if not _is_sequel(cause, run, runs)):
         if (mistake := mistakes.recognize(root_causes.blame_of(run.attempt, run.causes[cause]))) is not None:
             return replace(mistake, seen=f"in another run, {mistake.seen}")
     return None
@@ -195,10 +220,10 @@ def _diagnosed(
 def _observed(failure: Failure, blame: Blame, line: source_lines.Line | None) -> Failure:
     """Return the failure with what its run shows. A trace shows more than the requests do."""
     if failure.mistake is not None:
-        return replace(failure, at_request=failure.mistake.name not in mistakes.OF_DESIGN)
+        return replace(failure, at_request=failure.mistake.name not in (*mistakes.OF_DESIGN, mistakes.UNWRITTEN))
     observed = (line and line.observed) or observations.observe(blame)
     blamed = culprit.find(blame)
-    at_request = blamed is not None and blamed.call is blame.call
+    at_request = blamed is not None and blamed.call is blame.call and blame.unwritten_grant is None
     return replace(failure, seen=observed.seen, hint=observed.hint, shown_as=observed.shown_as, at_request=at_request)
 
 

@@ -39,7 +39,7 @@ def of_failure(failure: Found, all_found: Sequence[Found]) -> list[Named]:
 def _before_details(failure: Found, all_found: Sequence[Found]) -> Iterator[Named]:
     """Yield the names from before a cluster's trigger had the role of the fault's target, and how a node died."""
     cause = failure.cause
-    if _preceded_its_faults(failure):
+    if _preceded_its_faults(failure) or _was_taken_for_a_short_lease(failure):
         yield cause.claim, Trigger(NO_FAULT, fault="")  # whatever its case was about
     roots = [failure, *(other for other in all_found if other is not failure and _was_filed_under(failure, other))]
     named = [(root.cause.claim, _without_winner(root.plain_trigger)) for root in roots]
@@ -63,6 +63,15 @@ def _preceded_its_faults(failure: Found) -> bool:
     if not cause.faultless or cause.origin == NO_FAULT or cause.fault:
         return False
     return any(root_causes.precedes_faults(run.attempt, run.causes[cause]) for run in failure.runs)
+
+
+def _was_taken_for_a_short_lease(failure: Found) -> bool:
+    """Return whether a grant that was never written, or whose file was removed, ended in its lease's last second."""
+    cause = failure.cause
+    if cause.faultless or cause.fault:
+        return False
+    blames = (root_causes.blame_of(run.attempt, run.causes[cause]) for run in failure.runs)
+    return any(blame.lost_in_last_second and not blame.short_lease for blame in blames)
 
 
 def _was_filed_under(failure: Found, root: Found) -> bool:

@@ -16,7 +16,7 @@ from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.judging.omissions import Omissions
 from fencepost.locktest.judging.run_log import RunLog
 from fencepost.locktest.lock_under_test import LockUnderTest
-from fencepost.locktest.results.result import CaseResult, State
+from fencepost.locktest.results.result import Aside, CaseResult, State
 
 
 def left_out(log: RunLog, omissions: Omissions) -> dict[str, list[Case]]:
@@ -133,13 +133,16 @@ def _basic_notes(log: RunLog) -> Iterator[str]:
         if check.answer.mark is CheckStatus.NOTE:
             yield f"{check.answer.tried}: {check.answer.found}"
         elif check.wrong and not confirmation.is_violation(log, check):
-            yield f"{check.answer.tried}: {check.answer.found}; but not in a second round, on a server of its own"
+            yield Aside(
+                f"{check.answer.tried}: {check.answer.found}; but not in a second round, on a server of its own"
+            )
 
 
 def _settled_notes(log: RunLog) -> Iterator[str]:
     doubted = (run for run in log.runs if any(is_safety(doubt.claim) for doubt in run.attempt.doubts))
     if settled := [run.name for run in doubted if run.confirms is None and not doubts.unsettled(log, run)]:
-        yield f"undecided about safety under load, but not in a repeat without it: {', '.join(dict.fromkeys(settled))}"
+        cases = ", ".join(dict.fromkeys(settled))
+        yield Aside(f"undecided about safety under load, but not in a repeat without it: {cases}")
 
 
 def _used_cluster_notes(log: RunLog) -> Iterator[str]:

@@ -21,7 +21,7 @@ from fencepost.locktest.judging.omissions import Omissions
 from fencepost.locktest.judging.run_log import BasicCheck, Run, RunLog
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import LockUnderTest
-from fencepost.locktest.results.result import BASICS, UNCONFIRMED, CaseResult, KnownLimit, LockTestResult, State
+from fencepost.locktest.results.result import BASICS, UNCONFIRMED, Aside, CaseResult, KnownLimit, LockTestResult, State
 from fencepost.locktest.results.verdict import decide
 from fencepost.runs.results.caveats import caveats
 from fencepost.scenario.adapters import wall_clock_limit
@@ -51,6 +51,7 @@ def summarize(
     # A search has deleted most of its periods, and reports its gaps from its own totals.
     missing = {} if subject.spec.search else gaps.unexercised_rows(log, omissions)
     problems = list(ended) or [(Exit.COVERAGE, gap) for gap in gaps.gaps(subject, log, omissions, cases, missing)]
+    notes = list(gaps.notes(subject, log, omissions))
     result = LockTestResult(
         library=subject.adapter.name,
         server=server,
@@ -61,7 +62,8 @@ def summarize(
         guarantees=_table(subject, [*cases, *failed], missing),
         failures=failures,
         problems=[message for _, message in problems],
-        notes=list(gaps.notes(subject, log, omissions)),
+        notes=list(map(str, notes)),  # msgspec encodes no subclass of str
+        asides=tuple(str(note) for note in notes if isinstance(note, Aside)),
         protocol=_protocol(subject, log),
         cases=cases,
         reruns=list(runs.values()),

@@ -12,6 +12,7 @@ from checker import Finding
 from checker.claims import client_exits, mutual_exclusion, node_exits
 from checker.explain.finding_messages import FINDINGS_MAX
 from checker.severity import is_safety
+from fencepost.diagnosis import first_violations
 from fencepost.diagnosis.blame import Blame
 from fencepost.locktest.cases.baseline_cases import NO_FAULT, PAUSED, SEQUENCES, USAGE
 from fencepost.locktest.cases.case_scenario import Cause, Suspect, Symptom
@@ -50,17 +51,17 @@ def causes_of(attempt: Attempt) -> dict[Cause, Finding]:
 def _first_few(attempt: Attempt) -> Iterator[Finding]:
     """Yield the first violations of each claim. A later one may follow from a violation that is not listed."""
     for _, violations in groupby(attempt.violations, lambda finding: finding.claim):
-        yield from islice(violations, FINDINGS_MAX)
+        yield from first_violations.in_order(islice(violations, FINDINGS_MAX))
 
 
 def symptoms_of(attempt: Attempt, causes: Mapping[Cause, Finding]) -> Iterator[tuple[Symptom, Cause]]:
     """Yield the symptom of each of a run's violations, with the one of its `causes` that it has or follows from."""
     for finding in attempt.violations:
         roots = [cause for cause, first in causes.items() if first is finding or _follows(finding, first)]
-        yield _symptom(attempt, finding), roots[0] if roots else _cause(attempt, finding)
+        yield symptom_of(attempt, finding), roots[0] if roots else _cause(attempt, finding)
 
 
-def _symptom(attempt: Attempt, finding: Finding) -> Symptom:
+def symptom_of(attempt: Attempt, finding: Finding) -> Symptom:
     kind = finding.data.get("kind")
     if not (cited := blame_of(attempt, finding).cited):
         return Symptom(finding.claim, kind, None, None)
@@ -71,7 +72,7 @@ def _recurring(attempt: Attempt) -> dict[Symptom, Cause]:
     """Return the symptoms of a case's traces that its run shows again, at the same step."""
     if not attempt.case.inherited:
         return {}
-    shown = {_symptom(attempt, finding) for finding in attempt.violations}
+    shown = {symptom_of(attempt, finding) for finding in attempt.violations}
     return {symptom: cause for symptom, cause in attempt.case.inherited if symptom.step and symptom in shown}
 
 
@@ -79,7 +80,7 @@ def _inherited(attempt: Attempt, finding: Finding, recurring: Mapping[Symptom, C
     """Return the cause in a trace that a finding repeats; None if it is the run's own."""
     if not attempt.case.inherited:
         return None
-    symptom = _symptom(attempt, finding)
+    symptom = symptom_of(attempt, finding)
     if symptom in recurring or is_safety(finding.claim):
         return recurring.get(symptom)
     # A call that a trace shows to be late or refused is so at other steps too. If a fault was active meanwhile, the
@@ -95,7 +96,7 @@ def _follows(finding: Finding, worse: Finding) -> bool:
 
     It is if it involves one of the same calls. A lock that has already failed also need not stay available.
     """
-    if not {one.index for one in finding.operations}.isdisjoint(one.index for one in worse.operations):
+    if first_violations.share_a_call(finding, worse):
         return True
     if worse.data.get("kind") == client_exits.KIND:  # the lock must go on serving the others
         return False
@@ -121,7 +122,7 @@ def suspect(attempt: Attempt, finding: Finding) -> Suspect | None:
     blame = blame_of(attempt, finding)
     if write := blame.foreign_write:
         return Suspect(write.label, "the background" if blame.call is None else blame.call.f, late=True)
-    if release := blame.foreign_release:
+    if release := blame.suspected_release:
         return Suspect(release.label, "release", late=True)
     return None if missed_fault(attempt) else attempt.case.request
 

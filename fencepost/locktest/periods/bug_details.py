@@ -51,10 +51,10 @@ def detailed(result: LockTestResult, searcher: Searcher, scenario: Scenario) -> 
         return replace(failure, rows=(*rows, *failure.rows), also=tuple(map(with_details, failure.also)))
 
     figures = searcher.totals.figures()
-    notes = list(result.notes)
+    asides = []
     if figures.holds:
         share = figures.excused_holds / figures.holds
-        notes.append(
+        asides.append(
             f"{counted(figures.holds, 'lock')} met a fault while held; a known limit would have excused the loss of"
             f" {share:.0%}"
         )
@@ -62,7 +62,8 @@ def detailed(result: LockTestResult, searcher: Searcher, scenario: Scenario) -> 
     unconfirmed = list(map(with_details, result.unconfirmed))
     for path, by_claim in replays.items():  # a period may show several bugs, and has one file
         write_text(path, dump_repro(by_claim[min(by_claim, key=worst_first)]))
-    return replace(result, failures=failures, unconfirmed=unconfirmed, notes=notes, search=figures)
+    result = replace(result, notes=[*result.notes, *asides], asides=(*result.asides, *asides))
+    return replace(result, failures=failures, unconfirmed=unconfirmed, search=figures)
 
 
 def _in_context(failure: Failure, attempt: Attempt) -> Failure:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -20,10 +19,6 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.vocabulary import plain
 
-#: The lines of `Where` beside the place and its code, in a summary without `-v`.
-CALLERS_MAX = 3
-_THROUGH, _CALLED_FROM = "through ", "called from "
-
 
 def entry_of(failure: Failure, test: Path | None = None, *, drawn: bool = True) -> BugEntry:
     """Return a failure's entry as it is stored. Its diagram and its logs need the directory of its `test`."""
@@ -32,7 +27,7 @@ def entry_of(failure: Failure, test: Path | None = None, *, drawn: bool = True) 
         failure.violated,
         failure.sentence,
         failure.id or "",
-        where=tuple(_where(failure)),
+        where=_where(failure),
         when="" if failure.claim == BASICS else when(failure),
         more=(*failure.rows, *(("Also", f"{other.kind} ({other.id}): {when(other)}") for other in failure.also)),
     )
@@ -67,14 +62,6 @@ def shown(failure: Failure, result: LockTestResult, *, drawn: bool = False) -> B
     return entry.shown_with(*tolerated, replay=replay)
 
 
-def with_few_callers(entry: BugEntry) -> BugEntry:
-    """Return the entry with at most `CALLERS_MAX` other frames. The adapter's and the nearest callers say most."""
-    callers = [place for place, line in enumerate(entry.where) if line.startswith(_CALLED_FROM)]
-    callees = [place for place, line in enumerate(entry.where) if line.startswith(_THROUGH)]
-    dropped = [*callers[-1:], *callers[:-1], *callees][CALLERS_MAX:]
-    return replace(entry, where=tuple(line for place, line in enumerate(entry.where) if place not in dropped))
-
-
 def listed(result: LockTestResult, *, drawn: bool = False) -> list[tuple[BugEntry, Failure]]:
     """Return each bug of a test with its entry, followed by those that no rerun repeated."""
     return [(shown(failure, result, drawn=drawn), failure) for failure in (*result.failures, *result.unconfirmed)]
@@ -91,7 +78,7 @@ def store(result: LockTestResult, test: Path) -> None:
 def diagram(run: RunFolder, claim: str) -> request_diagram.Diagram | None:
     """Return the sequence diagram of a case's first violation of `claim`, with the request at fault marked."""
     with contextlib.suppress(OSError, HistoryError):  # the entry is of use without its run
-        for _, finding in explanation.worst_first(document(run.results), claim):
+        for _, finding in explanation.in_reading_order(document(run.results), claim):
             stored = StoredRun(run)
             history = checker.read(run.history)
             view = HistoryView.of(history.events, stored.drawing_options)
@@ -101,13 +88,7 @@ def diagram(run: RunFolder, claim: str) -> request_diagram.Diagram | None:
     return None
 
 
-def _where(failure: Failure) -> Iterator[str]:
+def _where(failure: Failure) -> tuple[str, ...]:
     if failure.source is not None:
-        line, *callers = failure.source.frames
-        yield f"{line.place} {plain(failure.source.did)}"
-        if line.code:
-            yield f"  {line.code}"
-        yield from (_THROUGH + callee.place for callee in reversed(failure.source.through))
-        yield from (_CALLED_FROM + caller.place for caller in callers)
-    elif failure.request is not None and failure.at_request:
-        yield plain(failure.request)
+        return bug_entry.where(failure.source)
+    return (plain(failure.request),) if failure.request is not None and failure.at_request else ()

@@ -30,7 +30,7 @@ def merged(test: LockTestResult, runs: Sequence[Results]) -> Results:
         operations.update(run.operations)
         coverage.update({name: count for name, count in run.coverage.items() if name not in _NOT_ADDITIVE})
     skipped = sum(case.state is State.NOT_EXERCISED for case in test.cases)
-    warnings = (*test.caveats, *test.notes, *([f"{counted(skipped, 'case')} not exercised"] if skipped else []))
+    warnings = (*test.caveats, *test.advice, *([f"{counted(skipped, 'case')} not exercised"] if skipped else []))
     return Results(claims, dict(operations), dict(coverage), sum(run.seconds for run in runs), warnings)
 
 

@@ -38,6 +38,12 @@ EXPIRY = "expiry of abandoned locks"
 _NAMED_FAULTS_MAX = 2
 
 
+class Aside(str):
+    """A note that only tells how the test went. Reports and `-v` have it, and summaries do not."""
+
+    __slots__ = ()
+
+
 class State(StrEnum):
     """The outcome of a test case, or of one guarantee under one fault. Members are ordered from best to worst."""
 
@@ -183,7 +189,7 @@ class Failure(msgspec.Struct, frozen=True):
 
     @property
     def headline(self) -> str:
-        return self.kind + (f" at {self.request}" if self.request else "")
+        return self.kind + (f" at {self.request}" if self.request and self.at_request else "")
 
     @property
     def sentence(self) -> str:
@@ -236,6 +242,8 @@ class LockTestResult(msgspec.Struct, frozen=True):
     coverage: list[FileCoverage] = []
     #: How many random cases of a search showed nothing new. They are not among `cases`.
     explored: int = 0
+    #: Those of the `notes` that ask nothing of the reader.
+    asides: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         force_setattr(self, "summary", self.summary or "; ".join([self.news, *self.caveats]))
@@ -252,6 +260,11 @@ class LockTestResult(msgspec.Struct, frozen=True):
             [severity.harm_of(node_exits.CLAIM)] if any(one.claim == node_exits.CLAIM for one in self.parts) else []
         )
         return "; ".join([worst, *others, *crashed, *(one.headline for one in self.failures if one.promise)])
+
+    @property
+    def advice(self) -> list[str]:
+        """The notes that call for a change, or weaken the result."""
+        return [note for note in self.notes if note not in self.asides]
 
     @property
     def suspicion(self) -> str | None:

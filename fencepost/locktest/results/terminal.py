@@ -12,7 +12,7 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from checker.run_warnings import message_kind
-from checker.severity import harm_of, headline
+from checker.severity import harm_of, headline, worst_first
 from cluster.plurals import counted
 from fencepost import vocabulary
 from fencepost.findings import accepted
@@ -57,11 +57,11 @@ def details(result: LockTestResult, *, verbose: bool = False) -> Iterator[str]:
     """Yield the lines of the summary, with control characters escaped."""
     yield from (indented(f"{result.library} on {result.server}"), "")
     for number, (entry, _) in enumerate(bug_entries.listed(result), 1):
-        yield from (entry if verbose else bug_entries.with_few_callers(entry)).lines(f"{number}. ")
+        yield from entry.lines(f"{number}. ", verbose=verbose)
         yield ""
     if result.search is not None and not result.failures:
         yield from _aligned(result.search.table)
-    for heading, items in remarks(result).items():
+    for heading, items in remarks(result, brief=not verbose).items():
         yield f"{heading}:"
         yield from (line for item in items for line in wrapped(" - ", item))
     if result.coverage:
@@ -93,14 +93,22 @@ def _aligned(table: Sequence[Sequence[str]]) -> Iterator[str]:
 
 
 def last_line(result: LockTestResult) -> str:
-    """Return the verdict, the counts and the time within `WIDTH`. It counts the caveats, so `tail -1` hides none."""
+    """Return the verdict, the counts and the time within `WIDTH`. It ends with the caveats, for `tail -1`."""
     news = _news(result) and f"{_news(result)}. "
-    caveats = len(list(result.weaknesses(brief=True)))
-    ending = f" in {result.seconds:.0f} s" + f"; {counted(caveats, 'caveat')} above" * bool(caveats)
+    ending = "; ".join([f" in {result.seconds:.0f} s", *_caveats(result)])
     verdict = f"{result.verdict.upper()}: {news}{result.tally}"
     if len(verdict + ending) > WIDTH:
         verdict = f"{result.verdict.upper()}: {news}{_total(result)}"
     return indented(textwrap.shorten(verdict, WIDTH - len(ending), placeholder=" ...") + ending)
+
+
+def _caveats(result: LockTestResult) -> Iterator[str]:
+    """Yield the number of caveats, after the harm of a grave one unless an unsafe bug is worse news."""
+    grave = [limit.claims[0] for limit in result.limits if limit.is_grave]
+    if grave and not any(failure.safety for failure in result.failures):
+        yield f"known limit: {harm_of(min(grave, key=worst_first))}"
+    if caveats := len(list(result.weaknesses(brief=True))):
+        yield f"{counted(caveats, 'caveat')} above"
 
 
 def _news(result: LockTestResult) -> str:
@@ -119,8 +127,8 @@ def _total(result: LockTestResult) -> str:
     return counted(len(result.cases), "case") + f", {not_run} not run" * bool(not_run)
 
 
-def remarks(result: LockTestResult) -> dict[str, list[str]]:
-    """Return what a reader must know besides the bugs, by heading."""
+def remarks(result: LockTestResult, *, brief: bool = False) -> dict[str, list[str]]:
+    """Return what a reader must know besides the bugs, by heading. `brief` omits the notes that ask for nothing."""
     unexplained = ", ".join(fault for fault in result.untested if fault not in result.not_tested)
     explained = [note for note in result.notes if note.endswith(tuple(result.not_tested.values()))]
     found = {
@@ -128,7 +136,7 @@ def remarks(result: LockTestResult) -> dict[str, list[str]]:
         "Undecided": _undecided(result),
         "Skipped": _skipped(result),
         "Not tested": [unexplained, *explained] if unexplained else explained,
-        "Notes": [note for note in result.notes if note not in explained],
+        "Notes": [note for note in (result.advice if brief else result.notes) if note not in explained],
         "Incomplete": result.problems,
     }
     return {heading: list(map(plain, items)) for heading, items in found.items() if items}

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import shutil
 from pathlib import Path
 
 import checker
+from checker.history import HistoryError
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import write_json, write_text
 from fencepost.run_folder import RunFolder
@@ -17,6 +19,8 @@ from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.service_under_test import Service
 from fencepost.scenario import Scenario
 from fencepost.scenario.writer import dump_repro
+
+logger = logging.getLogger(__name__)
 
 
 def record_subject(base: Scenario, test: RunFolder, server: Service) -> None:
@@ -47,10 +51,14 @@ def replace_repro(scenario: Scenario, title: str, folder: RunFolder) -> None:
 
 
 def write_reports(outcome: Outcome) -> None:
-    events = checker.read(outcome.folder.history).events
+    """Write a case's `issue.md` and report. A missing file costs only those, not the test's verdict. Raises OSError."""
     results = outcome.to_dict()
-    bug_report.write(outcome.folder, results, events)
-    analysis.write_report(outcome.folder.report, events, results, analysis.run_info(outcome))
+    try:
+        events = checker.read(outcome.folder.history).events
+        bug_report.write(outcome.folder, results, events)
+        analysis.write_report(outcome.folder.report, events, results, analysis.run_info(outcome))
+    except (FileNotFoundError, HistoryError) as problem:
+        logger.warning("%s has no report: %s", outcome.folder.path, problem)
 
 
 def _link(source: str | Path, target: str | Path) -> None:

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 from checker import Finding, History
 from checker.history import Event
+from checker.severity import worst_first
 from fencepost import vocabulary
 from fencepost.atomic_files import write_text
-from fencepost.diagnosis import clusters, mistakes
+from fencepost.diagnosis import clusters, first_violations, mistakes
+from fencepost.diagnosis.client_traces import Traces
 from fencepost.report import bug_entry, explanation, node_logs, request_diagram, run_entries
 from fencepost.report.bug_entry import BugEntry, escaped
 from fencepost.report.explanation import Step
@@ -22,26 +25,61 @@ from fencepost.runs.results.stored_run import StoredRun
 SCENARIO_LINES_MAX = 40
 
 
-def write(folder: RunFolder, results: Mapping[str, Any], events: Sequence[Event]) -> None:
+def write(folder: RunFolder, results: Mapping[str, Any], events: Sequence[Event], root: Path | None = None) -> None:
     """Write `issue.md` about the run's first entry. Raises OSError.
 
-    A run without an entry gets that of the worst violation in the results, if there is one.
+    A run without entries gets those of its first violations. `root` is as for `entry_of`.
     """
-    entry = next(iter(bug_entry.read(folder.path)), None)
-    for claim, finding in explanation.worst_first(results, entry.claim if entry else None)[:1]:
-        stored = StoredRun(folder)
-        told = explanation.explain_finding(claim, finding, events, stored.drawing_options, stored.wire)
-        if entry is None:
-            entry = entry_of(folder, finding, told, events)
-            bug_entry.write(folder.path, [entry])
-        write_text(folder.issue, "\n".join(_lines(folder, entry, explanation.with_logs(told, folder))) + "\n")
-
-
-def entry_of(folder: RunFolder, finding: Finding, told: explanation.Explanation, events: Sequence[Event]) -> BugEntry:
-    """Return the entry of a violation in a run that is no case of a test."""
+    entries = bug_entry.read(folder.path)
+    claim = entries[0].claim if entries else None
+    violations = [finding for _, finding in explanation.in_reading_order(results, claim)]
+    if not violations:
+        return
     stored = StoredRun(folder)
-    blame = run_entries.LibraryRun(events, stored.wire).blame(finding) if stored.wire else None
+
+    def explained(finding: Finding) -> explanation.Explanation:
+        return explanation.explain_finding(finding.claim, finding, events, stored.drawing_options, stored.wire)
+
+    told = explained(violations[0])
+    if not entries:
+        entries = [entry_of(folder, violations[0], told, events, root)]
+        for finding in first_violations.select(violations)[1:]:
+            entry = entry_of(folder, finding, explained(finding), events, root)
+            is_worse = worst_first(entry.claim) < worst_first(entries[0].claim)
+            if (entry.is_diagnosed or is_worse) and not any(_repeats(entry, earlier) for earlier in entries):
+                entries.append(entry)
+        bug_entry.write(folder.path, entries)
+    write_text(folder.issue, "\n".join(_lines(folder, entries[0], explanation.with_logs(told, folder))) + "\n")
+
+
+def _repeats(entry: BugEntry, earlier: BugEntry) -> bool:
+    """Return whether an entry would tell its reader nothing that the earlier one has not."""
+    advice = entry.diagnosis or entry.fix
+    return bool(advice) and advice == (earlier.diagnosis or earlier.fix)
+
+
+def entry_of(
+    folder: RunFolder,
+    finding: Finding,
+    told: explanation.Explanation,
+    events: Sequence[Event],
+    root: Path | None = None,
+) -> BugEntry:
+    """Return the entry of a violation in a run that is no case of a test.
+
+    `root` is the adapter's directory if the run is a script of a library, whose clients were traced.
+    """
+    stored = StoredRun(folder)
+    if root is None:
+        blame = run_entries.LibraryRun(events, stored.wire).blame(finding) if stored.wire else None
+    else:
+        on_files = folder.section("system").get("name") == "files"
+        blame = run_entries.LibraryRun(events, stored.wire).blame_of_script(finding, on_files=on_files)
     entry = run_entries.entry_of(finding, told, blame)
+    if blame is not None and root is not None:
+        entry = run_entries.of_script(entry, blame, Traces(folder), root)
+        if entry.where and not entry.cause:
+            return entry
     if blame is not None and mistakes.blames_client(mistakes.recognize(blame)):
         return entry
     options = stored.drawing_options
@@ -51,7 +89,7 @@ def entry_of(folder: RunFolder, finding: Finding, told: explanation.Explanation,
     if diagnosis is None:
         return entry
     drawn = entry.diagram or request_diagram.diagram(finding, HistoryView.of(events, options), ())
-    return bug_entry.diagnosed(diagnosis, replace(entry, diagram=drawn), folder)
+    return bug_entry.diagnosed(diagnosis, replace(entry, diagram=drawn, seen="", hint="", shown_as=None), folder)
 
 
 def steps(explanation: Sequence[Step]) -> str:
@@ -67,7 +105,7 @@ def logs(lines: Sequence[str]) -> str:
 
 def _lines(folder: RunFolder, entry: BugEntry, explanation: explanation.Explanation) -> Iterator[str]:
     subject, recorded = folder.subject(), folder.recorded()
-    yield f"# {escaped(f'{subject.release}: {entry.sentence}' if subject else entry.sentence)}\n"
+    yield f"# {escaped(f'{subject.release}: {entry.title}' if subject else entry.title)}\n"
     yield f"Failed check: {vocabulary.check(entry.claim)} (`{entry.claim}`).\n"
     yield entry.markdown()
     if explanation.steps:

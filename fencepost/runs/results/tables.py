@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from checker.verdict import Verdict
+from checker.verdict import Results, Verdict
 from fencepost.console import verdicts
 from fencepost.report import bug_entry
 from fencepost.runs.provenance import code_copy
@@ -27,7 +27,7 @@ _STYLES = {
 }
 
 
-def outcome_table(outcome: Outcome) -> RenderableType:
+def outcome_table(outcome: Outcome, *, verbose: bool = False) -> RenderableType:
     """Render the summary that is printed after a run."""
     parts: list[RenderableType] = [Text()]
     if outcome.scenario.library is not None and (subject := outcome.folder.subject()) is not None:
@@ -42,12 +42,7 @@ def outcome_table(outcome: Outcome) -> RenderableType:
         else:
             line = verdicts.verdict_line(results)
             parts.append(Text.from_ansi(verdicts.summary_line(results)))
-        lines = [*verdicts.results_lines(results, outcome.scenario.coverage), ""]
-        for entry in bug_entry.read(outcome.folder.path):
-            if entry.cause or entry.steps:  # any other would only repeat the table
-                lines += [*entry.lines(), ""]
-        lines.append(line)
-        parts.append(Text.from_ansi("\n".join(lines)))
+        parts.append(Text.from_ansi("\n".join([*_details(outcome, results, verbose=verbose), "", line])))
     if outcome.scenario.expect.invalid:
         expected = ", ".join(outcome.scenario.expect.invalid)
         parts.append(row("expected", f"a violation of {expected}: {'met' if outcome.expected else 'NOT met'}"))
@@ -69,6 +64,17 @@ def outcome_table(outcome: Outcome) -> RenderableType:
         parts.append(Text(indented(f"Fencepost failed: {outcome.failure}"), style="bold magenta"))
         parts.append(row("log", str(outcome.folder.log)))
     return Group(*parts)
+
+
+def _details(outcome: Outcome, results: Results, *, verbose: bool) -> Iterator[str]:
+    """Yield the diagnosed bugs and what else failed; without such a bug, the table of all checks."""
+    entries = [entry for entry in bug_entry.read(outcome.folder.path) if entry.is_diagnosed]
+    if verbose or not entries:
+        yield from verdicts.results_lines(results, outcome.scenario.coverage)
+    for entry in entries:
+        yield from ("", *entry.lines(verbose=verbose))
+    if entries and not verbose and (others := list(verdicts.brief_lines(results, {one.claim for one in entries}))):
+        yield from ("", *others)
 
 
 def runs_table(runs: Sequence[Run], states: Mapping[str, str], store: Path) -> RenderableType:

@@ -73,6 +73,8 @@ CONVERSATIONS = {
         (">", postgres(b"B", b"\0s\0" + SECRET) + postgres(b"S"), ["SELECT pg_advisory_lock"]),
         ("<", READY + postgres(b"D", b"\0\1\0\0\0\1t") + READY, ["ok", "true"]),
         (">", postgres(b"Q", b"ALTER ROLE me PASSWORD '%b'\0" % SECRET), ["ALTER"]),
+        ("<", postgres(b"C", b"UPDATE 0\0") + READY + postgres(b"C", b"UPDATE 10\0") + READY, ["no change", "ok"]),
+        ("<", postgres(b"C", b"DELETE 1\0") + postgres(b"C", b"INSERT 0 0\0") + READY, ["ok"]),
     ],
     "mysql": [
         ("<", mysql(0, b"\x0a5.5.5\0"), []),
@@ -80,6 +82,12 @@ CONVERSATIONS = {
         ("<", mysql(2, bytes(7)), ["ok"]),
         (">", mysql(0, b"\3SELECT GET_LOCK('%b', 0)" % SECRET), ["SELECT get_lock"]),
         ("<", mysql(1, b"\1") + mysql(2, SECRET), ["rows"]),
+        (">", mysql(0, b"\3UPDATE locks SET owner = NULL"), ["UPDATE"]),
+        ("<", mysql(1, bytes(7)), ["no change"]),
+        (">", mysql(0, b"\3DELETE FROM locks"), ["DELETE"]),
+        ("<", mysql(1, b"\0\1" + bytes(5)), ["ok"]),
+        (">", mysql(0, b"\3COMMIT"), ["COMMIT"]),
+        ("<", mysql(1, bytes(7)), ["ok"]),
     ],
     "zookeeper": [
         (">", zookeeper(">iqiqi16s?", 0, 0, 4000, 0, 16, SECRET, False), ["connect"]),
@@ -98,6 +106,8 @@ CONVERSATIONS = {
         ("<", mongodb(2, 8, 2013, b"\0" + bson(ok=0, errmsg=SECRET, code=11000)), ["error 11000"]),
         (">", mongodb(9, 0, 2013, b"\1\x0c\0\0\0updates\0\0" + bson(update=SECRET)), ["update"]),
         ("<", mongodb(3, 9, 2013, b"\0" + bson(ok=1, code=5)), ["ok"]),
+        ("<", mongodb(4, 9, 2013, b"\0" + bson(n=0, ok=1)), ["no change"]),
+        ("<", mongodb(5, 9, 2013, b"\0" + bson(n=1, ok=1)), ["ok"]),
     ],
 }
 

@@ -51,9 +51,25 @@ def test_every_report_has_the_line_the_cause_and_the_fix(any_owner, tmp_path):
         write(path)
     files += (tmp_path / "findings" / finding.id / name for name in ("issue.md", "finding.md"))
     explained = fencepost("explain", finding.id, "--store", tmp_path).stdout
+    _, _, statement = entry.sentence.partition(": ")
     for text in (explained, *(html.unescape(file.read_text()) for file in files)):
-        assert all(part in text for part in (entry.sentence, entry.where[0], entry.cause, entry.fix)), text
+        assert all(part in text for part in (statement, entry.where[0], entry.cause, entry.fix)), text
     assert files[0].read_text().count("<failure") == 1
+
+
+def test_a_finding_s_page_has_its_place_then_its_replay_and_one_story(any_owner, tmp_path):
+    (finding,) = night(tmp_path, *any_owner)[1].known
+    title, replay_line, *rest = filter(None, storage.page(finding).replace("\\", "").splitlines())
+    assert finding.entry.where[0].partition(" sent ")[0] in title
+    assert replay_line.split()[:2] == ["fencepost", "repro"]
+    assert not [line for line in rest if "fencepost repro" in line or "picture.svg" in line]
+    undrawn = replace(finding, entry=replace(finding.entry, diagram=None))
+    assert "picture.svg" in storage.page(undrawn)
+
+
+def test_an_entry_has_three_callers_unless_it_is_verbose():
+    entry = BugEntry("told", "x", where=("a.py:1 in f", *(f"called from b.py:{line} in g" for line in range(5))))
+    assert ["".join(entry.lines(verbose=verbose)).count("called from") for verbose in (False, True)] == [3, 5]
 
 
 def test_a_failed_basic_check_has_a_run_of_only_its_calls(any_owner, tmp_path):

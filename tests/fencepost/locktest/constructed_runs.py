@@ -10,17 +10,18 @@ from fencepost.diagnosis.blame import Blame
 from tests.checker import script
 
 
-def blame(claim, text, **promises):
+def blame(claim, text, *, on_files=False, **promises):
     """Return the evidence of a violation. Beside history events, `text` has lines `> CLIENT REQUEST [REPLY]` for an
-    exchange, and the same with `held`, `delivered`, `lost` or `unanswered`."""
+    exchange, and the same with `held`, `delivered`, `lost` or `unanswered`. A `+` in a label stands for a blank."""
     events, wire = [], []
 
     def add(kind, of=None):
-        wire.append(Record(len(wire) + 1, number * 10**8, kind, f"client-{client}", "n1", 1, label, of))
+        name = label.replace("+", " ")
+        wire.append(Record(len(wire) + 1, number * 10**8, kind, f"client-{client}", "n1", 1, name, of, file=on_files))
         return len(wire)
 
     for number, line in enumerate(text.split(";"), 1):
-        if not (found := re.fullmatch(r"\s*(>|held|delivered|lost|unanswered) (\d) (\w+) ?(.*)", line)):
+        if not (found := re.fullmatch(r"\s*(>|held|delivered|lost|unanswered) (\d) (\S+) ?(.*)", line)):
             events.append(f"@ {number / 10}\n{line}")
             continue
         verb, client, label, answer = found.groups()

@@ -90,6 +90,8 @@ LOCKS = {
     "mongolock_3": f"{SUBTLE}/mongolock_3.py -k wait-past -k no-fault -k disk-stall -k rolling-restart",
     "forked-flock": f"{SUBTLE}/forked_flock.py -k fork-",
     "filelock_551-empty": f"{SUBTLE}/filelock_551.py -k write-KEY-lock.hold-request",
+    "filelock_562": f"{SUBTLE}/filelock_562.py --lease 2s -k hold.utime*error-reply -k hold.open*error-reply",
+    "cashews_locked": f"{SUBTLE}/cashews_locked.py --lease 2s -k wait",
     "redis_py_489": f"{REPORTS}/redis_py_489.py -k thread -k object",
     "coredis": f"{SUBTLE}/coredis_lock.py -k exception -k acquire.SET.drop-reply",
     "whole-seconds": f"{SUBTLE}/mysql_row.py:WholeSeconds",

@@ -14,8 +14,9 @@ from unittest import mock
 import pytest
 from rich.console import Console
 
-from fencepost.atomic_files import write_text
+from fencepost.atomic_files import is_unwritable, write_text
 from fencepost.exits import Exit, UserError
+from fencepost.locktest.running import case_directories
 from fencepost.run_folder import RunFolder
 from fencepost.runs import runner
 from fencepost.runs.provenance.versions import versions
@@ -192,3 +193,15 @@ def test_git_ignores_a_new_store_but_not_a_directory_of_the_user(tmp_path):
     layout.create(tmp_path / "mine", "x", link=False)
     layout.create(tmp_path / "store", "x").log.touch()
     assert subprocess.check_output(["git", "status", "--porcelain", "-uall"], cwd=tmp_path) == b"?? mine/models.py\n"
+
+
+def test_a_missing_file_is_no_unwritable_store(tmp_path: Path) -> None:
+    missing, denied = (OSError(number, "") for number in (errno.ENOENT, errno.EACCES))
+    assert (is_unwritable(tmp_path, missing), is_unwritable(tmp_path, denied)) == (False, True)
+    assert is_unwritable(tmp_path / "deleted", missing)
+
+
+def test_a_case_whose_file_is_missing_only_lacks_its_report(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    folder = RunFolder(tmp_path)
+    case_directories.write_reports(Outcome(scenario(), folder, results()))
+    assert (folder.history.name in caplog.text, folder.report.exists()) == (True, False)

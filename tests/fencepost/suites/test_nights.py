@@ -81,6 +81,9 @@ def test_the_morning_after(night, tmp_path, monkeypatch):
     monkeypatch.setattr("webbrowser.open", lambda address: opened.append(address) or True)
     assert fencepost("open", store / "latest").returncode == 0
     assert opened == [(store / "latest" / "report.html").resolve().as_uri()]
+    monkeypatch.setattr("webbrowser.open", lambda _: False)
+    printed = fencepost("open", store / "latest")
+    assert (printed.returncode, printed.stdout.strip()) == (0, str((store / "latest" / "report.html").resolve()))
     night(load=CALM)
     night(load=CALM)
     assert fencepost("gc", "--store", store, "--keep", "1", "--age", "1ms", "--delete").returncode == 0

@@ -6,6 +6,7 @@ import pytest
 from junitparser import JUnitXml, Skipped
 from msgspec.structs import replace
 
+from checker.severity import harm_of
 from fencepost.findings import accepted
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest.judging.tolerance import Tolerance
@@ -81,7 +82,9 @@ def test_an_unpromised_overlap_is_prominent_unless_most_locks_have_it(tmp_path):
         terminal.remarks(result)["Known limits"],
     )
     assert ("thread" in caveats, "fork" in caveats) == (True, False)
-    assert "caveat" in terminal.last_line(replace(result, only=(), not_tested={}))
+    last = terminal.last_line(result)
+    assert (harm_of("mutual-exclusion") in last, "caveat" in last, len(last) <= 100) == (True, True, True)
+    assert "known limit:" not in terminal.last_line(replace(result, limits=[one for one in result.limits if one.usual]))
     assert ["safe_for" in one for one in limits] == [True, True]
 
 
@@ -100,6 +103,13 @@ def test_the_last_line_fits_and_counts_the_caveats_above_it(tmp_path):
     *above, last = "\n".join(terminal.details(cut)).splitlines()
     assert (last.startswith("INVALID"), "4 caveats" in last, len(last) <= 100) == (True, True, True)
     assert [one for one in (cut.parts[0].id, "failover", "SIGINT", *ONLY) if one not in " ".join(above)] == []
+
+
+def test_a_note_that_asks_nothing_is_only_in_the_verbose_summary():
+    notes = ["use --lease 9s", "the cases were lengthened"]
+    result = LockTestResult("mine", "redis", "valid", 0, 1, ".", {}, [], [], notes, {}, [], asides=tuple(notes[1:]))
+    brief, verbose = ("".join(terminal.details(result, verbose=verbose)) for verbose in (False, True))
+    assert [(note in brief, note in verbose) for note in notes] == [(True, True), (False, True)]
 
 
 def test_untested_faults_are_a_caveat_and_named_above_the_last_line():
