@@ -97,8 +97,9 @@ def _exemptions(result: ClaimResult, room: int) -> list[str]:
 
 def _covered(results: Results, name: str, needed: int | None) -> str:
     found = results.coverage.get(name, 0)
-    # The checks also count the grants of the final phase.
-    label = "grants before the final phase" if name == "grants" else name.replace("_", " ")
+    label = name.replace("_", " ")
+    if name == "grants" and any(claim.numbers.get(name, 0) > found for claim in results.claims.values()):
+        label += " before the final phase"  # the checks count those of that phase too
     text = f"{label} {found:,}" + (f" (needs {needed:,})" if needed is not None else "")
     return typer.style(text, fg="yellow") if needed and found < needed else text
 
