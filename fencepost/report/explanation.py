@@ -169,7 +169,7 @@ def worst_first(results: AnyResults, claim: str | None = None) -> list[tuple[str
 
 def in_reading_order(results: AnyResults, claim: str | None = None) -> list[tuple[str, Finding]]:
     """Return the violations that are worth explaining, and then the others as `worst_first` does."""
-    found = [finding for _, finding in worst_first(results, claim)]
+    found = [replace(finding, claim=name) for name, finding in worst_first(results, claim)]
     first = first_violations.select(found)
     return [(finding.claim, finding) for finding in (*first, *(other for other in found if other not in first))]
 

@@ -96,6 +96,7 @@ def of_cause(cause: Cause, showing: Sequence[Run], log: RunLog, folder: Path, ro
         triggers.with_details(trigger, *triggers.details(cause)),
         mistake=mistakes.recognize(blame) or _mistake_elsewhere(cause, runs, blame),
         stale_token=blame.stale_token,
+        cited=tuple(call.index for call in finding.operations),
         repeatable=failure_marks.is_repeatable(cause, example, runs),
     )
     failure, telling_line = _diagnosed(failure, blame, traces, root)

@@ -32,7 +32,7 @@ def entry_of(failure: Failure, test: Path | None = None, *, drawn: bool = True) 
         more=(*failure.rows, *(("Also", f"{other.kind} ({other.id}): {when(other)}") for other in failure.also)),
     )
     if run is not None and drawn:
-        entry = replace(entry, diagram=diagram(run, failure.violated))
+        entry = replace(entry, diagram=diagram(run, failure.violated, failure.cited))
     if failure.folder is None:
         entry = entry.shown_with(*bug_entry.labelled("Calls", [call.describe() for call in failure.calls]))
     if failure.diagnosis is not None:
@@ -75,10 +75,15 @@ def store(result: LockTestResult, test: Path) -> None:
         bug_entry.write(test / case, (entry for failure, entry in entries if failure.folder == case))
 
 
-def diagram(run: RunFolder, claim: str) -> request_diagram.Diagram | None:
-    """Return the sequence diagram of a case's first violation of `claim`, with the request at fault marked."""
+def diagram(run: RunFolder, claim: str, cited: tuple[int, ...] = ()) -> request_diagram.Diagram | None:
+    """Return the sequence diagram of a violation of `claim`, with the request at fault marked.
+
+    It is the violation that has the `cited` calls, or else the case's first.
+    """
     with contextlib.suppress(OSError, HistoryError):  # the entry is of use without its run
-        for _, finding in explanation.in_reading_order(document(run.results), claim):
+        violations = [finding for _, finding in explanation.in_reading_order(document(run.results), claim)]
+        own = [finding for finding in violations if tuple(call.index for call in finding.operations) == cited]
+        for finding in own or violations:
             stored = StoredRun(run)
             history = checker.read(run.history)
             view = HistoryView.of(history.events, stored.drawing_options)

@@ -162,6 +162,8 @@ class Failure(msgspec.Struct, frozen=True):
     at_request: bool = True
     #: What went wrong first, if the bug is in a cluster.
     diagnosis: Diagnosis | None = None
+    #: The positions in its run's history of the calls that its violation cites.
+    cited: tuple[int, ...] = ()
 
     def __post_init__(self) -> None:
         force_setattr(self, "severity", str(severity.severity_of(self.violated)))

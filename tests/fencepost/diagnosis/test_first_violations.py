@@ -1,5 +1,6 @@
 """The first violation of a history is explained, and by what caused it rather than by what came near it."""
 
+import json
 from itertools import accumulate
 from unittest import mock
 
@@ -11,6 +12,7 @@ from checker.history import History
 from fencepost.diagnosis import culprit, first_violations, mistakes, observations
 from fencepost.findings.accepted import Accepted
 from fencepost.locktest.judging.tolerance import Tolerance
+from fencepost.locktest.results import bug_entries
 from fencepost.report import bug_entry, explanation
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
@@ -40,6 +42,11 @@ def test_a_heartbeat_that_ends_is_not_the_bug_of_the_release_that_follows(tmp_pa
     heartbeat, release = replay.replayed("filelock_562", tmp_path).failures
     assert (heartbeat.source.frames[0].function, "renewal" in heartbeat.hint) == ("_refresh_marker", True)
     assert "client 1 acquired" in heartbeat.message
+    run = RunFolder(tmp_path / heartbeat.folder)
+    results = json.loads(run.results.read_text())
+    _, sequel = (tuple(call.index for call in one.operations) for _, one in explanation.worst_first(results))
+    drawn = [bug_entries.diagram(run, heartbeat.claim, cited) for cited in (heartbeat.cited, (), sequel)]
+    assert drawn[0] == drawn[1] != drawn[2]
     assert (release.source.frames[0].line, release.mistake.name) == (800, UNCHECKED_RELEASE)
 
 
