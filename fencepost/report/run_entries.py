@@ -48,7 +48,7 @@ class LibraryRun:
     def blame_of_script(self, finding: Finding, *, on_files: bool) -> Blame | None:
         """Return the evidence of the whole run, as for a case of a test, unless `blame` already shows a mistake."""
         recent = self.blame(finding)
-        if recent is None or mistakes.recognize(recent) is not None:
+        if recent is None or not self._clients or mistakes.recognize(recent) is not None:
             return recent
         return Blame(finding, self._history, self._wire, self._clients, on_files=on_files)
 
