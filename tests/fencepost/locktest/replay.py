@@ -97,8 +97,12 @@ def load(name):
 
 
 def _save(name, recording):
+    write(RECORDINGS / f"{name}.json.xz", recording)
+
+
+def write(path, recording):
     text = _PATHS.sub("PATH", msgspec.json.encode(recording).decode())
-    (RECORDINGS / f"{name}.json.xz").write_bytes(lzma.compress(text.encode(), preset=9))
+    path.write_bytes(lzma.compress(text.encode(), preset=9))
 
 
 def remove(name, patterns):
@@ -135,7 +139,7 @@ def _script(scenario_text):
     return sorted(str(one.get("id")) for one in parts)
 
 
-def _packed(path):
+def packed(path):
     """Return a log's lines without their times and positions, and the steps between the times. That compresses well."""
     lines = [json.loads(line) for line in path.read_text().splitlines()] if path.exists() else []
     ticks = [line.pop("time") // TICK_NS for line in lines]
@@ -147,7 +151,7 @@ def _packed(path):
     return lines, [later - earlier for earlier, later in pairwise([0, *ticks])]
 
 
-def _unpacked(lines, steps):
+def unpacked(lines, steps):
     whole = []
     for place, (line, ticks) in enumerate(zip(map(dict, lines), accumulate(steps), strict=True)):
         index = place + line.pop("shift", 0)
@@ -179,8 +183,8 @@ def _run(folder):
         "script": _script(folder.scenario.read_text()),
         "record": {**document(folder.record), "harness": ""},
         "failure": document(folder.results)["run"]["failure"],
-        "history": _packed(folder.history),
-        "wire": _packed(folder.wire),
+        "history": packed(folder.history),
+        "wire": packed(folder.wire),
         "lines": {client: _lines(entries) for client, entries in client_traces.Traces(folder).by_client.items()},
     }
 
@@ -252,8 +256,8 @@ class Replay:
                 replace(case, optional=True), Outcome(case.scenario, folder, checker.Results({}, {}, {}, 0)), None, 0
             )
         run = runs[min(number, len(runs)) - 1]
-        folder.history.write_bytes(_unpacked(*run["history"]))
-        folder.wire.write_bytes(_unpacked(*run["wire"]))
+        folder.history.write_bytes(unpacked(*run["history"]))
+        folder.wire.write_bytes(unpacked(*run["wire"]))
         write_json(folder.record, run["record"])
         if run.get("lines"):
             _write_lines(folder, run["lines"])

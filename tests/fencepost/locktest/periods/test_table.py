@@ -1,0 +1,153 @@
+"""One table of broken and correct locks, against every command. `table` says how the recordings are made.
+
+A new engine or command gets a column here. `test_availability` has further variants of these defects, on models.
+"""
+
+import json
+import shutil
+from copy import deepcopy
+from itertools import pairwise
+
+import msgspec
+import pytest
+
+from fencepost.locktest.results import result
+from tests.checker import script
+from tests.fencepost import typed
+from tests.fencepost.locktest import replay, second_opinion
+from tests.fencepost.locktest.periods import table
+from tests.fencepost.locktest.second_opinion import EXIT, HANG, NO_GRANT, NOT_BACK, OUTAGE, OVERLAP, TOKEN
+from tests.fencepost.locktest.stories import CRASH, LATE, TERMS, TWO_HOLDERS
+
+#: Each lock's exit code, the claims of its bugs, and what the second opinion must notice in some history.
+RECORDED = {
+    "fast-failover": (0, [], set()),
+    "slow-failover": (0, [], set()),
+    "never-expires": (1, ["available"], set()),
+    "breaker": (1, ["recovery"], {OUTAGE}),
+    "stuck-node": (1, ["recovery"], {NOT_BACK}),
+    "deadlocks": (1, ["available"], {HANG}),
+    "lost-grant": (1, ["mutual-exclusion"], {OVERLAP}),
+    "repeated-token": (1, ["fencing"], {TOKEN}),
+    "two-panics": (1, ["crashes", "crashes"], {EXIT}),
+}
+#: A test of an adapter judges recovery by its final phase, which belongs to another claim.
+EXCEPTIONS = {
+    ("stuck-node", "test"): (1, ["available"], {NOT_BACK}),
+    ("breaker", "test"): (1, ["available"], {NO_GRANT}),
+}
+UNHEALED = "the kill of n1 could not be healed"
+#: The false passes of `test_false_passes` that every engine can have. Each is planted in the runs with faults of the
+#: correct cluster: calls to add, a failure of the harness, and the exit code.
+PLANTED = {
+    "two-holders-then-a-harness-failure": (TWO_HOLDERS, UNHEALED, 1),
+    "late-answer-after-an-unhealed-fault": (LATE, UNHEALED, 255),
+    "one-late-answer": (LATE, None, 2),
+    "one-crash": (CRASH, None, 1),
+}
+#: A command, and the recording that it gets. Nights search, and releases are tested.
+COLUMNS = [
+    ("test", "test"),
+    ("fuzz", "fuzz"),
+    ("suite", "fuzz"),
+    ("audit", "test"),
+    pytest.param("suite", "test", marks=pytest.mark.slow),
+    pytest.param("audit", "fuzz", marks=pytest.mark.slow),
+]
+
+
+@pytest.fixture(scope="session")
+def source(tmp_path_factory):
+    """A copy of the locks. One process can load their servers from only one directory."""
+    folder = tmp_path_factory.mktemp("source")
+    for name in table.FILES:
+        shutil.copy(table.LOCKS / name, folder)
+    return folder
+
+
+def replayed(row, runs, command, engine, source, folder):
+    """Return the command's process, the result of its test or search, and the kinds of item of the second opinion."""
+    lock = table.ROWS[row]
+    options = (lock.test if engine == "test" else lock.fuzz or "--for 1m").split()
+    search = {"search" if lock.fuzz else "explore": {"keep_going": "--keep-going" in options}, "for": "10m"}
+    test = search if engine == "fuzz" else {"only": [one for flag, one in pairwise(options) if flag == "-k"]}
+    (source / "lock.yaml").write_text(json.dumps({"library": lock.adapter, "seed": 1, "test": test}))
+    arguments = {
+        "suite": ("suite", "lock.yaml", "--store", folder / "out"),
+        "audit": ("audit", "run", "lock.yaml", "--subject", ".", "--out", folder / "out"),
+    }.get(command, (command, lock.adapter, *options, "--store", folder / "out"))
+    with table.replaying(runs) as histories:
+        done = typed.fencepost(*arguments, cwd=source)
+    stored = next((folder / "out").rglob(result.FILE), None)
+    assert stored, done.stdout + done.stderr
+    return done, result.read(stored.parent), {kind for history in histories for kind in noticed(*history, folder)}
+
+
+def noticed(history, scenario, folder):
+    (path := folder / "history.jsonl").write_text(history)
+    patience_s = scenario.recovery_ns / 1e9
+    items = second_opinion.read(path, permits=1, expires=True, tokens=True, patience_s=patience_s)
+    return {item.kind for item in (*items, *second_opinion.read_silences(path, patience_s=patience_s))}
+
+
+def slow_failover():
+    """Return the traces of the correct cluster, followed by Patroni's failover of half a minute."""
+    traces = [run for run in table.load("fast-failover", "test")["runs"] if not has_faults(run)]
+    kills = (run for run in replay.load("patroni-sync")["runs"] if run["case"] == "cluster.kill.leader")
+    return {"exit_code": None, "runs": [*traces, *(run | {"sort": run["case"], "cut_off": False} for run in kills)]}
+
+
+def stuck_node():
+    """Return that failover, after which the probe misses a node, and its client fails for a minute."""
+    errors = "".join(f"@ {at}\n1 acquire k1 {TERMS}\n1 fail no-leader\n" for at in range(0, 60, 5))
+    runs = [planted(run, errors, None) if has_faults(run) else run for run in slow_failover()["runs"]]
+    for run in filter(has_faults, runs):
+        (ready,) = (line for line in run["history"][0] if line["f"] == "ready")
+        ready["value"] = {"seconds": 40, "error": "not ready after 40 s", "missing": ["n2"]}
+    return {"exit_code": None, "runs": runs}
+
+
+#: The cells that have not run live. Remove one once it is recorded.
+BORROWED = {("stuck-node", "test"): stuck_node, ("slow-failover", "test"): slow_failover}
+
+
+@pytest.mark.parametrize(("command", "engine"), COLUMNS)
+@pytest.mark.parametrize("row", table.ROWS)
+def test_a_recorded_lock(row, command, engine, source, tmp_path):
+    code, claims, items = EXCEPTIONS.get((row, engine), RECORDED[row])
+    recording = BORROWED[row, engine]() if (row, engine) in BORROWED else table.load(row, engine)
+    done, test, seen = replayed(row, recording["runs"], command, engine, source, tmp_path)
+    assert recording["exit_code"] in (code, None)
+    assert done.returncode == code, done.stdout + done.stderr
+    assert [bug.claim for bug in test.failures] == claims
+    assert seen >= items if code else not seen
+
+
+def planted(run, text, failure):
+    """Return a run with these events before its end, on keys and processes of their own."""
+    lines, steps = deepcopy(run["history"])
+    clients = next(line["value"]["clients"] for line in lines if line["f"] == "phase")
+    events = script.events(text.replace("{t+20}", "20"))
+    for event, earlier in zip(events, [events[0], *events], strict=False):
+        line = {name: value for name, value in msgspec.to_builtins(event).items() if name not in ("index", "time")}
+        if event.key is not None:
+            line |= {"key": f"planted-{event.key}", "process": event.process + 10_000 * clients, "node": "n2"}
+        lines.insert(-1, line)
+        steps.insert(-1, (event.time - earlier.time) // replay.TICK_NS)
+    return run | {"history": (lines, steps), "failure": failure}
+
+
+def has_faults(run):
+    return run["sort"] == table.FAULTS or run["sort"].startswith("cluster.")
+
+
+@pytest.mark.parametrize(("command", "engine"), COLUMNS)
+@pytest.mark.parametrize("row", PLANTED)
+def test_a_false_pass(row, command, engine, source, tmp_path):
+    text, failure, code = PLANTED[row]
+    runs = []
+    for run in table.load("fast-failover", engine)["runs"]:
+        changed = [planted(run, text, failure)] if has_faults(run) else []
+        runs += changed if changed and failure else [*changed, run]  # a harness failure lasts, and the rest is a race
+    done, _, _ = replayed("fast-failover", runs, command, engine, source, tmp_path)
+    assert done.returncode == code, done.stdout + done.stderr
