@@ -1,5 +1,8 @@
 """What is named as the first thing that went wrong in a cluster, and when advice is given."""
 
+import lzma
+from pathlib import Path
+
 import msgspec
 import pytest
 
@@ -108,6 +111,16 @@ def test_no_fix_is_given_without_evidence(name):
 def test_a_lock_that_a_restart_of_all_nodes_loses_needs_a_disk():
     found = diagnosed(leader(0, "n1"), grant(2, 1), fault("kill", "n1 n2 n3", 5, 6), grant(9, 3))
     assert (found.name, "on disk" in found.fix, "majority" in found.fix) == ("lost grant", True, False)
+
+
+def test_a_recorded_search_of_mongodb_with_w1_lost_a_grant_in_the_pause_of_its_leader(tmp_path):
+    recording = Path(__file__).with_name("mongodb-w1-search.jsonl.xz")
+    (tmp_path / "history.jsonl").write_bytes(lzma.decompress(recording.read_bytes()))
+    run = checker.read(tmp_path / "history.jsonl")
+    promises = Promises(tokens="per-key", survives=SURVIVES, clock="wall", connects_to="any")
+    found = clusters.diagnose(finding_of(run, "answers", promises), run, promises)
+    assert (found.name, found.summary.split()[0], "majority" in found.fix) == ("lost grant", "mongo2", True)
+    assert found.when.startswith("mongo2, the leader, was paused")
 
 
 def test_a_lease_that_ends_with_a_clock_jump_needs_a_monotonic_clock():

@@ -109,3 +109,14 @@ def test_the_whole_test_of_rabbitmq_blames_only_faults_that_silence_a_node(tmp_p
     silences = {"long-split", "split", "isolate", "cut-inbound", "cut-outbound", "lagging", "pause"}
     found = faults_of(replayed("rabbitmq", tmp_path))
     assert {fault for claim, fault in found if claim == "mutual-exclusion"} == silences
+
+
+@pytest.mark.slow
+def test_mongodb_with_w1_has_one_bug_which_is_a_grant_that_its_isolated_leader_lost(tmp_path):
+    (bug,) = replayed("mongodb-w1", tmp_path).failures
+    assert {(part.claim, part.trigger.fault) for part in bug.parts} == {
+        ("mutual-exclusion", "isolate"),
+        ("fencing", "isolate"),
+    }
+    assert (bug.diagnosis.name, "majority" in bug.diagnosis.fix) == ("lost grant", True)
+    assert bug.diagnosis.when.startswith("mongo3, the leader, was cut off")
