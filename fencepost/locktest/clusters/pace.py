@@ -92,7 +92,7 @@ class Pace:
     def saw(self, fault: ClusterFault, seconds: float, failover: Failover | None = None) -> None:
         """Note a case that took `seconds`."""
         waited_s = 0 if failover is None else min(failover.seconds, failover.lasted_s)
-        self._cases_s.append(max(0, seconds - max(fault.min_s, waited_s)))
+        self._cases_s.append(max(0, seconds - max(fault.min_s, waited_s) - self._ending_s(fault)))
         if failover is None:
             return
         if math.isfinite(failover.seconds):
@@ -105,9 +105,12 @@ class Pace:
 
     def expected_s(self, fault: ClusterFault, leader_odds: float) -> float:
         """Return the expected duration of a case whose target leads with this probability."""
-        return statistics.fmean(self._cases_s or [CASE_S]) + max(
-            fault.min_s, fault.deposes * leader_odds * (self.failover_s or 0)
-        )
+        fault_s = max(fault.min_s, fault.deposes * leader_odds * (self.failover_s or 0))
+        return statistics.fmean(self._cases_s or [CASE_S]) + fault_s + self._ending_s(fault)
+
+    def _ending_s(self, fault: ClusterFault) -> float:
+        """Return how long it takes to make a majority depend on the target: two partitions, each with an election."""
+        return 2 * (self.failover_s or 0) if fault.target_answers else 0
 
     @property
     def recovery_s(self) -> int:

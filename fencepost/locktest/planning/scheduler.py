@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import statistics
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
@@ -37,6 +38,9 @@ from fencepost.locktest.planning.time_limit import TimeLeft
 from fencepost.locktest.running.case_executor import Executor, logged
 from fencepost.locktest.running.shared_server import ServerState, SharedServer, Stop
 from fencepost.runs.results.outcome import Outcome
+
+#: So many cases show how long one takes under the present load.
+LATEST_CASES = 10
 
 
 class Scheduler:
@@ -182,12 +186,16 @@ class Scheduler:
         return self._overlap and self._clusters is not None and self._clusters.limits[True] > 0
 
     def _due(self, waiting: Sequence[Job]) -> Sequence[Job]:
-        """Return the jobs that need not wait for a required fault to start."""
+        """Return the jobs that need not wait for a required fault. Request cases wait for its end."""
         elsewhere = self._load.dask is not None and self._can_overlap()
         can_go_first = self._can_overlap() or self._server.can_stop
-        if elsewhere or not can_go_first or not any(job.required for job in waiting):
+        if elsewhere or not can_go_first:
             return waiting
-        return [job for job in waiting if job.value <= Value.REQUIRED]
+        if any(job.required for job in waiting):
+            return [job for job in waiting if job.value <= Value.REQUIRED]
+        if any(job.required for job in self._running.values()):
+            return [job for job in waiting if job.value <= Value.REQUIRED or job.on_cluster]
+        return waiting
 
     async def _run_until_one_ends(self, group: asyncio.TaskGroup, waiting: list[Job]) -> bool:
         """Start waiting jobs as room appears, until a task ends. Return False if there is nothing to wait for."""
@@ -243,7 +251,15 @@ class Scheduler:
             requests_s = spare_s - self._reserved_s
         else:
             requests_s = spare_s
-        return TimeLeft(spare_s, requests_s, boot_s, self._starved, self._used_a_cluster).fitting(waiting)
+        time_left = TimeLeft(spare_s, requests_s, boot_s, self._starved, self._used_a_cluster, self._overhead_s())
+        return time_left.fitting(waiting)
+
+    def _overhead_s(self) -> float:
+        """Return how much longer than planned the latest request cases of a user's own replicated service took."""
+        if self._clusters is None or self._subject.base.deployment is None:
+            return 0
+        latest = [one for one in self._done if not one.job.on_cluster][-LATEST_CASES:]
+        return statistics.fmean([max(0, one.run.attempt.seconds - one.job.seconds) for one in latest] or [0])
 
     def _startable(self, waiting: Sequence[Job]) -> list[Job]:
         """Return the jobs that may start now if the machine has room."""

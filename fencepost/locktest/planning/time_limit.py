@@ -5,8 +5,10 @@ An unclear run blocks the verdict until it has been repeated, alone if it lacked
 1. No first run takes the time of a waiting repeat that needs a cluster, or the whole machine.
 2. A first run starts only if its own repeat would fit as well. For the cheap request cases, this applies once any run
    has lacked CPU.
-3. When no job passes those rules, one that fits without a repeat runs alone. A cluster case does so only if it would be
-   the first, because faults leave more runs unclear than a lack of CPU does.
+3. The request cases of a user's own replicated service take several times as long as their steps. They count with that
+   overhead, and keep time for both of their repeats.
+4. When no job passes those rules, one that fits without a repeat runs alone. A cluster case, or a request case with an
+   overhead, does so only before the first cluster case: after that, it would risk a verdict for one more case.
 
 Reruns, and the jobs on which the verdict or other cases depend, only have to fit themselves.
 """
@@ -16,7 +18,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from fencepost.locktest.planning.next_cases import STARVED, Job, Value
+from fencepost.locktest.planning.next_cases import RUNS_MAX, STARVED, Job, Value
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,21 +26,23 @@ class TimeLeft:
     #: The seconds that are left for cluster cases, and for the others.
     clusters_s: float
     requests_s: float
-    #: How long a cluster takes to start. A repeat may need a new one.
+    #: How long a cluster takes to start. Any run may need a new one.
     boot_s: float
     #: Whether a run of this test has lacked CPU.
     starved: bool
     #: Whether a cluster case has started.
     used_a_cluster: bool
+    #: How much longer than its steps a request case takes; 0 unless the service is a user's own replicated one.
+    overhead_s: float = 0
 
     def fitting(self, waiting: Sequence[Job]) -> list[Job]:
         """Return the jobs that may start, in their order."""
         possible = [job for job in waiting if self._fits(job)]
-        kept_s = sum(self._repeat_s(job) for job in possible if _is_costly_repeat(job))
+        kept_s = sum(self._run_s(job) for job in possible if _is_costly_repeat(job))
         safe = [job for job in possible if _is_needed(job) or self._leaves_time(job, kept_s)]
         if safe:
             return safe
-        last = [job for job in possible if not (job.on_cluster and self.used_a_cluster)]
+        last = [job for job in possible if not (self._is_costly(job) and self.used_a_cluster)]
         return [replace(job, quiet=True) for job in last[:1]]
 
     def _left_s(self, job: Job) -> float:
@@ -50,13 +54,19 @@ class TimeLeft:
         # The estimate is rough, and the job costs nothing that another could use.
         return self._left_s(job) > 0
 
-    def _repeat_s(self, job: Job) -> float:
-        return job.seconds + (self.boot_s if job.on_cluster else 0)
+    def _is_costly(self, job: Job) -> bool:
+        return job.on_cluster or self.overhead_s > 0
+
+    def _run_s(self, job: Job) -> float:
+        """Return the seconds of one run, with the start of a cluster that it may need."""
+        return job.seconds + (self.boot_s if job.on_cluster else self.overhead_s)
 
     def _leaves_time(self, job: Job, kept_s: float) -> bool:
-        if self.starved or job.on_cluster:
-            kept_s += self._repeat_s(job)
-        return not kept_s or job.seconds + kept_s < self._left_s(job)
+        if self.overhead_s and not job.on_cluster:
+            kept_s += (RUNS_MAX - 1) * self._run_s(job)
+        elif self.starved or job.on_cluster:
+            kept_s += self._run_s(job)
+        return not kept_s or self._run_s(job) + kept_s < self._left_s(job)
 
 
 def _is_costly_repeat(job: Job) -> bool:

@@ -123,8 +123,8 @@ class Load:
         self._room = ClusterRoom(cores, cores if light else clusters_min)
         #: If set, each thread of its workers has room for one cluster.
         self.dask: DaskPool | None = None
-        #: How many cases run even on a busy machine.
-        self._minimum = self._share
+        #: How many cases run even on a busy machine. A user's own service has yet to show that it carries them.
+        self._minimum = self._share if light else min(self._share, cores)
         self._calm = True
         self._starved_s = -math.inf
         self._rested = True
@@ -157,9 +157,7 @@ class Load:
         if self.dask is not None:
             clusters = 0  # they run on other machines
         has_idle_cpu = self._idle_cores >= HEADROOM * self._cores
-        # More starts than cores only slow down the running cases, unless starts wait for something else than the CPU.
-        starts_max = max(2, self._cores) * (2 if self._calm and has_idle_cpu else 1)
-        if len(self.starting) >= starts_max or cases >= self._cases_max:
+        if len(self.starting) >= self._starts_max(has_idle_cpu=has_idle_cpu) or cases >= self._cases_max:
             return False
         # The events of the cases show a lack of CPU only in their own clients and in a shipped server.
         sees_all = self._light and not clusters
@@ -168,6 +166,14 @@ class Load:
         if clusters and not self._light:
             return cases == 0
         return cases < max(self._cores, self._minimum // (1 + clusters))
+
+    def _starts_max(self, *, has_idle_cpu: bool) -> int:
+        """Return how many cases may be starting at once."""
+        if not self._light:
+            # A case may cost a user's own service a core, which shows only once its clients have started.
+            return max(1, self._cores // 2)
+        # More starts than cores only slow down the running cases, unless starts wait for something else than the CPU.
+        return max(2, self._cores) * (2 if self._calm and has_idle_cpu else 1)
 
     def has_room_for_cluster(self, running: int, booting: int, *, boots: bool) -> bool:
         """Return whether work on a cluster may join that on the `running` ones, of which `booting` are still starting.

@@ -150,6 +150,7 @@ def test_the_required_faults_come_first_and_are_sized_by_the_first_failover(test
     others = (*world.of(REQUESTS), *(span for span in world.of("cluster.") if span.name not in REQUIRED))
     # A case is recorded when its cluster has started.
     assert max(starts_s[name] for name in REQUIRED) - BOOT_S <= min(span.start_s for span in others)
+    assert max(world.of(name)[0].end_s for name in REQUIRED) <= world.of(REQUESTS)[0].start_s
     (kill,) = world.of(FAILOVERS[0])
     assert all(kill.end_s <= starts_s[name] for name in FAILOVERS[1:])
     assert (code, world.state.agenda.open, max(Counter(span.name for span in world.runs).values())) == (0, {}, 1)
@@ -208,7 +209,8 @@ def test_a_time_limit_gives_a_verdict_if_the_failovers_fit(tested, limit_s, code
 def test_a_case_that_lacked_cpu_runs_again_alone_and_in_time(tested, case, limit_s):
     world, code = tested(limit_s, fragile=(case,))
     first, *_, last = (span for span in world.runs if span.name == case)
-    assert (bool(world.beside(first, world.runs)), world.beside(last, world.runs), code) == (True, [], Exit.VALID)
+    assert world.beside(first, world.runs) or len(world.beside(first, world.sets)) > 1
+    assert (world.beside(last, world.runs), code) == ([], Exit.VALID)
     assert len(world.beside(last, world.sets)) == 1, "idle clusters use CPU too"
 
 
@@ -219,7 +221,7 @@ def test_without_time_for_that_the_result_names_the_tests_own_load(tested):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("limit_s", [math.inf, 600])
+@pytest.mark.parametrize("limit_s", [math.inf, 720])
 def test_with_fixed_addresses_one_set_runs_at_a_time_and_gets_the_required_faults_first(tested, limit_s):
     world, code = tested(limit_s, fixed=True)
     assert not any(world.beside(span, world.sets) for span in world.sets)

@@ -18,15 +18,15 @@ JOBS = {
 @pytest.mark.parametrize(
     ("waiting", "left_s", "starved", "admitted"),
     [
-        ("required cluster request", 120, False, "required cluster request"),
-        ("required cluster request", 100, False, "required request"),
+        ("required cluster request", 150, False, "required cluster request"),
+        ("required cluster request", 130, False, "required request"),
         ("required cluster request", 30, False, "request"),
-        ("cluster repeat request", 190, False, "cluster repeat request"),
-        ("cluster repeat request", 170, False, "repeat request"),
+        ("cluster repeat request", 220, False, "cluster repeat request"),
+        ("cluster repeat request", 200, False, "repeat request"),
         ("cluster repeat request", 70, False, "repeat"),
         ("request alone", 35, True, "request alone"),
         ("request alone", 28, True, "alone"),
-        ("cluster", 100, False, ""),
+        ("cluster", 130, False, ""),
     ],
 )
 def test_time_is_kept_for_repeats(waiting, left_s, starved, admitted):
@@ -38,3 +38,9 @@ def test_time_is_kept_for_repeats(waiting, left_s, starved, admitted):
 def test_a_job_without_time_for_its_repeat_runs_alone(name, left_s):
     (job,) = TimeLeft(left_s, left_s, BOOT_S, starved=True, used_a_cluster=False).fitting([JOBS[name]] * 2)
     assert job.quiet
+
+
+@pytest.mark.parametrize(("left_s", "admitted"), [(65, 1), (55, 0)])
+def test_a_request_case_of_a_slow_service_starts_only_if_both_of_its_repeats_fit(left_s, admitted):
+    time_left = TimeLeft(left_s, left_s, BOOT_S, starved=False, used_a_cluster=True, overhead_s=15)
+    assert time_left.fitting([JOBS["request"]]) == [JOBS["request"]] * admitted

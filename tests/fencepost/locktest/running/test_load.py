@@ -67,6 +67,13 @@ def test_on_a_users_own_service_request_cases_get_only_the_cpu_that_is_left(meas
     assert most(idle, 2) == most(idle, 0) > most(saturated, 0) > most(saturated, 2) == 1
 
 
+def test_a_users_own_service_gets_one_new_case_at_a_time(measured):
+    gates = [measured(idle=1, light=light) for light in (True, False)]
+    for gate in gates:
+        gate.starting.add("case")
+    assert [gate.has_room(1, 0) for gate in gates] == [True, False]
+
+
 def test_a_users_own_nodes_that_wait_for_a_cpu_get_fewer_cases(measured):
     node = Event(0, 0, NEMESIS, "info", BUSY, value={"ms": 900, "node": "n1"})
     assert most(measured(node, light=False).has_room, 0) < most(measured(STARVED, light=False).has_room, 0)
