@@ -96,6 +96,8 @@ class Excuses:
         since = calls[0].invoke.time
         if symptom is Symptom.STALE_TOKEN:
             since = self._contradicted[calls[-1].index]
+        elif symptom is Symptom.LINGERING_GRANT:
+            since = self._first_possible_holder(calls[0]).invoke.time
         doubtful = None
         # The latest fault explains for the longest.
         for threat in self._threats.latest_first(since, max(call.last_time for call in calls)):
@@ -134,6 +136,20 @@ class Excuses:
         """When (ns) the service last granted a lock."""
         acquires = (call for call in self._history.operations if call.f == "acquire")
         return max((call.last_time for call in acquires if call.outcome == "ok"), default=-1)
+
+    def _first_possible_holder(self, cited: Operation) -> Operation:
+        """Return the earliest acquire that may have kept a key taken, where a finding cites the latest.
+
+        An acquire of unknown outcome may have been refused, so it does not show that the earlier ones had ended.
+        """
+        first = cited
+        calls = self._history.by_key[cited.key]
+        for place in reversed(range(bisect_left(calls, cited.index, key=_index))):
+            if (first.f, first.outcome) != ("acquire", "info"):
+                break
+            if calls[place].f == "acquire" and calls[place].outcome != "fail":
+                first = calls[place]
+        return first
 
     def _unserved_until(self, unserved: Operation) -> int:
         """Return until when (ns) clients kept failing to acquire the key. A finding cites only the first failure."""

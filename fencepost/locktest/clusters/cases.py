@@ -12,6 +12,7 @@ from checker.claims.catalog import EXCLUSION
 from checker.claims.unexpected_exceptions import CLAIM as ERRORS
 from checker.faults.fault_scope import FOREVER, nanoseconds
 from checker.promises import EVERYTHING, Quorum
+from checker.timeline import NANOSECONDS
 from cluster import systems
 from cluster.container_spec import Role
 from cluster.places.base import Capability
@@ -253,6 +254,9 @@ class Plan:
         blind &= fault.row != faults.CLIENTS_SPLIT or self.base.deployment is not None
         timing = (pace or Pace()).timing(fault, spares_leader=follows, blind=blind)
         timing = kind_of(fault).timing(timing, len(self.nodes))
+        if fault.shifts_clock and self._is_unpromised(fault):
+            # A timer that was set under the shifted clock fires late by the shift. Writes may wait for that timer.
+            timing = replace(timing, recovery_s=timing.recovery_s + faults.JUMP_NS // NANOSECONDS)
         progress_s = pace.progress_s if pace is not None and self.judges_progress else 0
         if fault.outage is not None:
             timing = replace(timing, progress_s=progress_s)
