@@ -6,15 +6,15 @@ per second so far, which is about the number of its cases that run in parallel.
 
 from __future__ import annotations
 
-import os
+import statistics
 import time
 from collections.abc import Collection, Sequence
 
 from fencepost.locktest.planning.agenda import Agenda
 from fencepost.locktest.planning.next_cases import Job, Value
 
-#: The rate that is assumed for the request cases of a replicated service, until they have run for RATE_KNOWN_S.
-REQUESTS_PER_CORE, RATE_KNOWN_S = 1.5, 30
+#: Until the request cases of a replicated service have run for this long, their traces show how many end in a second.
+RATE_KNOWN_S = 30
 
 
 class Forecast:
@@ -22,12 +22,18 @@ class Forecast:
         self._agenda = agenda
         #: When the first run of each case began.
         self._began_s: dict[str, float] = {}
+        #: When each trace ended.
+        self._traced_s: list[float] = []
         #: Whether the request cases wait, or have waited, for required faults.
         self._were_held = False
 
     def begin(self, job: Job) -> None:
         self._began_s.setdefault(job.name, time.monotonic())
         self._were_held |= job.required
+
+    def end(self, job: Job) -> None:
+        if job.value is Value.URGENT and not job.on_cluster and job.question is None:
+            self._traced_s.append(time.monotonic())
 
     def update(self, planned: Sequence[Job], waiting: Sequence[Job], running: Collection[Job]) -> None:
         """Write the estimates to the agenda."""
@@ -57,16 +63,18 @@ class Forecast:
 
     def _request_ends(self, begun: Sequence[Job], queue: Sequence[Job]) -> list[tuple[Job, float]]:
         ends = [(job, self._left_s(job)) for job in begun]
-        return ends + self._ends(queue, self._request_rate(begun), start_s=self._agenda.required_s)
+        return ends + self._ends(queue, self._request_rate(begun, queue), start_s=self._agenda.required_s)
 
-    def _request_rate(self, begun: Sequence[Job]) -> float:
-        if not self._were_held:
+    def _request_rate(self, begun: Sequence[Job], queue: Sequence[Job]) -> float:
+        if not (self._were_held and self._traced_s and queue):
             return self._rate(begun)
-        # The traces ran long before the other cases, and at another rate.
+        # The traces ran long before the other cases, so the wait for the required faults lies between them.
         later = [job for job in begun if job.value is not Value.URGENT]
         if later and time.monotonic() - min(self._began_s[job.name] for job in later) > RATE_KNOWN_S:
             return self._rate(later)
-        return REQUESTS_PER_CORE * len(os.sched_getaffinity(0))
+        each_s = (self._traced_s[-1] - min(self._began_s.values())) / len(self._traced_s)
+        mean_s = statistics.fmean(job.seconds for job in queue)
+        return mean_s / each_s if mean_s and each_s else self._rate(begun)
 
     def _is_measured(self, begun: Sequence[Job], queue: Sequence[Job]) -> bool:
         """Return whether a case has ended, and none is open on whose result the plan or its durations depend."""

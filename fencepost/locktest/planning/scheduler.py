@@ -93,6 +93,7 @@ class Scheduler:
             async with asyncio.TaskGroup() as group:
                 await self._dispatch(group)
         finally:
+            self._agenda.needed_s = None  # or the end of the test would be announced as a change of plan
             self._note_lack_of_cpu()
             if self._clusters:
                 await self._clusters.close()
@@ -319,6 +320,7 @@ class Scheduler:
             self._load.starting.discard(job.case.name)
         if done is not None:
             self._done.append(done)
+            self._forecast.end(job)
             self._starved |= done.lacked_cpu
             if job.name in self._agenda.open or not job.case.generated:
                 self._agenda.close(job.name)

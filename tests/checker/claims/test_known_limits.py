@@ -139,5 +139,4 @@ def test_a_later_acquire_of_unknown_outcome_does_not_hide_one_under_a_shifted_cl
     """The acquire at 11 s may have got a lease that the clock's return has stretched by 10 s."""
     unknown = acquire(11, 1, first) + acquire(14, 3, "info timeout", lease_s=10)
     lines = unknown + attempts(range(25, served_s), "fail held") + acquire(served_s, 2)
-    result = judged(SERVER_CLOCK, "available", lines)
-    assert (result.verdict == "valid", bool(result.excused)) == (excused, excused)
+    assert outcome(judged(SERVER_CLOCK, "available", lines)) == (SERVER_CLOCK if excused else "invalid")

@@ -159,6 +159,8 @@ def test_the_required_faults_come_first_and_are_sized_by_the_first_failover(test
     last_s = max(span.end_s for span in world.runs if span.name in REQUIRED)
     assert (seen_s, required_s < needed_s) == (pytest.approx(kill.end_s, abs=2), True)
     assert required_s == pytest.approx(last_s - seen_s, rel=0.5)
+    assert needed_s == pytest.approx(max(span.end_s for span in world.runs) - seen_s, rel=0.5)
+    assert world.state.agenda.needed_s is None
 
 
 @pytest.mark.slow
