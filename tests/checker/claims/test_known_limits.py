@@ -133,10 +133,10 @@ def test_the_live_monitor_accepts_a_correct_lock_without_tokens():
 
 @pytest.mark.parametrize(
     ("first", "served_s", "excused"),
-    [("info timeout", 30, True), ("fail held", 30, False), ("info timeout", 60, False)],
+    [("info timeout", 32, True), ("fail held", 32, False), ("info timeout", 60, False)],
 )
 def test_a_later_acquire_of_unknown_outcome_does_not_hide_one_under_a_shifted_clock(first, served_s, excused):
     """The acquire at 11 s may have got a lease that the clock's return has stretched by 10 s."""
-    unknown = acquire(11, 1, first) + acquire(14, 3, "info timeout", lease_s=10)
+    unknown = acquire(11, 1, first) + acquire(16, 3, "info timeout", lease_s=10)
     lines = unknown + attempts(range(25, served_s), "fail held") + acquire(served_s, 2)
     assert outcome(judged(SERVER_CLOCK, "available", lines)) == (SERVER_CLOCK if excused else "invalid")
