@@ -40,7 +40,7 @@ class NodeLanes:
                 yield NodeEvent(_ns(fault.end_s), wording.ending(fault), lanes, fault=False)
         for _, leader in self._cluster.timeline.leader_changes():
             lanes = (self.names.index(leader.node),)
-            yield NodeEvent(_ns(leader.time_s), wording.election(leader), lanes, fault=False)
+            yield NodeEvent(_ns(leader.time_s), wording.election(leader, self._cluster), lanes, fault=False)
 
     def faulty(self, time: int) -> tuple[int, ...]:
         active = (lanes for fault, lanes in self._hit if _is_active(fault, time))

@@ -19,6 +19,10 @@ from nemesis.kinds import MEMBERSHIP, TRANSFER
 LEADER_LAG_S = PROBE_NS / NANOSECONDS
 #: No cluster replaces a failed leader sooner.
 FAILOVER_MIN_S = 0.15
+#: A client has its answer this soon after a node has decided its call.
+REPLY_S = 1.0
+#: A deposed leader may need this long after a partition to learn of its successor.
+REJOIN_S = 1.0
 
 
 class Cluster:
@@ -65,9 +69,17 @@ class Cluster:
         return self._injected.get(fault.id) or OPEN
 
     def throughout(self, call: Operation) -> list[Fault]:
-        """Return the faults that were in effect from the start of a call to its end."""
+        """Return the faults that were in effect from the start of a call to its end.
+
+        A fault takes effect before that is verified. So it also counts if the call went on well past the verification.
+        """
         begun = (fault for fault in self.timeline.active(call.index, call.index) if fault in self.faults)
-        return [one for one in begun if self.in_effect_from(one) < call.index and call.end < (one.healing or OPEN)]
+        lasting = (fault for fault in begun if call.end < (fault.healing or OPEN))
+        return [fault for fault in lasting if self.in_effect_from(fault) < call.index or self._held_up(call, fault)]
+
+    def _held_up(self, call: Operation, fault: Fault) -> bool:
+        verified = self.in_effect_from(fault)
+        return verified < call.end and self.seconds(verified) + REPLY_S < call.last_time / NANOSECONDS
 
     def between(self, start: int, end: int) -> list[Fault]:
         """Return the faults that were active at any time between two positions."""
@@ -107,32 +119,54 @@ class Cluster:
         until_s = self.seconds(end) + LEADER_LAG_S
         return [new for _, new in self.timeline.leader_changes() if start < new.index and new.time_s <= until_s]
 
+    def may_be_stale(self, leader: Leader) -> bool:
+        """Return whether a node that claims to lead may just not have noticed that it was replaced."""
+        return leader.counted and self.lacks_majority(leader.node, self.between(leader.index, leader.index))
+
     def seconds(self, position: int) -> float:
         events = self.history.events
         place = bisect_left(events, position, key=lambda event: event.index)
         return events[min(place, len(events) - 1)].time / NANOSECONDS
 
     def server(self, call: Operation) -> str | None:
-        """Return the node that decided a call, or None if the run does not show which one did.
+        """Return the node that decided a call, or None if the run does not show which one did."""
+        possible = self.possible_servers(call)
+        return possible.pop() if len(possible) == 1 else None
 
-        That is the leader, unless the client used a node that could not reach it. Near an election, and while a deposed
-        leader is cut off, either leader may have answered a client that chooses its own node.
+    def possible_servers(self, call: Operation) -> set[str]:
+        """Return the nodes that may have decided a call.
+
+        That is the leader, unless the client used a node that could not reach it. Near an election, and until a deposed
+        leader has rejoined, either leader may have answered a client that can reach both.
         """
         possible = self._possible_servers(call, self.throughout(call))
         if len(possible) > 1:  # a fault that has caused an election is in effect, even before that is verified
             begun = [one for one in self.between(call.index, call.index) if call.end < (one.healing or OPEN)]
             possible = self._possible_servers(call, begun)
-        return possible.pop() if len(possible) == 1 else None
+        return possible
 
     def _possible_servers(self, call: Operation, faults: Collection[Fault]) -> set[str]:
         elected = self.elections(call.index, call.end)
         unseen = bool(elected) and self._may_have_failed_over(call)
         seen = [self.leader_at(call.index), *(new.node for new in elected if unseen or new.index < call.end)]
-        seen += (self.leader_at(fault.start) for fault in faults if fault.cuts)
-        possible = {node for node in seen if node is not None} - self.down(faults)
+        seen += (self.leader_at(fault.start) for fault in (*faults, *self._just_healed(call)) if fault.cuts)
+        leaders = {node for node in seen if node is not None} - self.down(faults)
+        contacts = self._contacts(call)
+        return leaders & {node for contact in contacts for node in self.side(contact, faults)} or contacts
+
+    def _just_healed(self, call: Operation) -> list[Fault]:
+        recent = self.timeline.during(call.invoke.time - round(REJOIN_S * NANOSECONDS), call.invoke.time)
+        return [fault for fault in recent if (fault.healing or OPEN) < call.end]
+
+    def _contacts(self, call: Operation) -> set[str]:
+        """Return the nodes that a call may have been sent to. A partition can leave a driver only one choice."""
         if self.pinned and call.node is not None:
-            return possible & self.side(call.node, faults) or {call.node}
-        return possible
+            return {call.node}
+        if self.timeline.entries:
+            return set(self.nodes)
+        client = f"{CLIENT}{self.timeline.client(call.process)}"
+        cuts = (link for fault in self.throughout(call) if self._cuts_all_ports(fault) for link in fault.cuts)
+        return set(self.nodes) - {node for link in cuts if client in link for node in link}
 
     def restarted(self, faults: Collection[Fault], before: int) -> set[str]:
         """Return the nodes that these faults ended, and that were started again before a position."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from checker.faults.traits import traits
-from checker.history import Operation
+from checker.history import OPEN, Operation
 from checker.timeline import NANOSECONDS
 from checker.verdict import Fault
 from fencepost.diagnosis.clusters import wording
@@ -48,7 +48,7 @@ def confirmed_before_failure(incident: Incident) -> Diagnosis | None:
     if write is None or wrong is None or not _vanished(incident, write, wrong):
         return None
     node = cluster.server(write) if cluster.timeline.leaders else None
-    fault = _fault_just_after(incident, write, node)
+    fault = _fault_just_after(incident, write)
     if fault is None or _has_other_explanation(incident, wrong, node):
         return None
     successor = _successor(incident, node)
@@ -58,6 +58,31 @@ def confirmed_before_failure(incident: Incident) -> Diagnosis | None:
     when = _moment(fault, write, node, cluster) + _took_over(successor)
     fix = _fix_after_failure(incident, write, wrong)
     return replace(_lost(incident, write), when=when, cause=cause, fix=fix, docs=UNREPLICATED if fix else "")
+
+
+def undone_by_returning_node(incident: Incident) -> Diagnosis | None:
+    """The state went back when a node returned that had missed the write, and none of the others had failed.
+
+    The node may have answered too early, or the others may have preferred its state, so there is no one fix.
+    """
+    cluster, write, wrong = incident.cluster, incident.write, incident.wrong
+    if write is None or wrong is None or (is_grant(write) and not incident.reuses_token):
+        return None
+    faults = incident.faults
+    if len(faults) != 1 or faults != cluster.throughout(write) or wrong.end < (faults[0].healing or OPEN):
+        return None
+    cut_off = {node for node in cluster.nodes if cluster.lacks_majority(node, faults)}
+    away = cut_off | (cluster.down(faults) & cluster.nodes)
+    if len(away) != 1 or cut_off & cluster.possible_servers(write):
+        return None
+    (node,) = away
+    if cluster.restarted(cluster.faults, wrong.end) - away:
+        return None  # an earlier restart may have left another node with a wrong state
+    return replace(
+        _lost(incident, write),
+        when=f"{wording.when(faults, cluster)}, and returned after the {_noun(write)}",
+        cause=f"{node} had missed the {_noun(write)}, and its older state prevailed after its return",
+    )
 
 
 def forgotten_grant(incident: Incident) -> Diagnosis | None:
@@ -102,13 +127,14 @@ def _has_lease(incident: Incident) -> bool:
     return promises is None or promises.lease != "session"
 
 
-def _fault_just_after(incident: Incident, write: Operation, node: str | None) -> Fault | None:
-    """Return the fault that took out `node` just after it confirmed. Without a known leader, any node may have."""
+def _fault_just_after(incident: Incident, write: Operation) -> Fault | None:
+    """Return the fault that took out a node just after it confirmed. Without a known leader, any node may have."""
     cluster = incident.cluster
+    confirmers = cluster.possible_servers(write) if cluster.timeline.leaders else cluster.nodes
     latest_s = write.last_time / NANOSECONDS + REPLICATION_LAG_S
     for fault in incident.faults:
         in_time = incident.last_right < cluster.in_effect_from(fault) and fault.start_s <= latest_s
-        if in_time and any(cluster.takes_out(fault, one) for one in ([node] if node else cluster.nodes)):
+        if in_time and any(cluster.takes_out(fault, one) for one in confirmers):
             return fault
     return None
 
@@ -119,6 +145,8 @@ def _has_other_explanation(incident: Incident, wrong: Operation, node: str | Non
     server, restarted = cluster.server(wrong), cluster.restarted(incident.faults, wrong.end)
     if server is not None and server == node and node not in restarted:
         return True  # the node contradicted its own memory
+    if server is not None and cluster.lacks_majority(server, cluster.throughout(wrong)):
+        return True  # the majority may have the write
     if incident.was_held or not incident.reuses_token:
         return False
     # Only a token was repeated, and a node may have rebuilt its counter wrongly at a restart.

@@ -66,12 +66,16 @@ def node_stayed_out(incident: Incident) -> Diagnosis | None:
 
 
 def _serving_instead(cluster: Cluster, failed: Operation, since: int) -> set[str]:
-    """Return the nodes that granted locks from a position on, unless the node of the `failed` call answered too."""
+    """Return the nodes that granted locks from a position on, and still answered when the `failed` call ended.
+
+    Return none if that call's node answered too.
+    """
     later = (call for call in cluster.history.operations if call.f == "acquire" and since < call.index)
-    answered = [call for call in later if is_answered(call) and call.last_time <= failed.last_time]
-    if since > failed.index or any(call.node == failed.node for call in answered):
+    ended = [call for call in later if call.completion is not None and call.last_time <= failed.last_time]
+    if since > failed.index or any(call.node == failed.node and is_answered(call) for call in ended):
         return set()
-    return {call.node for call in answered if is_grant(call) and call.node}
+    latest = {call.node: call for call in ended}
+    return {call.node for call in ended if is_grant(call) and call.node and is_answered(latest[call.node])}
 
 
 def no_leader(incident: Incident) -> Diagnosis | None:

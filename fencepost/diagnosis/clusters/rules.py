@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from checker import Finding, History, Promises
-from fencepost.diagnosis.clusters import clocks, lost_writes, majorities, outages, replicas, tokens
+from fencepost.diagnosis.clusters import clocks, leases, lost_writes, majorities, outages, replicas, tokens
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident
@@ -27,9 +27,11 @@ RULES: tuple[Callable[[Incident], Diagnosis | None], ...] = (
     clocks.lease_ended_early,
     lost_writes.confirmed_before_failure,
     majorities.served_by_minority,
+    lost_writes.undone_by_returning_node,
     lost_writes.forgotten_grant,
     tokens.counter_went_back,
     replicas.diverged,
+    leases.inherited_lease_did_not_end,
     outages.node_died_at_restart,
     outages.node_stayed_out,
     outages.no_leader,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from checker.history import Operation
 from fencepost.diagnosis.clusters import wording
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident, is_grant
@@ -15,17 +16,33 @@ def counter_went_back(incident: Incident) -> Diagnosis | None:
         return None
     earlier = incident.grants_before(wrong, like=repeated) or [repeated]
     highest = max(earlier, key=lambda call: call.token or 0)
-    if not (faults := cluster.between(highest.index, wrong.end)):
+    agreed = _last_agreement(incident, earlier, highest)
+    if not (faults := cluster.between(agreed.index, wrong.end)):
         return None
     # A counter that only slipped may be that of a replica that lagged or had diverged.
-    began_again = wrong.token <= min(call.token or 0 for call in earlier) and cluster.all_restarted(faults)
+    lowest = min(call.token or 0 for call in earlier)
+    began_again = wrong.token <= lowest and cluster.all_restarted(cluster.between(highest.index, wrong.end))
     again = "a second time" if highest.token == wrong.token else f"after token {highest.token}"
     return Diagnosis(
         "token went back",
         f"{wording.server(wrong, cluster)} granted token {wrong.token} {again}",
         wording.when(faults, cluster),
-        wording.steps(highest, wrong, cluster),
+        wording.steps(agreed, wrong, cluster, highest),
         cause="the token counter did not survive the restart of all nodes" * began_again,
         fix="store the counter on disk before confirming a grant, and keep it in snapshots" * began_again,
         origin=repeated.index,
     )
+
+
+def _last_agreement(incident: Incident, earlier: list[Operation], highest: Operation) -> Operation:
+    """Return the last grant that was certainly right.
+
+    Replicas may each count for themselves, so the `highest` token may be the wrong one. The two counters then parted at
+    some time since the node of the lower token last granted a lock.
+    """
+    assert incident.wrong is not None
+    node = incident.wrong.node
+    if incident.cluster.roams or node in (None, highest.node):
+        return highest
+    own = (call for call in earlier if call.node == node and call.index < highest.index)
+    return max(own, key=lambda call: call.index, default=highest)

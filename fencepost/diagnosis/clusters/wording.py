@@ -46,9 +46,13 @@ def happening(fault: Fault, cluster: Cluster, *, past: bool = False) -> str:
         who = listed(marked) if several else f"{leader}, the leader,"
     if fault.kind in _PARTICIPLES:
         return f"{who} {verb} {_PARTICIPLES[fault.kind]}"
+    details = cluster.timeline.details.get(fault.id, {})
     if fault.kind == "power-cut":
-        return f"{who} {_TO_LOSE[past, several]} power"
-    jump_ns = cluster.timeline.details.get(fault.id, {}).get("jump")
+        moment = f" before `{details['before']}`" if "before" in details else ""
+        return f"{who} {_TO_LOSE[past, several]} power{moment}"
+    if fault.kind == "command":
+        return f"a command {'ran' if past else 'runs'} on {who.removesuffix(',')}"
+    jump_ns = details.get("jump")
     if fault.kind == "clock" and isinstance(jump_ns, int | float):
         return f"the clock of {who} {'jumped' if past else 'jumps'} by {jump_ns / NANOSECONDS:+g} s"
     return f"{who} {verb} hit by the fault {fault.kind}"
@@ -101,7 +105,7 @@ def answer(call: Operation, cluster: Cluster, by: str | None = None) -> Step:
 def events(faults: Iterable[Fault], cluster: Cluster, start: int, end: int) -> list[Step]:
     """Return the starts of these faults, and their ends and the elections between two positions."""
     found = sorted(_events(faults, cluster, start, end))
-    if len(found) > EVENTS_MAX:
+    if len(found) > EVENTS_MAX + 1:  # the count takes a line too
         kept = EVENTS_MAX // 2
         found[kept:-kept] = [(found[kept][0], f"({len(found) - EVENTS_MAX} more)")]
     return found
@@ -114,10 +118,12 @@ def _events(faults: Iterable[Fault], cluster: Cluster, start: int, end: int) -> 
             yield _ns(fault.end_s), ending(fault)
     for leader in cluster.elections(start, end):
         if leader.index < end:
-            yield _ns(leader.time_s), election(leader)
+            yield _ns(leader.time_s), election(leader, cluster)
 
 
-def election(leader: Leader) -> str:
+def election(leader: Leader, cluster: Cluster) -> str:
+    if cluster.may_be_stale(leader):
+        return f"{leader.node} claims to lead"
     return f"{leader.node} is elected{leader.in_term}"
 
 
@@ -127,10 +133,11 @@ def ending(fault: Fault) -> str:
     return f"the {fault.kind if fault.cuts else name_fault(fault.kind, fault.targets, ())} ends"
 
 
-def steps(right: Operation, wrong: Operation, cluster: Cluster) -> tuple[Step, ...]:
-    """Return the steps from a right answer to a wrong one."""
+def steps(right: Operation, wrong: Operation, cluster: Cluster, *others: Operation) -> tuple[Step, ...]:
+    """Return the steps from a right answer to a wrong one, with the answers to `others` in between."""
     between = events(cluster.between(right.index, wrong.end), cluster, right.end, wrong.end)
-    return tuple(sorted([answer(right, cluster), *between, answer(wrong, cluster)]))
+    answers = {answer(call, cluster) for call in (right, *others, wrong)}
+    return tuple(sorted([*answers, *between]))
 
 
 def _ns(seconds: float) -> int:

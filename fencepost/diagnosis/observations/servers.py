@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from checker.claims import availability, recovery
-from checker.error_reasons import HELD
+from checker.error_reasons import HELD, Reason
 from checker.faults.traits import Effect, traits
 from checker.history import OPEN, Operation
 from checker.operations import refused
@@ -32,7 +32,8 @@ def _no_recovery(blame: Blame, last: Operation) -> Observation | None:
     """Describe an outage in which calls ended with errors after the faults, and not with refusals."""
     healed = max(fault.end or fault.start for fault in blame.server_faults)
     asked = [call for call in blame.history.by_key[last.key] if healed < call.index <= last.index]
-    errors = [call for call in asked if call.outcome == "info" and not refused(call)]
+    unknown = (call for call in asked if call.outcome == "info" and call.reason is not Reason.STAGED)
+    errors = [call for call in unknown if not refused(call)]
     if blame.finding.data.get("kind") == "keeps-failing":
         errors.append(last)
     if not errors or last.error == HELD or last.outcome == "ok":

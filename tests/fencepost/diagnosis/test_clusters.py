@@ -191,3 +191,43 @@ def test_an_entry_keeps_its_diagnosis_and_an_earlier_one_still_opens(tmp_path):
     }
     (tmp_path / bug_entry.FILE).write_bytes(msgspec.json.encode([earlier]))
     assert "y" in bug_entry.read(tmp_path)[0].text()
+
+
+@pytest.mark.parametrize(("asked_s", "answered_s", "blamed"), [(4.995, 5.5, False), (4.995, 9, True), (8, 9, True)])
+def test_a_call_that_began_while_a_fault_was_injected_counts_only_if_it_was_held_up(asked_s, answered_s, blamed):
+    cut = fault("partition", "n1", 4.99, 30)
+    run = history(grant(2, 2), cut, (asked_s, "1 acquire k lease_ms=60000"), (answered_s, "1 ok"))
+    found = clusters.diagnose(citing("mutual-exclusion", *run.operations), run, PINNED)
+    assert (found is not None and found.name == "served without a majority") == blamed
+
+
+#: What happens between two grants of one token, of which n2 has missed the first, and whether n2 is to blame.
+RETURNS = {
+    "it returns": (fault("kill", "n2", 1, 6), True),
+    "it stays away": (fault("kill", "n2", 1), False),
+    "another restarts too": ([*fault("kill", "n2", 1, 6), *fault("kill", "n3", 7, 8)], False),
+    "another had restarted": ([*fault("kill", "n3", 0.1, 0.5), *fault("kill", "n2", 1, 6)], False),
+    "it may have granted alone": (fault("partition", "n2", 1, 6), False),
+}
+
+
+@pytest.mark.parametrize("name", RETURNS)
+def test_a_node_that_missed_a_grant_is_blamed_only_if_nothing_else_can_have_lost_it(name):
+    faults, blamed = RETURNS[name]
+    events = grant(3, 1, 5), call(4, 1, "release 5", "ok"), grant(9, 1, 5)
+    found = diagnosed(faults, *events, claim="fencing", promises=ROAMING)
+    assert (found.cause.startswith("n2 had missed"), found.fix) == (blamed, "")
+
+
+@pytest.mark.parametrize("others_expire", [True, False])
+def test_an_endless_lease_is_blamed_on_the_new_leader_only_if_others_ended(others_expire):
+    others = [*grant(1, 1, key="a"), *grant(70, 2, key="a")] if others_expire else []
+    failover = leader(0, "n1"), grant(80, 1), fault("kill", "n1", 85), leader(88, "n3")
+    run = history(others, *failover, *(call(at_s, 3, "acquire", "fail held") for at_s in (200, 210)))
+    found = clusters.diagnose(citing("available", run.operations[-3], run.operations[-1]), run, PINNED)
+    assert (found.name, bool(found.cause), bool(found.fix)) == ("lease did not end", others_expire, others_expire)
+
+
+def test_nodes_that_stopped_serving_too_are_not_said_to_have_served():
+    stopped = grant(20, 3, key="b"), call(30, 3, "acquire", "info timeout", key="c")
+    assert outage(fault("kill", "n2", 5, 6), *stopped, node=2) is None

@@ -1,0 +1,60 @@
+"""The diagnoses of real runs, against the known causes in `bench/releases` and `bench/unseen_locks/clusters`."""
+
+import pytest
+
+from checker import History
+from fencepost.diagnosis import observations
+from fencepost.diagnosis.blame import Blame
+from tests.fencepost.diagnosis import recorded_clusters
+
+#: The failure's name, the fault at its origin, and a word of the cause and of the fix. "" means that there is none.
+EXPECTED = {
+    "quorum-b1": ("lease ended early", "clock of lock1", "wall clock", "monotonic"),
+    "quorum-b2": ("lost grant", "lock1 was killed", "lock1 had missed", ""),
+    "quorum-b3": ("served without a majority", "lock1 was cut off", "lock1 answered", "majority"),
+    "quorum-b4": ("lost grant", "lock3 were killed", "restart of all", "lease"),
+    "backup-b1": ("lost grant", "gamma, the leader, was cut off", "", ""),
+    "backup-b2": ("lost grant", "gamma were killed", "did not have", "on disk"),
+    "backup-b3": ("lease did not end", "beta, the leader, could not send", "new leader", "inherits"),
+    "nats-7564": ("lost grant", "n2 and n3 (the leader) lost power", "did not have", "on disk"),
+    "nats-7567": ("lost grant", "n3, the leader, lost power", "did not have", "on disk"),
+    "etcd-14685": ("token went back", "e2 lost power before", "", ""),
+    "pysyncobj-snapshot": ("token went back", "p1, the leader, was cut off", "", ""),
+}
+
+
+def diagnosis_of(bug):
+    finding, diagnosis = recorded_clusters.load(bug).violation()
+    assert finding is not None
+    return diagnosis
+
+
+@pytest.mark.parametrize("bug", EXPECTED)
+def test_the_diagnosis_fits_the_known_cause(bug):
+    name, fault, cause, fix = EXPECTED[bug]
+    found = diagnosis_of(bug)
+    assert found.name == name
+    assert fault in found.when
+    assert cause in found.cause if cause else not found.cause
+    assert fix in found.fix if fix else not found.fix
+
+
+@pytest.mark.parametrize("bug", ["backup-b4", "etcd-15247"])
+def test_a_lock_that_the_server_ended_is_not_called_a_lost_write(bug):
+    assert diagnosis_of(bug) is None
+
+
+@pytest.mark.parametrize(("bug", "leader"), [("pysyncobj-snapshot", "p3"), ("etcd-14685", "e2")])
+def test_the_new_leader_is_not_blamed_for_what_the_old_one_answered_on_its_return(bug, leader):
+    assert leader not in diagnosis_of(bug).summary
+
+
+def test_a_deposed_leader_that_still_claims_to_lead_was_not_elected():
+    elections = [text for _, text in diagnosis_of("backup-b1").seen if "elected" in text]
+    assert [text.split()[0] for text in elections] == ["beta"]
+
+
+def test_a_call_that_the_test_killed_does_not_make_a_stuck_lock_an_outage():
+    recording = recorded_clusters.load("backup-b3")
+    finding, _ = recording.violation()
+    assert not observations.observe(Blame(finding, History.of(recording.events), [], 3)).shown_as
