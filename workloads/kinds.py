@@ -116,12 +116,18 @@ GRACE_NS = 1_000_000_000
 
 
 def build(
-    spec: WorkloadSpec, seed: int, time_limit_ns: int, *, gives_back: bool = False, notify: Notify | None = None
+    spec: WorkloadSpec,
+    seed: int,
+    time_limit_ns: int,
+    *,
+    gives_back: bool = False,
+    notify: Notify | None = None,
+    has_objects: bool = False,
 ) -> Workload:
     """Build the workload of `spec` for `spec.clients` threads. Every random choice derives from `seed`.
 
     With `gives_back`, clients release their locks at the time limit. Otherwise the final phase must outlast their
-    leases.
+    leases. `has_objects` says that the clients are a library's, with lock objects.
     """
     kind = _KINDS[spec.kind]
     root = Seed(seed).split("workload")
@@ -140,7 +146,7 @@ def build(
         return stagger(own.split("pace"), spec.rate / spec.clients, paced)
 
     if spec.steps is not None:
-        main = scripted(script_thread_mapping.assign(spec), notify)
+        main = scripted(script_thread_mapping.assign(spec, has_objects=has_objects), notify)
     elif kind.hedges and spec.clients > 1:
         main = groups([_pair(threads[first : first + 2], one, root) for first in range(0, spec.clients, 2)])
     else:

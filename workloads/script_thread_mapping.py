@@ -8,6 +8,7 @@ that faults act on.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from checker.lock.grant_intervals import HANDOVER
@@ -17,15 +18,17 @@ from workloads.spec import Step, WorkloadSpec
 STEP = "step"
 
 
-def assign(spec: WorkloadSpec) -> tuple[Step, ...]:
+def assign(spec: WorkloadSpec, *, has_objects: bool = False) -> tuple[Step, ...]:
     """Return the script's steps, with `client` replaced by the number of the workload thread that runs the step.
 
     Each step's `value` also gets its id and the call's options, such as the thread, child or lock instance to use.
+    If the clients are a library's, which `has_objects`, these include whether to keep the call's lock object.
     """
     lanes = {(0, 0): 0}
     acquired_by: dict[tuple[int, str | None], tuple[int, int]] = {}
     assigned = []
-    for step in spec.steps or ():
+    steps = spec.steps or ()
+    for place, step in enumerate(steps):
         thread, child = step.thread or 0, step.child
         if step.do == "acquire" and step.grant is not None:
             acquired_by[step.client, step.grant] = thread, child
@@ -38,6 +41,7 @@ def assign(spec: WorkloadSpec) -> tuple[Step, ...]:
             "child": child,
             "instance": step.instance,
             "reuse": step.reuse,
+            "keeps": has_objects and _is_needed_later(step, steps[place + 1 :]),
             "raises": step.do == "raise" or step.callback_raises,
             "drops": drops,
             "slow_files_ms": step.slow_files_ms,
@@ -51,6 +55,18 @@ def assign(spec: WorkloadSpec) -> tuple[Step, ...]:
         do = "release" if step.do == "raise" or drops else step.do
         assigned.append(replace(step, client=client, do=do, value=value))
     return tuple(assigned)
+
+
+def _is_needed_later(step: Step, following: Sequence[Step]) -> bool:
+    """Return whether a later step uses or drops the lock object of an acquire or a release."""
+    own = [later for later in following if later.client == step.client]
+    if step.do == "acquire":  # its own retries come later too
+        used = any(later.reuse and later.key == step.key for later in (step, *own))
+    elif step.do in ("release", "raise"):
+        used = any(later.do != "acquire" and later.grant == step.grant for later in own)
+    else:
+        return False
+    return used or (not step.turns and any(later.do == "drop" for later in own))
 
 
 def count(spec: WorkloadSpec) -> int:

@@ -8,7 +8,7 @@ from typing import Any, Protocol, runtime_checkable
 from cluster.systems.base import LockClient, Outcome
 
 #: The fields of an operation's value that describe its usage. The driver receives them unchanged.
-FIELDS = ("thread", "child", "instance", "reuse", "raises", "drops", "cancel_ms", "slow_files_ms")
+FIELDS = ("thread", "child", "instance", "reuse", "keeps", "raises", "drops", "cancel_ms", "slow_files_ms")
 #: The step that forks inside a critical section. It is not an operation on the lock.
 FORK = "fork"
 #: The step that leaves lock objects to the garbage collector. With a grant, it counts as a release of unknown outcome.

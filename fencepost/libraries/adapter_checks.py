@@ -256,7 +256,7 @@ class AdapterChecks:
     async def _second_release(self) -> AsyncIterator[CheckResult]:
         key, what = await self._key(), "a second release of the same lock"
         first, _ = await self._acquire(0, key)
-        await self._release(0, key, first)
+        await self._release(0, key, first, keeps=True)
         second, _ = await self._acquire(1, key)
         again = await self._release(0, key, first)
         if again.error == UNABLE:
@@ -523,10 +523,10 @@ class AdapterChecks:
             await client.close()
         return outcome, time.monotonic() - before
 
-    async def _release(self, number: int, key: str, grant: Outcome) -> Outcome:
+    async def _release(self, number: int, key: str, grant: Outcome, *, keeps: bool = False) -> Outcome:
         if grant.type != "ok":
             return grant
-        client = await self._client(number)
+        client = (await self._client(number)).using(keeps=keeps)
         held = (grant.value or {})["grant"]
         return await self._log.record(CheckedCall(number, "release", key), client.release(key, held), held)
 

@@ -85,7 +85,12 @@ class RecordedPhases:
         # In simulated time, waiting for a lease to expire costs nothing.
         real = places.loop_factory(scenario.place) is None
         self._workload = kinds.build(
-            scenario.workload, scenario.seed, scenario.time_limit_ns, gives_back=real, notify=signals.from_step
+            scenario.workload,
+            scenario.seed,
+            scenario.time_limit_ns,
+            gives_back=real,
+            notify=signals.from_step,
+            has_objects=service.clients.processes is not None,
         )
         # Simulated clients are lockd's own and keep no state, so one acquire of each key shows recovery.
         rounds = real and final_phase.is_judged(scenario)

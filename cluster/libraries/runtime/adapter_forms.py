@@ -45,6 +45,8 @@ class Request:
     lost: Callable[[], None]
     #: Whether an election's `started` callback raises.
     raises: bool = False
+    #: Whether a later call needs this call's lock object, even if it holds no lock.
+    keeps: bool = False
 
 
 @dataclass
@@ -127,7 +129,8 @@ class LockObjectForm(AcquireReleaseForm):
         only_async = async_acquire or (hasattr(lock, "__aenter__") and not hasattr(lock, "__enter__"))
         if only_async and not request.in_event_loop:
             raise NeedsEventLoopError
-        if not isinstance(lock, contextlib._GeneratorContextManagerBase):  # a generator can be entered only once
+        self._previous.pop((request.key, request.shared), None)
+        if request.keeps and not _is_generator(lock):
             self._previous[request.key, request.shared] = lock
         if self._prefers_with or not hasattr(lock, "acquire"):
             if request.in_event_loop and hasattr(lock, "__aenter__"):
@@ -171,6 +174,11 @@ class LockObjectForm(AcquireReleaseForm):
                 if raised is not error:
                     raise
         return None
+
+
+def _is_generator(manager: object) -> bool:
+    """Return whether a context manager is made from a generator, and so can be entered only once."""
+    return isinstance(manager, contextlib._GeneratorContextManagerBase)
 
 
 def _was_held(answer: object) -> bool | None:

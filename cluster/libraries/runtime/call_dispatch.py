@@ -9,7 +9,6 @@ import inspect
 import os
 import time
 import traceback
-from collections import OrderedDict
 from types import SimpleNamespace
 from typing import Any, Callable, Dict
 
@@ -34,8 +33,6 @@ METHODS = (
     *("acquire", "acquire_shared", "release", "lock", "lock_shared", "campaign", "resign"),
     *("renew", "held", "token", "failing_body", "open", "close"),
 )
-#: So many released locks are remembered, so that they can be released a second time.
-RELEASED_MAX = 100
 SETUP_MS = "setup_ms"  # checker.operations.SETUP_MS
 #: Far more than the harness keeps, so that a secret is still whole when it is masked there.
 ERROR_CHARACTERS_MAX = 20_000
@@ -59,7 +56,11 @@ def raised(error: BaseException, *, certain: bool = False) -> Message:
 
 
 class Client:
-    """The state of one client process: its adapter instances and grants, keyed by numbers that the harness assigns."""
+    """The state of one client process: its adapter instances and grants, keyed by numbers that the harness assigns.
+
+    A lock object may own a pooled connection until it is collected. So an object that holds no lock is kept only if
+    its call `keeps` it for a later one.
+    """
 
     def __init__(self, factory: Any, notify: Callable[[Message], None]) -> None:
         self.in_event_loop = False
@@ -68,7 +69,7 @@ class Client:
         self._server = SimpleNamespace()
         self._instances: dict[int, AcquireReleaseForm] = {}
         self._grants: dict[int, Grant] = {}
-        self._released: OrderedDict[int, Grant] = OrderedDict()
+        self._released: dict[int, Grant] = {}
 
     async def answer(self, call: Message) -> Message:
         """Execute a call and return its answer: `ok`, `fail`, `unknown` or `raised`, with details.
@@ -160,6 +161,7 @@ class Client:
             in_event_loop=self.in_event_loop,
             lost=lambda: self._notify({"lost": call["lock"]}),
             raises=call.get("raises", False),
+            keeps=call.get("keeps", False),
         )
         try:
             grant = await form.acquire(request)
@@ -187,14 +189,23 @@ class Client:
         grant = self._grants.get(number) or self._released.get(number)
         if grant is None:
             return {"fail": PROCESS_GONE}
-        if (held := await grant.form.release(grant, call.get("raises", False))) is False:
+        try:
+            held = await grant.form.release(grant, call.get("raises", False))
+        except grant.form.exceptions("certain"):  # after any other exception, the release may be retried
+            self._discard_unless_kept(call)
+            raise
+        self._discard_unless_kept(call)
+        if held is False:
             return {"fail": "not-held"}
-        self._grants.pop(number, None)
-        self._released[number] = grant
-        if len(self._released) > RELEASED_MAX:
-            self._released.popitem(last=False)
+        if number in self._grants:
+            self._released[number] = self._grants.pop(number)
         value = {"resigned": True} if isinstance(grant.form, Election) else {}  # checker.operations.RESIGNED
         return {"ok": value, "unconfirmed": held is None}
+
+    def _discard_unless_kept(self, release: Message) -> None:
+        if not release.get("keeps"):
+            self._grants.pop(release["lock"], None)
+            self._released.pop(release["lock"], None)
 
     async def drop(self, _call: Message) -> Message:
         self._collect()

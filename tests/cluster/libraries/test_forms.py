@@ -81,7 +81,7 @@ async def test_context_managers(start, log, name, serial):
     for raises, line in ((False, "left k"), (True, "left by CriticalSectionError")):
         grant = (await client.using(reuse=True).acquire("k", 1000, 0)).value["grant"]
         assert line not in log()
-        assert (await client.using(raises=raises).release("k", grant)).type == "ok"
+        assert (await client.using(raises=raises, keeps=True).release("k", grant)).type == "ok"
         assert (await client.release("k", grant)).error == "unable"
         assert log().count(line) == 1
     assert clients.asynchronous == ("Async" in name)
@@ -116,7 +116,47 @@ async def test_a_default_socket_timeout_does_not_end_a_forked_client(start, tmp_
 
 async def test_reuse_enters_the_previous_lock_object(start):
     _, client = await start("Objects")
-    assert await token(client, "k") != await token(client, "k") == await token(client, "k", reuse=True)
+    assert await token(client, "k") != await token(client, "k", keeps=True) == await token(client, "k", reuse=True)
+
+
+COUNTS_OBJECTS = """
+import weakref
+
+alive = weakref.WeakSet()
+
+class Lock:
+    def __init__(self, key):
+        self.key = key
+        alive.add(self)
+    def acquire(self): return self.key != "refused"
+    def release(self): return {"lost": False, "released": True, "count": True}[self.key]
+
+class Base:
+    certain = KeyError
+    def __init__(self, server): pass
+    def token(self, lock): return len(alive)
+
+class Calls(Base):
+    def acquire(self, key, lease_s, wait_s): return lock if (lock := Lock(key)).acquire() else None
+    def release(self, lock): return lock.release()
+
+class Objects(Base):
+    def lock(self, key, lease_s, wait_s): return Lock(key)
+"""
+
+
+@pytest.mark.parametrize("name", ["Calls", "Objects"])
+async def test_an_object_without_a_lock_is_kept_only_on_request(start, tmp_path, name):
+    (tmp_path / "counts_objects.py").write_text(COUNTS_OBJECTS)
+    _, client = await start(name, "counts_objects")
+    for key in ("released", "lost", "raises", "refused"):
+        if (outcome := await client.acquire(key, 1000, 0)).type == "ok":
+            await client.release(key, outcome.value["grant"])
+    counted = (await client.acquire("count", 1000, 0)).value
+    assert counted["token"] == 1
+    await client.using(keeps=True).release("count", counted["grant"])
+    assert await token(client, "count") == 2
+    assert (await client.release("count", counted["grant"])).type == "ok"
 
 
 async def test_a_cancelled_call_leaves_its_task_usable(start, log):
