@@ -400,8 +400,10 @@ class Script:
     def take_over(self, id: str = "takeover", **options: Any) -> None:
         """Add a step in which the competing client acquires the lock as soon as any current grant has expired."""
         expiry_s = self.lease_s if self._guarded and self.subject.promises.lease == "session" else self.expiry_s
-        self.acquire(id, RIVAL, retry_s=expiry_s + EXPIRY_SLACK_S, **options)
-        if self.subject.promises.lease == "ends" and not self._guarded:
+        must_expire = self.subject.promises.lease == "ends" and not self._guarded
+        # A refusal is then suspect, and the next step may free the lock. So it asks until the checker can decide.
+        self.acquire(id, RIVAL, retry_s=expiry_s + (STUCK_S if must_expire else EXPIRY_SLACK_S), **options)
+        if must_expire:
             self.require(requirements.granted(id, "the competing client"))
         elif not self.subject.blocks:
             self.require(requirements.answered(id, "the competing client"))

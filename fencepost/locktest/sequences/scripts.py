@@ -191,6 +191,7 @@ class Writer:
             case "ttl":
                 ends = before.abandoned or not script.subject.kept_alive
                 self._sleep(max(script.lease_s, script.expiry_s * ends) + PAST_LEASE_S)
+                self._demand_if_stretched(id, before, after)
             case "srv":
                 self._fault(id, KILL, "all")
                 script.acquire_and_release(f"{id}-up", WITNESS, key=SPARE_KEY, retry_s=server_cases.RECONNECT_S)
@@ -210,6 +211,12 @@ class Writer:
             self._sleep(SETTLE_S)
         script.hold(id, client, f"client {client}", retry_s=self._patience_s, **usage)
         self._grants[number] = id
+
+    def _demand_if_stretched(self, id: str, before: State, after: State) -> None:
+        """Ask for a lock that has expired after many renewals, before its holder's release hides a longer lease."""
+        renewed = any(before.clients[holder].did == "rep" for holder in before.holders)
+        if renewed and not after.holders and not self.script.subject.blocks:
+            self.script.probe(f"{id}-free", WITNESS, retry_s=self.script.expiry_s + STUCK_S)
 
     def _enqueue(self, move: str, place: int, *, reads: bool) -> str:
         """Add a waiter that holds long enough to overlap another that is woken with it. Return its step."""
