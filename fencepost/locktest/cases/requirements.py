@@ -232,6 +232,19 @@ def succeeded(step: str, who: str) -> Requirement:
     return _of_last_call(step, who, "did not succeed", lambda call: call.outcome == "ok")
 
 
+def not_raised(step: str, who: str) -> Requirement:
+    """Require that no call raised that uses the grant of the acquire `step`."""
+
+    def unmet(evidence: Evidence) -> str | None:
+        for grant in _grants(step, evidence):
+            uses = calls_by_grant(evidence.history.by_key[grant.key])[grant.index]
+            if raised := next((call for call in uses if call.reason is Reason.RAISED), None):
+                return Unserved.of(f"{who} did not work again: {_outcome(raised)}", [raised])
+        return None
+
+    return unmet
+
+
 def cancelled(evidence: Evidence) -> str | None:
     """Require that a call was cancelled before it had ended."""
     return (
