@@ -29,6 +29,8 @@ from workloads.spec import ANSWER, Step
 #: The fault's target, the client that competes with it, and one that must be refused while the rival holds the lock.
 VICTIM, RIVAL, WITNESS = 0, 1, 2
 KEY, OTHER_KEY = "k1", "k2"
+#: The step of the common ending that asks beside the grants that are still held.
+ONE_MORE = "one-more"
 #: Servers expire grants late by up to this much.
 EXPIRY_SLACK_S = 2.0
 #: A lease that is not renewed has ended this long after its length. Some servers look only once a second.
@@ -210,8 +212,8 @@ class Case:
         checks = tuple(name for name in self.scenario.checks if name not in claims)
         return replace(self, scenario=replace(self.scenario, checks=checks))
 
-    def slowed(self) -> Case:
-        """Return the case with its leases, waits and delays doubled, so that a slow step fits into a lease.
+    def slowed(self, factor: int = 2) -> Case:
+        """Return the case with its leases, waits and delays multiplied, so that a slow step fits into a lease.
 
         A case about a lease of a particular fraction of a second stays as it is.
         """
@@ -221,13 +223,17 @@ class Case:
             return self
 
         def slow(step: Step) -> Step:
-            value = tuple((name, max(2 * part, UNLIMITED) if "_ms" in name else part) for name, part in step.value)
-            return replace(step, value=value, at_ns=2 * step.at_ns, retry_ns=2 * step.retry_ns)
+            value = tuple((name, max(factor * part, UNLIMITED) if "_ms" in name else part) for name, part in step.value)
+            return replace(step, value=value, at_ns=factor * step.at_ns, retry_ns=factor * step.retry_ns)
 
         steps = tuple(map(slow, workload.steps or ()))
-        workload = replace(workload, steps=steps, lease_ms=2 * workload.lease_ms, timeout_ms=2 * workload.timeout_ms)
-        faults = tuple(replace(one, at_ns=2 * (one.at_ns or 0), for_ns=2 * one.for_ns) for one in scenario.nemesis)
-        limit_ns = 2 * scenario.time_limit_ns
+        workload = replace(
+            workload, steps=steps, lease_ms=factor * workload.lease_ms, timeout_ms=factor * workload.timeout_ms
+        )
+        faults = tuple(
+            replace(one, at_ns=factor * (one.at_ns or 0), for_ns=factor * one.for_ns) for one in scenario.nemesis
+        )
+        limit_ns = factor * scenario.time_limit_ns
         return replace(self, scenario=replace(scenario, workload=workload, nemesis=faults, time_limit_ns=limit_ns))
 
     def prefixed(self, prefix: str) -> Case:
@@ -281,6 +287,11 @@ class Script:
     def require(self, *requirements: Requirement) -> None:
         """State what the history must show for the case to count as exercised."""
         self._requires += requirements
+
+    @property
+    def other_permits(self) -> list[str]:
+        """The grants that now hold a semaphore's other permits."""
+        return list(self._fillers.values())
 
     def sleep(self, seconds: float) -> None:
         self.delay_s = seconds
@@ -494,7 +505,7 @@ class Script:
         subject = self.subject
         held = self.unreleased()
         if any(step.key == KEY for step in self.steps if step.grant in held):
-            refused = self._one_too_many("one-more", self.lease_s)
+            refused = self._one_too_many(ONE_MORE, self.lease_s)
             if self.holder in held:
                 self.require(requirements.if_granted(self.holder, refused))
         self.release_all(held)

@@ -11,7 +11,8 @@ an unmet requirement is adapted or repeated. A violation always counts. The type
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+import math
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import permutations, product
@@ -20,6 +21,7 @@ from pathlib import Path
 from checker import Results, operations, run_warnings
 from checker.error_reasons import UNABLE, Reason
 from checker.history import OPEN, History, Operation
+from checker.lock.grant_intervals import calls_by_grant
 from checker.operations import is_answered
 from checker.timeline import NANOSECONDS, Timeline
 from cluster.wire import log
@@ -67,6 +69,12 @@ class Evidence:
 
 class Absent(str):
     """Why a lock does not have the situation of a case."""
+
+
+class Late(Absent):
+    """Why a run was too slow for its lease. A repeat needs leases that are `factor` times as long."""
+
+    factor: int
 
 
 class Unserved(str):
@@ -178,6 +186,41 @@ def _why_free(grant: Operation, history: History) -> str | None:
         return "the expected holder had failed to acquire it, or had released it"
     ended = last.lease_ns and grant.completion and last.invoke.time + last.lease_ns < grant.completion.time
     return "the holder's lease had ended" if ended else None
+
+
+def within_leases(witnesses: Mapping[str, Sequence[str]], *, blocks: bool) -> Requirement:
+    """Require that no witness got the lock only because a fixed lease had ended.
+
+    `witnesses` has, for each such step, the acquires whose grants should refuse it. One that `blocks` waits for their
+    end, so it only has to begin in time.
+    """
+
+    def unmet(evidence: Evidence) -> str | None:
+        used = [
+            _share_of_lease(grant, witness.invoke.time if blocks else witness.last_time, evidence.history)
+            for step, holders in witnesses.items()
+            for witness in _grants(step, evidence)
+            for holder in holders
+            for grant in _grants(holder, evidence)
+        ]
+        if max(used, default=0) < 1:
+            return None
+        late = Late("a client that had to be refused asked only after the holder's lease had ended")
+        late.factor = math.ceil(2 * max(used))  # the script's own delays grow too
+        return late
+
+    return unmet
+
+
+def _grants(step: str, evidence: Evidence) -> list[Operation]:
+    return [call for call in evidence.calls(step) if (call.f, call.outcome) == ("acquire", "ok")]
+
+
+def _share_of_lease(grant: Operation, time: int, history: History) -> float:
+    """Return how many leases had passed at `time` (ns) since a grant or its last renewal."""
+    renewals = calls_by_grant(history.by_key[grant.key], ("renew",))[grant.index]
+    renewed = [call.last_time for call in renewals if call.outcome == "ok" and call.last_time < time]
+    return (time - max([grant.last_time, *renewed])) / (grant.lease_ns or math.inf)
 
 
 def answered(step: str, who: str) -> Requirement:

@@ -31,6 +31,7 @@ from fencepost.locktest.cases import (
 )
 from fencepost.locktest.cases.baseline_cases import ACQUIRE, REFUSED, WAIT, Situation, situations_of
 from fencepost.locktest.cases.case_scenario import Case, Cause, Symptom
+from fencepost.locktest.cases.requirements import Late
 from fencepost.locktest.judging import confirmation, root_causes
 from fencepost.locktest.judging.run_log import Run
 from fencepost.locktest.lock_under_test import LockUnderTest
@@ -79,8 +80,6 @@ class RequestPlan:
                 (await stack.enter_async_context(asyncio.TaskGroup())).create_task(self._disturb(ended))
             run = self._state.log.add(await self._executor.run(case), confirms=job.confirms)
             ended.set()
-        # A lease can end before a slow step.
-        hurried = run.attempt.unmet is not None and self._subject.promises.lease == "ends" and not case.own_server
         alone = [[(cause, replace(case, alone=True))] * (RUNS_MAX - 1) for cause in run.causes]
         if len(alone) == 1 and not case.waiver.claims and not (cause := alone[0][0][0]).proves_itself:
             # If this shorter rerun does not repeat the violation, the next one runs whole.
@@ -90,9 +89,18 @@ class RequestPlan:
             if root_causes.is_stray_hang(finding):
                 tries.append((cause, contention_cases.many_calls(self._subject)))
                 tries.insert(1, tries[-1])
-        again = case.slowed() if hurried and not job.question else case
         # A repeat of a violation differs from its confirming runs only in the forks.
-        return Done(job, run, replace(case, alone=True) if run.causes else again, alone)
+        return Done(job, run, replace(case, alone=True) if run.causes else self._repeat(job, run), alone)
+
+    def _repeat(self, job: Job, run: Run) -> Case:
+        """Return the case with which to repeat a run without a violation. A lease can end before a slow step."""
+        case = job.case
+        unmet = run.attempt.unmet
+        if job.question or unmet is None or self._subject.promises.lease != "ends":
+            return case
+        if isinstance(unmet, Late):
+            return case.slowed(unmet.factor)
+        return case if case.own_server else case.slowed()
 
     async def _disturb(self, ended: asyncio.Event) -> None:
         for _ in range(RUNS_MAX):

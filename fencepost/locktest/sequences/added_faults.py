@@ -104,8 +104,7 @@ def _branch(subject: LockUnderTest, parent: Case, aim: Aim) -> Script:
     script.fault(id, fault.kind, sent.client, step=step, options=fault.options(sent.request))
     if fault.name == "kill":
         script.fault(f"{id}-kill", CLIENT_KILL, sent.client, for_s=0.5)
-        script.heal(id)
-        script.join(f"{id}-kill{HEALED}")
+        script.heal(id)  # no other client waits for its replacement, which may outlast a lease
     elif fault.delays:
         key = next(one.key for one in workload.steps or () if one.id == sent.step)
         _overtake(script, id, aim, key, workload.clients)

@@ -2,6 +2,9 @@
 
 A further client tries the lock before each holder loses it, so that no damage goes unnoticed. A client that should
 have been refused releases at once, so the later steps are a proper use of the lock whatever it answered.
+
+That witness shows nothing once the holder's lease has ended. So the other clients do not wait for the replacement of
+one that has ended, and a run whose witness came too late is repeated with longer leases.
 """
 
 from __future__ import annotations
@@ -10,12 +13,13 @@ from collections.abc import Sequence
 from typing import Any
 
 from checker.bounds import LATE_S, STUCK_S
-from fencepost.locktest.cases import server_cases
+from fencepost.locktest.cases import requirements, server_cases
 from fencepost.locktest.cases.baseline_cases import NO_FAULT, QUEUE_S, SEQUENCES, WAIT_S
 from fencepost.locktest.cases.case_scenario import (
     EXPIRY_SLACK_S,
     KEY,
     NO_WAIVER,
+    ONE_MORE,
     PAST_LEASE_S,
     RECONNECT_S,
     RIVAL,
@@ -98,6 +102,10 @@ class Writer:
         #: Whether anything has happened since a client last asked for the lock.
         self._eventful = False
         self._actor: int | None = None
+        #: By the model's number of a client that has ended: the signal that its replacement is ready.
+        self._replacements: dict[int, str] = {}
+        #: By the step of each witness: the grants that should refuse it.
+        self._witnesses: dict[str, list[str]] = {}
 
     def play(self, id: str, before: State, move: Move, after: State) -> str:
         """Add the steps of a move, and return its description."""
@@ -106,15 +114,26 @@ class Writer:
         competes = script.subject.blocks and after.holders  # a witness that blocks would, with the next holder
         if self._eventful and set(before.holders) - set(after.holders) and not competes:
             script.probe(f"{id}-witness", WITNESS)
+            self._expect_refusal(f"{id}-witness", before)
         self._eventful = bool(before.holders) and (self._wary or action.code not in ("acq", "can"))
         if not action.is_promised(before.traits):
             self.waiver = USAGE_WAIVERS[action.promise]._replace(after=(*self.waiver.after, id, "fork"))
+        self._await_replacements(move)
         self._act(id, before, move, after)
         for holder in set(after.holders) - set(before.holders):
             script.join(self._grants[holder])
         if after.leases > before.leases:
             script.refill()
         return self._describe(move, after)
+
+    def _expect_refusal(self, witness: str, state: State) -> None:
+        self._witnesses[witness] = [*(self._grants[holder] for holder in state.holders), *self.script.other_permits]
+
+    def _await_replacements(self, move: Move) -> None:
+        """Make a move wait for the new process of its client. No client can start while the server is down."""
+        for number in tuple(self._replacements):
+            if move.action.code == "srv" or (move.action.roles and move.client == number):
+                self.script.join(self._replacements.pop(number))
 
     def _describe(self, move: Move, after: State) -> str:
         phrase = move.action.phrase
@@ -184,6 +203,8 @@ class Writer:
                 script.probe(id, client, child=1 + max(step.child for step in script.steps))
             case "end" | "trm" | "kil" | "new":
                 self._end(id, number, _ENDINGS[code])
+                if code == "new":  # here the start is the action
+                    self._await_replacements(move)
             case "stp":
                 self._fault(id, CLIENT_PAUSE, client, script.expiry_s + PAST_LEASE_S)
             case "cut":
@@ -236,7 +257,8 @@ class Writer:
             self._end(f"{id}-exit", number, "exit")
 
     def _end(self, id: str, number: int, by: str) -> None:
-        self._fault(id, CLIENT_KILL, self._clients[number], by=by)
+        self.script.fault(id, CLIENT_KILL, self._clients[number], for_s=BRIEF_S, options={"by": by})
+        self._replacements[number] = id + HEALED
         self._threads.pop(number, None)
 
     def _fault(self, id: str, kind: str, target: int | str, for_s: float = BRIEF_S, **options: Any) -> None:
@@ -259,6 +281,10 @@ class Writer:
             script.holder = self._grants[state.holders[0]]
         if state.abandoned and not state.holders:
             script.await_expiry()
+        if state.holders:
+            self._expect_refusal(ONE_MORE, state)
+        if script.subject.promises.lease == "ends":
+            script.require(requirements.within_leases(self._witnesses, blocks=script.subject.blocks))
 
 
 def _second_key(number: int) -> str:
