@@ -121,6 +121,9 @@ CAMPAIGN_RAISED = "campaign_raised"
 #: In the value of an acquire's outcome: for how long the call first created a further instance of the adapter.
 SETUP_MS = "setup_ms"
 
+#: Set in the value of a client's first grant if its adapter builds a lock object that no later acquire can use.
+SINGLE_USE = "single_use"
+
 #: Set in the value of a successful release if the library does not say whether the lock was still held.
 UNCONFIRMED = "unconfirmed"
 

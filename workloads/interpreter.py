@@ -35,7 +35,7 @@ import msgspec
 from checker.error_reasons import ABANDONED, NOT_CONNECTED, UNENDING
 from checker.history import Event
 from checker.lock.grant_intervals import HANDOVER
-from checker.operations import SETUP_MS, SHARED, UNLIMITED
+from checker.operations import SETUP_MS, SHARED, SINGLE_USE, UNLIMITED
 from cluster.concurrency import within
 from cluster.libraries import call_options
 from cluster.systems.base import (
@@ -317,7 +317,8 @@ class Interpreter:
         op = self._dispatcher.outstanding[done.thread]
         backed = worker.backed
         if backed is not None and op.f == "acquire" and done.outcome.type == "ok":
-            named = {name: part for name, part in (done.outcome.value or {}).items() if name != SETUP_MS}
+            remarks = SETUP_MS, SINGLE_USE
+            named = {name: part for name, part in (done.outcome.value or {}).items() if name not in remarks}
             release = Op(done.thread, "release", op.key, named)
             self._grants.setdefault(done.thread, []).append(release)
         if done.outdated and isinstance(worker.client, SupportsDetach):

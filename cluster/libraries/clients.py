@@ -28,7 +28,7 @@ from typing import Any
 import psutil
 
 from checker.error_reasons import DECLARES_NONE, EXPECTED, GAVE_UP, HELD, NOT_HELD, RAISED, REASON, Reason
-from checker.operations import CAMPAIGN_RAISED, SETUP_MS, UNCONFIRMED, UNLIMITED
+from checker.operations import CAMPAIGN_RAISED, SETUP_MS, SINGLE_USE, UNCONFIRMED, UNLIMITED
 from cluster import local_modules, pip_requirements, venvs
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
@@ -454,7 +454,8 @@ class LibraryClient:
         if "fail" in answer:
             value = _setup(answer) or None
             return Outcome("info", value, GAVE_UP) if wait_ms else Outcome("fail", value, HELD)
-        return Outcome("ok", {**answer["ok"], **_setup(answer), "grant": lock})
+        single_use = {SINGLE_USE: True} if answer.get(SINGLE_USE) else {}
+        return Outcome("ok", {**answer["ok"], **_setup(answer), **single_use, "grant": lock})
 
     async def release(self, key: str, token: int) -> Outcome:
         if self._released is not None:

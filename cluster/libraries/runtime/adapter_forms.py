@@ -59,6 +59,8 @@ class Grant:
     form: AcquireReleaseForm
     lock: Any
     leave: Callable[..., Any] | None = None
+    #: Whether the adapter has built an object for it that no later acquire can use.
+    single_use: bool = False
 
 
 async def maybe_await(result: Any) -> Any:
@@ -91,7 +93,7 @@ class AcquireReleaseForm:
     async def acquire(self, request: Request) -> Grant | None:
         acquire = self.method("acquire_shared" if request.shared else "acquire")
         lock = await maybe_await(acquire(request.key, request.lease_s, request.wait_s))
-        return None if lock is None or lock is False else Grant(self, lock)
+        return None if lock is None or lock is False else Grant(self, lock, single_use=not _is_data(lock))
 
     async def release(self, grant: Grant, raises: bool) -> bool | None:
         """Release the lock, and return whether it was still held; None if the library does not say.
@@ -155,7 +157,7 @@ class LockObjectForm(AcquireReleaseForm):
         if value is False:  # as in `with lock as acquired: if acquired: ...`
             await maybe_await(leave(None, None, None))
             return None
-        return Grant(self, manager if value is None or value is True else value, leave)
+        return Grant(self, manager if value is None or value is True else value, leave, _is_generator(manager))
 
     async def release(self, grant: Grant, raises: bool) -> bool | None:
         error = await self._fail(grant) if raises and grant.leave is not _already_left else None
@@ -174,6 +176,13 @@ class LockObjectForm(AcquireReleaseForm):
                 if raised is not error:
                     raise
         return None
+
+
+def _is_data(lock: object) -> bool:
+    """Return whether an acquire has returned only names and numbers, and no object with a state of its own."""
+    if isinstance(lock, (tuple, list, dict)):
+        return all(map(_is_data, lock.values() if isinstance(lock, dict) else lock))
+    return isinstance(lock, (str, bytes, int, float, type(None)))
 
 
 def _is_generator(manager: object) -> bool:

@@ -34,6 +34,7 @@ METHODS = (
     *("renew", "held", "token", "failing_body", "open", "close"),
 )
 SETUP_MS = "setup_ms"  # checker.operations.SETUP_MS
+SINGLE_USE = "single_use"  # checker.operations.SINGLE_USE
 #: Far more than the harness keeps, so that a secret is still whole when it is masked there.
 ERROR_CHARACTERS_MAX = 20_000
 
@@ -70,6 +71,7 @@ class Client:
         self._instances: dict[int, AcquireReleaseForm] = {}
         self._grants: dict[int, Grant] = {}
         self._released: dict[int, Grant] = {}
+        self._has_granted = False
 
     async def answer(self, call: Message) -> Message:
         """Execute a call and return its answer: `ok`, `fail`, `unknown` or `raised`, with details.
@@ -176,7 +178,8 @@ class Client:
         token = await maybe_await(form.adapter.token(grant.lock)) if hasattr(form.adapter, "token") else None
         if token is not None and type(token) is not int:
             raise TypeError(f"token() must return an integer or None; it returned {token!r}")
-        return {"ok": {} if token is None else {"token": token}}
+        is_first, self._has_granted = not self._has_granted, True
+        return {"ok": {} if token is None else {"token": token}, SINGLE_USE: is_first and grant.single_use}
 
     acquire_shared = acquire
 

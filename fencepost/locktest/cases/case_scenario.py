@@ -204,6 +204,10 @@ class Case:
         """Return why a run did not reach the case's situation; None if it did."""
         return next(filter(None, (requirement(evidence) for requirement in self.requires)), None)
 
+    def reusing_objects(self) -> Case:
+        """Return the case with a last requirement, since it shows too little if each acquire has a new lock object."""
+        return replace(self, requires=(*self.requires, requirements.objects_reusable))
+
     def safety_only(self) -> Case:
         """Return the case without the claims that its unusual call would break in a correct lock."""
         return self.without(OF_CLIENTS - {*EXCLUSION, "fencing", "told"})

@@ -22,7 +22,7 @@ from checker import Results, operations, run_warnings
 from checker.error_reasons import UNABLE, Reason
 from checker.history import OPEN, History, Operation
 from checker.lock.grant_intervals import calls_by_grant
-from checker.operations import is_answered
+from checker.operations import SINGLE_USE, is_answered
 from checker.timeline import NANOSECONDS, Timeline
 from cluster.wire import log
 from workloads.script_thread_mapping import STEP
@@ -90,8 +90,10 @@ class Unserved(str):
 
 
 Requirement = Callable[[Evidence], str | None]
-#: This reason lies in the lock rather than in a run's timing, so a repeat would meet it again.
 NEVER_WAITS = Absent("the lock refused a waiter at once, instead of letting it wait")
+NEW_OBJECTS = Absent("the adapter builds a new lock object for each acquire; return it from a `lock` method instead")
+#: These reasons lie in the lock rather than in a run's timing, so a repeat would meet them again.
+LASTING = NEVER_WAITS, NEW_OBJECTS
 
 
 def _never_waits(step: str, evidence: Evidence) -> str | None:
@@ -295,6 +297,12 @@ def cancelled(evidence: Evidence) -> str | None:
         if any(one.reason is Reason.CANCELLED for one in evidence.history.operations)
         else Absent("no call was cancelled")
     )
+
+
+def objects_reusable(evidence: Evidence) -> str | None:
+    """Require that an acquire can use the lock object of an earlier one, if the lock has such objects."""
+    answers = (call.completion.value or {} for call in evidence.history.operations if call.completion)
+    return NEW_OBJECTS if any(SINGLE_USE in answer for answer in answers) else None
 
 
 def waiting_at_fault(step: str, who: str) -> Requirement:

@@ -54,7 +54,7 @@ def cases(subject: LockUnderTest) -> Iterator[Case]:
         yield _callback(subject)
     yield from _usage(subject)
     if "reuse" in subject.adapter.usages():
-        yield _reuse(subject)
+        yield _reuse(subject).reusing_objects()
 
 
 def _callback(subject: LockUnderTest) -> Case:

@@ -21,7 +21,7 @@ from fencepost.locktest.cases.baseline_cases import WAIT
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.cases.contention_cases import CONTENTION
 from fencepost.locktest.cases.neighbour_cases import BESIDE_OTHERS
-from fencepost.locktest.cases.requirements import NEVER_WAITS
+from fencepost.locktest.cases.requirements import LASTING
 from fencepost.locktest.judging import doubts, root_causes
 from fencepost.locktest.judging.run_log import BasicCheck, Run, RunLog
 from fencepost.locktest.results.result import State
@@ -122,7 +122,7 @@ def wants_repeat(log: RunLog, name: str) -> bool:
             return True
         if any(map(doubts.may_be_transient, doubts.unsettled(log, run))):
             return True
-    never_exercised = all(run.attempt.gap not in (None, NEVER_WAITS) and not run.causes for run in runs)
+    never_exercised = all(run.attempt.gap not in (None, *LASTING) and not run.causes for run in runs)
     return never_exercised or _failures_with_forks(log, name) == 1
 
 

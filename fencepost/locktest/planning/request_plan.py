@@ -31,7 +31,7 @@ from fencepost.locktest.cases import (
 )
 from fencepost.locktest.cases.baseline_cases import ACQUIRE, REFUSED, WAIT, Situation, situations_of
 from fencepost.locktest.cases.case_scenario import Case, Cause, Symptom
-from fencepost.locktest.cases.requirements import Late
+from fencepost.locktest.cases.requirements import Late, objects_reusable
 from fencepost.locktest.judging import confirmation, root_causes
 from fencepost.locktest.judging.run_log import Run
 from fencepost.locktest.lock_under_test import LockUnderTest
@@ -222,6 +222,8 @@ class RequestPlan:
             clients = attempt.case.scenario.workload.clients
             state.log.add_trace(situation, baseline_requests.requests(situation, attempt.history, wire, clients))
             self._explorer.read_trace(situation, run)
+            if reason := objects_reusable(attempt.evidence):
+                state.omissions.not_tested("reuse of a lock object", str(reason))
         # A violation that no rerun repeats is a race, which other cases may expose better.
         sure = any(confirmation.is_repeated(state.log, cause) for cause in run.causes)
         self._broken[situation.name] = set(attempt.violated if sure else ())

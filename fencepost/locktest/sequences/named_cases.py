@@ -71,7 +71,8 @@ def cases(subject: LockUnderTest) -> Iterator[Case]:
         if cancels := "cancel" in named.needs:
             script.require(requirements.cancelled)
         row, event = (NO_FAULT, "readers") if named in _READERS else (USAGE, None)
-        yield script.case(named.name, row, title, event=event, waiver=writer.waiver, optional=cancels)
+        case = script.case(named.name, row, title, event=event, waiver=writer.waiver, optional=cancels)
+        yield case.reusing_objects() if "obj" in named.moves else case
 
 
 def _number_releases(script: Script) -> None:
