@@ -15,6 +15,7 @@ Clock = Literal["monotonic", "wall"]
 Fsync = Literal["always", "deferred"]
 ConnectsTo = Literal["assigned", "any"]
 Quorum = Literal["fixed", "shrinks"]
+OnLoss = Literal["continues", "exits"]
 Event = Literal["restart", "failover", "minority"]
 
 
@@ -56,6 +57,8 @@ class Promises:
       lock that survives a restart be lost in a power failure. None: not declared.
     - `quorum`: any majority of all servers serves ("fixed"), or only one of the last group that did ("shrinks").
       None: not declared, which is judged like "fixed".
+    - `on_loss`: a holder that may have lost its lock "continues", or "exits": it ends its process to stop its work.
+      None: not declared, which is judged like "continues".
     """
 
     tokens: Tokens = "none"
@@ -71,6 +74,7 @@ class Promises:
     connects_to: ConnectsTo | None = None
     fsync: Fsync | None = None
     quorum: Quorum | None = None
+    on_loss: OnLoss | None = None
 
     def __post_init__(self) -> None:
         _one_of("tokens", self.tokens, get_args(Tokens))
@@ -100,6 +104,8 @@ class Promises:
             _one_of("fsync", self.fsync, get_args(Fsync))
         if self.quorum is not None:
             _one_of("quorum", self.quorum, get_args(Quorum))
+        if self.on_loss is not None:
+            _one_of("on_loss", self.on_loss, get_args(OnLoss))
         if self.shared and self.permits > 1:
             raise PromiseError("a lock is either a semaphore (permits) or a read-write lock (shared); found both")
 

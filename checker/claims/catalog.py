@@ -234,7 +234,9 @@ _RECORDS = (
     ),
     Claim(
         name=node_exits.CLAIM,
-        check=lambda case: client_exits.add(node_exits.check(case.history.events, case.timeline), case.history.events),
+        check=lambda case: client_exits.add(
+            node_exits.check(case.history.events, case.timeline), case.history, case.exemptions
+        ),
         severity=Severity.AVAILABILITY,
         family=Family.LIVENESS,
         rank=UNRANKED,

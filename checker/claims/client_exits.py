@@ -1,18 +1,25 @@
 """The clients' part of the claim `crashes`: no client's process exits by itself.
 
-The runner records only the exits that it did not cause. No fault excuses one: a library that ends its process takes the
-user's program with it.
+The runner records only the exits that it did not cause. A library that ends its process takes the user's program with
+it, so an exit is a violation unless the lock declares `on_loss: exits`. It is then the notice of a loss, if the client
+held a lock and had a reason to take it for lost. A segmentation fault never is.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from checker.claims.node_exits import CLAIM, EXIT, LAST_LINES, LINE_CHARACTERS
+from checker.claims.node_exits import CLAIM, CRASH, EXIT, LAST_LINES, LINE_CHARACTERS
+from checker.error_reasons import KILLED, Reason
 from checker.events import NEMESIS, Event
+from checker.faults.affected_clients import CLIENT
+from checker.faults.exemptions import Exemptions, Threat, doubted
+from checker.faults.known_limits import EXIT_ON_LOSS
+from checker.history import History, Operation
+from checker.lock.grant_intervals import calls_by_grant
 from checker.timeline import NANOSECONDS
-from checker.verdict import ClaimResult, Finding, Verdict
+from checker.verdict import ClaimResult, Excused, Finding, Verdict
 
 KIND = "client-exit"
 
@@ -23,16 +30,62 @@ def exits(events: Iterable[Event]) -> list[Event]:
     ]
 
 
-def add(result: ClaimResult, events: Iterable[Event]) -> ClaimResult:
-    """Return the nodes' `result` with a violation for each exit of a client."""
-    findings = tuple(map(_finding, exits(events)))
-    if not findings:
+def add(result: ClaimResult, history: History, exemptions: Exemptions) -> ClaimResult:
+    """Return the nodes' `result` with each exit of a client, as a finding or as a known limit."""
+    if not (events := exits(history.events)):
         return result
-    judged = (result.judged or 0) + len(findings)
-    return replace(result, verdict=Verdict.INVALID, findings=(*result.findings, *findings), judged=judged)
+    declared = exemptions.promises.on_loss == "exits"
+    findings, excused = list(result.findings), list[Excused]()
+    for event in events:
+        loss = _loss(event, history, exemptions)
+        if loss is None or not declared:
+            findings.append(_finding(event, may_be_meant=loss is not None and loss.doubt is None))
+        elif loss.doubt is not None:
+            findings.append(doubted(_finding(event), loss.doubt))
+        else:
+            excused.append(_excuse(event, loss))
+    return replace(
+        result,
+        verdict=Verdict.worst([result.verdict, *(finding.verdict for finding in findings)]),
+        findings=tuple(findings),
+        judged=(result.judged or 0) + len(events),
+        exempted={**result.exempted, **({EXIT_ON_LOSS: len(excused)} if excused else {})},
+        excused=(*result.excused, *excused),
+    )
 
 
-def _finding(event: Event) -> Finding:
+def _loss(event: Event, history: History, exemptions: Exemptions) -> Threat | None:
+    """Return why the client may have taken one of its locks for lost when it exited; None if it had no reason."""
+    if CRASH.search(str((event.value or {}).get("says"))):
+        return None
+    threats = (exemptions.feared_lost(grant, event.time) for grant in _grants_at(event, history, exemptions))
+    return min(filter(None, threats), key=lambda threat: threat.doubt is not None, default=None)
+
+
+def _grants_at(event: Event, history: History, exemptions: Exemptions) -> Iterator[Operation]:
+    """Yield the grants that the exiting process had not released."""
+    client = (event.value or {})["client"]
+    for operations in history.by_key.values():
+        releases = calls_by_grant(operations, ("release",))
+        for grant in operations:
+            own = grant.index in releases and f"{CLIENT}{exemptions.impacts.client(grant)}" == client
+            if own and grant.index < event.index and not any(_is_over(one, event) for one in releases[grant.index]):
+                yield grant
+
+
+def _is_over(release: Operation, event: Event) -> bool:
+    """Return whether a release had succeeded before the exit, or stands for the end of an earlier process."""
+    ended = release.outcome == "ok" or release.reason is Reason.ENDED or release.error == KILLED
+    return ended and release.end < event.index
+
+
+def _excuse(event: Event, loss: Threat) -> Excused:
+    exited_s = event.time / NANOSECONDS
+    message = f"{(event.value or {})['client']} exited at {exited_s:.1f} s, when it may have lost its lock"
+    return Excused(EXIT_ON_LOSS, message, None, (event.index,), exited_s, exited_s, loss.start / NANOSECONDS, exited_s)
+
+
+def _finding(event: Event, *, may_be_meant: bool = False) -> Finding:
     value = event.value or {}
     client = value["client"]
     how, _, log = str(value.get("says") or f"{client} exited").partition("; ")
@@ -41,6 +94,8 @@ def _finding(event: Event) -> Finding:
     _, *lines = log.split("\n")
     if lines:
         message += "; it last logged: " + " | ".join(line.strip()[:LINE_CHARACTERS] for line in lines[-LAST_LINES:])
+    if may_be_meant:
+        message += "; if a holder is meant to stop when it may have lost its lock, declare the promise on_loss: exits"
     if len(lines) > LAST_LINES:
         message += f"\n{log}"
     return Finding(CLAIM, Verdict.INVALID, message, data={"kind": KIND, "client": client, "exited_s": exited_s})

@@ -27,7 +27,7 @@ CLAIM = "crashes"
 EXIT = "exit"
 
 #: No program gives up by these signals. A shell or a container reports one as the exit code 128 + its number.
-_CRASH = re.compile(r"\bSIG(SEGV|ILL|FPE)\b|\bexited with code (139|132|136)\b")
+CRASH = re.compile(r"\bSIG(SEGV|ILL|FPE)\b|\bexited with code (139|132|136)\b")
 #: What tells one way to end from another, without the node's name or process ID.
 _ENDING = re.compile(r"\bSIG[A-Z0-9]+|exited with code \d+|lack of memory")
 #: How much of the log a headline quotes.
@@ -107,7 +107,7 @@ def _served(node: str, events: Iterable[Event]) -> bool:
 
 def _exemption(event: Event, events: Sequence[Event], timeline: Timeline) -> Excused | None:
     value = event.value or {}
-    if _CRASH.search(str(value.get("says"))):
+    if CRASH.search(str(value.get("says"))):
         return None
     faults = _earlier(event, timeline)
     at_s = event.time / NANOSECONDS
@@ -149,7 +149,7 @@ def _finding(event: Event, timeline: Timeline) -> Finding:
         quoted = lines[panics.header(lines) or slice(-LAST_LINES, None)]  # a stack trace follows a panic
         headline += "; it last logged: " + " | ".join(line.strip()[:LINE_CHARACTERS] for line in quoted)
     data = {"kind": "restart" if restarted else "exit", "node": node, "exited_s": event.time / NANOSECONDS}
-    ending = _CRASH.search(log) or _ENDING.search(how)
+    ending = CRASH.search(log) or _ENDING.search(how)
     data["ending"] = ending[0] if ending else "exited"
     data["panic"] = panics.message(lines)
     return Finding(CLAIM, Verdict.INVALID, headline + f"\n{log}" * (len(lines) > LAST_LINES), data=data)

@@ -195,6 +195,24 @@ class Exemptions:
         """Return the fault that may have ended the grant by the time `by` (ns); None if none can have."""
         return next((one for one in self._of(grant) if one.doubt is None and one.start <= by), None)
 
+    def feared_lost(self, grant: Operation, time: int) -> Threat | None:
+        """Return why a holder may take its grant for lost at `time` (ns), if possible a cause that is not in doubt.
+
+        A careful holder does not wait for the loss: one failed renewal is enough for it.
+        """
+        renewed = self._keys[grant.key].renewed(grant, time)
+        life = lifetime_ns(self.promises, grant.lease_ns)
+        margin = 0 if life == FOREVER else self._margin_ns(grant)
+        if self.promises.lease == "ends" and time >= renewed + life - margin:
+            return Threat(renewed + life - margin, time, "its lease ran out")
+        since = max(self._granted_from(grant), time - min(life, SESSION_NS) - SETTLE_NS)
+        for one in self.impacts.affecting(grant, since, time):
+            reached = self._may_delay(one, grant) or self.promises.connects_to != "assigned"
+            if reached and one.kind != "client-kill":  # that ended an earlier process
+                return Threat(one.start, time, one.kind)
+        threats = (threat for threat in self._of(grant) if threat.start <= time)
+        return min(threats, key=lambda threat: threat.doubt is not None, default=None)
+
     def may_have_ended(self, threat: Threat, calls: Iterable[Operation]) -> bool:
         """Return whether the threat came in time for a grant among the calls, which was not seen to outlive it."""
         earlier = (call for call in calls if call.invoke.time <= threat.end)

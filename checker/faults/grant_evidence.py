@@ -24,6 +24,11 @@ class KeyEvidence:
         own = self._uses.get(grant.index, ())
         return max((completed(one) for one in own if one.f == "release" and one.outcome == "ok"), default=FOREVER)
 
+    def renewed(self, grant: Operation, by: int) -> int:
+        """Return when (ns) the call began that had last started the grant's lease at the time `by`."""
+        renewals = (one for one in self._uses.get(grant.index, ()) if one.f == "renew" and one.outcome == "ok")
+        return max([grant.invoke.time, *(one.invoke.time for one in renewals if completed(one) <= by)])
+
     def seen_lost(self, grant: Operation, since: int) -> int:
         """Return the time (ns) at which another client was next granted the key, or the holder learned of its loss.
 

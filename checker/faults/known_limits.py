@@ -31,6 +31,8 @@ class Symptom(Flag):
     MISTIMED_WAIT = auto()
     #: The target exits on purpose. If only its writes failed, it does so within `GIVING_UP_S` of the fault's end.
     NODE_EXIT = auto()
+    #: A holder ends its own process, at a time when it may have lost its lock.
+    HOLDER_EXIT = auto()
 
 
 class Limit(NamedTuple):
@@ -56,6 +58,7 @@ LEFTOVER = "a leftover grant"
 FAILED_DISK = "failing disk"
 UNFIT_NODE = "damaged or removed node"
 RESTART_POLICY = "clean exit after a fault"
+EXIT_ON_LOSS = "exit after a lost lock"
 
 #: The limits that the promise `survives` withdraws.
 STATE_LOSSES = frozenset({RESTART, FAILOVER, SERVER_LOSS})
@@ -83,6 +86,8 @@ _ROWS = (
     Limit(FAILED_DISK, "", Symptom.NODE_EXIT),
     Limit(UNFIT_NODE, "", Symptom.NODE_EXIT),
     Limit(RESTART_POLICY, "", Symptom.NODE_EXIT),
+    # Under `on_loss: exits`.
+    Limit(EXIT_ON_LOSS, "on_loss: continues", Symptom.HOLDER_EXIT, usual=True),
 )
 
 LIMITS = {row.fault: row for row in _ROWS}
@@ -97,6 +102,8 @@ def declaration(fault: str, promises: Promises, wall_clock_by: str | None = None
         return declared if promises.clock else "the lock does not declare clock: monotonic"
     if fault == POWER_LOSS:
         return "the lock declares fsync: deferred"
+    if fault == EXIT_ON_LOSS:
+        return "the lock declares on_loss: exits"
     if fault == CLIENT_CLOCK:
         return f"the lock declares lease: {promises.lease}, and its holder's clock times the renewals"
     if Symptom.NODE_EXIT in LIMITS[fault].symptoms:

@@ -233,6 +233,7 @@ def _promises(item: Item) -> dict[str, Any]:
         "connects_to": one_of(get_args(promises.ConnectsTo)),
         "fsync": one_of(get_args(promises.Fsync)),
         "quorum": one_of(get_args(promises.Quorum)),
+        "on_loss": one_of(get_args(promises.OnLoss)),
         "fair": Item.boolean,
         "shared": Item.boolean,
     }
