@@ -4,7 +4,8 @@
   a grace period, after its last acquire, renewal or attempted release. A lock that its client keeps alive lasts until
   that client stops doing so. A fixed lease is not extended by a release that returns `not-held` or has an unknown
   outcome. Nor does a `not-held` release extend a grant that was already reported as lost. Asking whether a running
-  lease is still held may extend it, unless the answer is no.
+  lease is still held may extend it, unless the answer is no. A renewal after the end of a fixed lease starts a new
+  period, and does not explain the time in between.
 - An acquire of unknown outcome may have been granted until it ended or its wait was over, and lasts one lifetime from
   then. If the lock never expires, it gets only the grace period: no client could ever release it. The same
   holds if it raised, and the lock lasts as long as its process, as a file lock does.
@@ -48,11 +49,15 @@ def by_period(spans: Iterable[Span]) -> IntervalIndex[Span]:
 def spans_of_key(operations: Sequence[Operation], time: DisturbedTime, late_s_max: float | None) -> Sequence[Span]:
     """Return `possible_spans` for all operations of one key. The rules share one computation."""
     name = "spans", operations[0].key, late_s_max
-    return time.once(name, lambda: list(possible_spans(operations, time.exemptions, late_s_max)))
+    return time.once(name, lambda: possible_spans(operations, time.exemptions, late_s_max))
 
 
-def possible_spans(operations: Sequence[Operation], exemptions: Exemptions, late_s_max: float | None) -> Iterator[Span]:
-    """Yield the period in which each possibly granted acquire may have held the key, in invocation order."""
+def possible_spans(operations: Sequence[Operation], exemptions: Exemptions, late_s_max: float | None) -> list[Span]:
+    """Return the periods in which each possibly granted acquire may have held the key, in order of their start."""
+    return sorted(_spans(operations, exemptions, late_s_max), key=lambda span: span.start)
+
+
+def _spans(operations: Sequence[Operation], exemptions: Exemptions, late_s_max: float | None) -> Iterator[Span]:
     grace_ns = GRACE_NS if late_s_max is None else round(late_s_max * NANOSECONDS)
     promises, used = exemptions.promises, calls_by_grant(operations)
     latest = 0
@@ -64,7 +69,8 @@ def possible_spans(operations: Sequence[Operation], exemptions: Exemptions, late
             yield from _delivered_late(one, exemptions, grace_ns)
             continue
         if one.outcome == "ok":
-            span = _granted(one, used[one.index], exemptions, grace_ns)
+            *lapsed, span = _periods(one, used[one.index], exemptions, grace_ns)
+            yield from lapsed
         elif one.completion is None:
             span = Span(one.invoke.time, FOREVER, one, kept=True)
         else:
@@ -93,6 +99,22 @@ def _delivered_late(acquire: Operation, exemptions: Exemptions, grace_ns: int) -
     faults = exemptions.impacts.affecting(acquire, end, end)
     if delivered := [one.delivered for one in faults if one.kind not in CLOCKS]:
         yield Span(start, min(FOREVER, max(delivered) + SETTLE_NS + grace_ns), acquire)
+
+
+def _periods(grant: Operation, own: Sequence[Operation], exemptions: Exemptions, grace_ns: int) -> Iterator[Span]:
+    """Yield the span of a grant, in several parts if its fixed lease ended before a renewal."""
+    rest = _granted(grant, own, exemptions, grace_ns)
+    renewed = grant.last_time
+    for place, call in enumerate(own if exemptions.promises.lease == "ends" else ()):
+        if call.f != "renew":
+            continue
+        if call.invoke.time - renewed > (grant.lease_ns or FOREVER):
+            lapsed = _granted(grant, own[:place], exemptions, grace_ns)
+            if lapsed.end < call.invoke.time <= rest.end:
+                yield lapsed._replace(start=rest.start)
+                rest = rest._replace(start=call.invoke.time)
+        renewed = call.last_time
+    yield rest
 
 
 def _granted(grant: Operation, own: Sequence[Operation], exemptions: Exemptions, grace_ns: int) -> Span:
