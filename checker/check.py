@@ -126,7 +126,13 @@ def exemptions_of(operations: Sequence[Operation], timeline: Timeline, options: 
     timeline = replace(timeline, nodes=timeline.nodes or options.nodes)
     promises = options.promises or seen_in(operations)
     return Exemptions(
-        promises, options.clock_error, timeline, operations, abandons=options.outlive, fails_over=options.fails_over
+        promises,
+        options.clock_error,
+        timeline,
+        operations,
+        abandons=options.outlive,
+        fails_over=options.fails_over,
+        writes=options.writes,
     )
 
 

@@ -27,6 +27,19 @@ class Plan:
 
 
 @dataclass(frozen=True, slots=True)
+class Writes:
+    """When (ns) the requests of a successful acquire reached its server.
+
+    `first` is the first that was no read, and `last` the last that stored something. `to_lock` is set if that is
+    known to be a part of the lock.
+    """
+
+    first: int
+    last: int
+    to_lock: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Options:
     """The assumptions and requirements of a check.
 
@@ -71,6 +84,8 @@ class Options:
     fails_over: bool | None = None
     #: Whether `recovery` includes the rules of `checker.claims.outages`.
     across_keys: bool = False
+    #: By the history position of a successful acquire: the writes that a recording proxy saw.
+    writes: Mapping[int, Writes] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         if self.promises is not None and self.promises.tokens == "all-keys":

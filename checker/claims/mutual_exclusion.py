@@ -60,6 +60,8 @@ def with_exemptions(
     if exemptions.terms == exemptions.strict:
         return result
     excused = []
+    # A fault may have ended a grant only after it had overlapped with another.
+    reported = [{call.index for call in finding.operations} for finding in result.findings]
     for operations in filter(exemptions.may_apply, filter(granted_again, history.by_key.values())):
         found = overlaps(operations, exemptions.strict)
         for clash in () if isinstance(found, Undecided) else found:
@@ -67,9 +69,12 @@ def with_exemptions(
             either = (clash.second,) if clash.second.asked < clash.first.shown else ()
             holds = (clash.first, *clash.beside, *clash.waited_for, *either)
             grants = [operations[one.grant] for one in holds if one.grant >= 0]
+            calls = [*grants, operations[clash.second.proof]]
+            if any(cited.issuperset(call.index for call in calls) for cited in reported):
+                continue
             threats = (exemptions.ended_by(grant, clash.second.shown[0]) for grant in grants)
             if threat := next(filter(None, threats), None):
-                excused.append(threat.excuse("two clients held the lock", [*grants, operations[clash.second.proof]]))
+                excused.append(threat.excuse("two clients held the lock", calls))
     exempted = dict(Counter(one.limit for one in excused))
     return replace(result, judged=(result.judged or 0) - len(excused), exempted=exempted, excused=tuple(excused))
 

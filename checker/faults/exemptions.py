@@ -10,6 +10,7 @@ A fault exempts a grant only if it could have ended it under the lock's promises
    for the lock, so a later sign of it is accepted if the fault was sure to end the grant. A grant that was seen alive
    after the bound has survived the fault. An outage of all servers for a whole timeout is sure, and gets a second one.
 5. *Loss.* The holder's server did not honour the grant afterwards. A grant that it did honour had not ended.
+6. *Write.* The acquire did not write to the lock afterwards. If it did, and reported success, it held the lock then.
 
 An explanation that is possible but lacks evidence, such as CPU starvation, is a *doubt*. What only a doubt explains is
 `unknown`.
@@ -17,7 +18,7 @@ An explanation that is possible but lacks evidence, such as CPU starvation, is a
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
 from typing import NamedTuple
@@ -40,6 +41,7 @@ from checker.intervals import IntervalIndex, Postponements, between
 from checker.lock.grant_intervals import LeaseTerms
 from checker.lock.token_order_exclusion import NEVER, Moment
 from checker.operations import OPEN, Operation
+from checker.options import Writes
 from checker.promises import EVERYTHING, Promises
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ClaimResult, Excused, Fault, Finding, Verdict
@@ -54,12 +56,14 @@ SESSION_NS = 30 * NANOSECONDS
 #: The kinds of doubt, as `data["kind"]` of a finding.
 STARVATION, LATE_LOSS, SHORT_SESSION, OTHER_SERVER = "cpu-starvation", "late-loss", "session-timeout", "other-server"
 SLOW_REQUESTS, UNSEEN_FAILOVER = "slow-requests", "unseen-failover"
-HONOURED = "honoured"
+HONOURED, LATE_WRITE = "honoured", "late-write"
 NO_EXPIRY = "no-expiry"
 #: A finding gets the first doubt that explains it, so starvation is named only if nothing else does.
 UNCERTAIN_CAUSES = {
     HONOURED: "the first holder's server later confirmed its grant, so either both held the lock or that answer was"
     " wrong; if a release succeeds even without the lock, list `answers` as unpromised",
+    LATE_WRITE: "an acquire wrote to the server after a fault and then succeeded, so both held the lock if that write"
+    " was to the lock; let the adapter's `release` or `held` report a lost lock",
     LATE_LOSS: "an earlier fault may have ended the grant, but the history does not show that it did",
     SHORT_SESSION: "a fault explains the lost lock only if the session timeout is shorter than the lease; declare the"
     " promise session_timeout_s",
@@ -135,6 +139,7 @@ class Exemptions:
     `terms` and `strict` both say how long a grant must last. `terms` allows for such faults, including unproven causes
     such as CPU starvation; `strict` does not. `abandons` is set if the workload has holders that never release.
     `fails_over` says whether the system replaces a lost primary, for a history that records no leader; None: unknown.
+    `writes` are those of `Options`.
     """
 
     def __init__(
@@ -146,11 +151,13 @@ class Exemptions:
         *,
         abandons: bool = False,
         fails_over: bool | None = None,
+        writes: Mapping[int, Writes] | None = None,
     ) -> None:
         self.promises = promises
         self.timeline = timeline
         self._operations = operations
         self._fails_over = fails_over
+        self._writes = writes or {}
         # A file lock's session is its process, which no server times out.
         local = promises.session_timeout_s is None and any("lock_file" in one for one in timeline.details.values())
         self.ends_with_process = promises.lease == "session" and local
@@ -297,7 +304,7 @@ class Exemptions:
         return self._by_grant[grant.index]
 
     def _threats_to(self, grant: Operation) -> Iterator[Threat]:
-        until = honoured = None
+        until = honoured = written = None
         for threat in self._threats_to_client(grant).since(self._granted_from(grant)):
             if until is None:
                 until = self._keys[grant.key].released(grant)
@@ -305,9 +312,11 @@ class Exemptions:
                 return
             if (bounded := self._bounded(threat, grant)) is None:
                 continue
-            if honoured is None:
+            if honoured is None or written is None:
                 honoured = self._honoured_until(grant) if self._connected else (-FOREVER, -FOREVER)
-            for one in _after_honours(bounded, *honoured):
+                written = self._written_until(grant) if self._connected else (-FOREVER, -FOREVER)
+            parts = _not_before(bounded, *honoured, HONOURED)
+            for one in (later for part in parts for later in _not_before(part, *written, LATE_WRITE)):
                 yield one
                 if one.doubt is None:
                     until = min(until, one.start)
@@ -471,6 +480,21 @@ class Exemptions:
                 perhaps = call.invoke.time
         return surely, perhaps
 
+    def _written_until(self, grant: Operation) -> tuple[int, int]:
+        """Return the last times (ns) at which the acquire surely, and perhaps, wrote to the lock; 0 if never.
+
+        No lock is granted before the first request that is no read. A later write may concern another key, which a
+        label does not show. It was to the lock if the grant was confirmed afterwards, and was not if it was denied.
+        """
+        if (writes := self._writes.get(grant.index)) is None:
+            return 0, 0
+        key = self._keys[grant.key]
+        if any(key.confirmations(grant)):
+            return writes.last, 0
+        if key.is_denied(grant):
+            return writes.first, 0
+        return (writes.last, 0) if writes.to_lock else (writes.first, writes.last)
+
     def _granted_from(self, grant: Operation) -> int:
         """Return the earliest time (ns) of the grant: shortly before its reply, unless a fault delayed the reply."""
         earliest = completed(grant) - SETTLE_NS
@@ -532,13 +556,13 @@ class Exemptions:
         return {key: KeyEvidence(operations) for key, operations in by_key.items()}
 
 
-def _after_honours(threat: Threat, surely: int, perhaps: int) -> Iterator[Threat]:
-    """Yield the threat, which cannot have ended a grant while its server `surely` or `perhaps` still honoured it."""
+def _not_before(threat: Threat, surely: int, perhaps: int, doubt: str) -> Iterator[Threat]:
+    """Yield the threat, which cannot have ended a grant that was `surely` or `perhaps` in force at a later time."""
     if threat.reason in STATE_LOSSES or threat.reason == POWER_LOSS:
         yield threat
         return
     if max(threat.start, surely) < perhaps:
-        yield threat._replace(start=max(threat.start, surely), doubt=threat.doubt or HONOURED)
+        yield threat._replace(start=max(threat.start, surely), doubt=threat.doubt or doubt)
     yield threat._replace(start=max(threat.start, surely, perhaps))
 
 

@@ -36,7 +36,7 @@ class KeyEvidence:
         `since`, the earliest time at which the grant can have been lost, and still held the key when the reply arrived.
         """
         own = self._uses.get(grant.index, ())
-        signs = [one for one in own if one.error == "not-held" or (one.f == LOST and one.outcome == "ok")]
+        signs = list(filter(_reports_loss, own))
         following = bisect_right(self._grants, grant.end, key=lambda one: one.end)
         signs += self._grants[following : following + 1]
         meanwhile = self._grants[bisect_right(self._grants, since, key=completed) : following]
@@ -53,7 +53,7 @@ class KeyEvidence:
         holds the key. An elected leader learns of a loss with a delay, so its answers do not count.
         """
         for one in self._uses.get(grant.index, ()):
-            if one.error == "not-held" or (one.f == LOST and one.outcome == "ok"):
+            if _reports_loss(one):
                 return
             sure = one.completion is not None and not (one.completion.value or {}).get(UNCONFIRMED)
             if one.f == "renew":
@@ -63,6 +63,10 @@ class KeyEvidence:
                 yield one
             if one.f == "release":
                 return
+
+    def is_denied(self, grant: Operation) -> bool:
+        """Return whether the holder was told that it does not hold the grant."""
+        return any(map(_reports_loss, self._uses.get(grant.index, ())))
 
     def seen_alive(
         self, grant: Operation, start: int, end: int, orphan_ends: Callable[[Operation], int]
@@ -86,6 +90,10 @@ class KeyEvidence:
             if refused and one.process != grant.process and busy_until < one.invoke.time and completed(one) < following:
                 yield one
             busy_until = max(busy_until, completed(one))
+
+
+def _reports_loss(call: Operation) -> bool:
+    return call.error == "not-held" or (call.f == LOST and call.outcome == "ok")
 
 
 def completed(one: Operation) -> int:

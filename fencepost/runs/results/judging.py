@@ -17,6 +17,7 @@ from cluster.registry import UnknownNameError
 from cluster.systems.base import roles
 from cluster.systems.server import reports_leader
 from cluster.wire import log
+from fencepost.runs.results import grant_writes
 from fencepost.runs.results.record import Rules
 from fencepost.scenario import Scenario
 from nemesis.faults.clients import client_name
@@ -91,6 +92,8 @@ def judge(
     options = rules.options
     if wire and options.plan is not None and (clients := options.plan.clients):
         options = replace(options, round_trips=_round_trips(wire, clients))
+        if options.promises is not None and options.promises.lease in ("renewed", "session"):
+            options = replace(options, writes=grant_writes.by_grant(wire, history, clients))
         if (promises := options.promises) is not None and promises.connects_to is None and options.nodes != 1:
             shown = connects_to(wire, history, clients)
             options = replace(options, promises=replace(promises, connects_to=shown))

@@ -107,3 +107,11 @@ def test_a_rival_from_before_the_grant_does_not_show_that_it_was_lost():
         f"@ 10\n{pause % 'healed'}{refusals(2, 16, 20)}2 acquire a\n2 ok\n0 release a\n0 ok"
     )
     assert verdict("mutual-exclusion", text, lease="renewed") == "invalid"
+
+
+@pytest.mark.parametrize("answer", ["ok", "fail not-held", "info"])
+@pytest.mark.parametrize(("renewed_s", "expected"), [(3.5, "valid"), (9, "invalid")])
+def test_a_late_renewal_explains_only_the_refusals_after_it(renewed_s, answer, expected):
+    before, after = refusals(1, 1, int(renewed_s)), refusals(1, int(renewed_s) + 1, int(renewed_s) + 4)
+    renewal = f"@ {renewed_s}\n0 renew a grant=1 lease_ms=3000\n0 {answer}\n"
+    assert verdict("available", f"0 acquire a lease_ms=3000\n0 ok grant=1\n{before}{renewal}{after}") == expected

@@ -52,6 +52,9 @@ def read(path, *, permits, expires, tokens, patience_s):
                 clients = value.get("clients", clients)
             elif event["f"] == "exit":
                 items.append(Item(EXIT, None, [event["index"]], now_s, now_s))
+                for grant in named.values():  # a process that has ended holds nothing
+                    if value.get("client") == f"client-{grant.owner[0]}":
+                        grant.until_s = min(grant.until_s, now_s)
             elif value.get("action") == "inject":
                 faults.add(value["fault"])
                 failing_since.clear()
