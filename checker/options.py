@@ -30,7 +30,7 @@ class Plan:
 class Writes:
     """When (ns) the requests of a successful acquire reached its server.
 
-    `first` is the first that was no read, and `last` the last that stored something. `to_lock` is set if that is
+    `first` is the first that can have written, and `last` the last that stored something. `to_lock` is set if that is
     known to be a part of the lock.
     """
 

@@ -483,7 +483,7 @@ class Exemptions:
     def _written_until(self, grant: Operation) -> tuple[int, int]:
         """Return the last times (ns) at which the acquire surely, and perhaps, wrote to the lock; 0 if never.
 
-        No lock is granted before the first request that is no read. A later write may concern another key, which a
+        No lock is granted before the first request that can write. A later write may concern another key, which a
         label does not show. It was to the lock if the grant was confirmed afterwards, and was not if it was denied.
         """
         if (writes := self._writes.get(grant.index)) is None:

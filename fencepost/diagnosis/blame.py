@@ -19,11 +19,11 @@ from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import Fault
 from cluster.libraries.call_options import FORK
 from cluster.wire.log import Record
-from fencepost.diagnosis import request_effects as effects
+from fencepost import request_effects as effects
 from fencepost.diagnosis.exchanges import Exchanges
 from fencepost.diagnosis.exchanges import end_of as end_of
 from fencepost.diagnosis.exchanges import start_of as start_of
-from fencepost.diagnosis.request_effects import AFTERMATH, OVERWRITES
+from fencepost.request_effects import AFTERMATH, OVERWRITES
 from nemesis.faults.clients import client_name
 from nemesis.kinds import CLIENT_KILL
 

@@ -16,7 +16,7 @@ from cluster.wire.log import Record
 from fencepost.diagnosis import mistakes, observations
 from fencepost.diagnosis.blame import ROUNDING_NS, Blame, end_of
 from fencepost.diagnosis.observations.observation import Culprit
-from fencepost.diagnosis.request_effects import NEW_LEASE
+from fencepost.request_effects import NEW_LEASE
 from nemesis.faults.clients import client_name
 
 

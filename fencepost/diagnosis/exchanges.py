@@ -9,8 +9,8 @@ from checker.history import OPEN, History, Operation
 from checker.operations import is_shared, refused
 from cluster.wire.incidental_requests import HANDSHAKE, INCIDENTAL
 from cluster.wire.log import Record
-from fencepost.diagnosis import request_effects as effects
-from fencepost.diagnosis.request_effects import AFTERMATH
+from fencepost import request_effects as effects
+from fencepost.request_effects import AFTERMATH
 from nemesis.faults.clients import client_name
 
 

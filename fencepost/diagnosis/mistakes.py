@@ -18,10 +18,10 @@ from checker.history import Operation
 from checker.operations import CAMPAIGN_RAISED, LOST
 from checker.severity import is_safety
 from cluster.wire.log import Record
+from fencepost import request_effects as effects
 from fencepost import vocabulary
-from fencepost.diagnosis import request_effects as effects
 from fencepost.diagnosis.blame import Blame, end_of, start_of
-from fencepost.diagnosis.request_effects import AFTERMATH
+from fencepost.request_effects import AFTERMATH
 from nemesis.faults.clients import client_name
 from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, KILL
 

@@ -20,8 +20,8 @@ from checker.history import Operation
 from checker.operations import LOST
 from cluster.libraries.runtime import line_trace
 from cluster.redaction import redact
-from fencepost import secret_files
-from fencepost.diagnosis import culprit, mistakes, observations, request_effects
+from fencepost import request_effects, secret_files
+from fencepost.diagnosis import culprit, mistakes, observations
 from fencepost.diagnosis.blame import EXIT, Blame, end_of, start_of
 from fencepost.diagnosis.client_traces import Entry, Traces
 from fencepost.diagnosis.frames import Frame, Source

@@ -12,7 +12,7 @@ from checker.timeline import NANOSECONDS
 from cluster.wire.fallback_decoder import UNLABELLED
 from fencepost.diagnosis.blame import Blame, end_of, start_of
 from fencepost.diagnosis.observations.observation import Culprit, Observation, ending, seconds
-from fencepost.diagnosis.request_effects import NEW_LEASE
+from fencepost.request_effects import NEW_LEASE
 
 #: Requests that keep alive a lease that exists apart from any lock.
 _KEEP_ALIVE = re.compile(r"keepalive|session/renew", re.IGNORECASE)

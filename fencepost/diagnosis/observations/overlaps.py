@@ -10,7 +10,7 @@ from cluster.libraries.call_options import FORK
 from fencepost.diagnosis.blame import Blame, end_of, start_of
 from fencepost.diagnosis.observations.calls import HEED_RENEWAL, crossed_replies
 from fencepost.diagnosis.observations.observation import Culprit, Observation, ending, seconds
-from fencepost.diagnosis.request_effects import may_write
+from fencepost.request_effects import may_write
 
 #: Events that are at most this far apart count as simultaneous. A traced client is slow.
 _MOMENT_NS = NANOSECONDS // 2

@@ -10,7 +10,7 @@ from checker.history import History, Operation
 from checker.options import Writes
 from cluster.wire.incidental_requests import HANDSHAKE, INCIDENTAL
 from cluster.wire.log import Record
-from cluster.wire.request_effects import has_stored, is_read
+from fencepost.request_effects import has_stored, may_write
 from nemesis.faults.clients import client_name
 
 
@@ -18,7 +18,7 @@ def by_grant(wire: Sequence[Record], history: History, clients: int) -> dict[int
     """Return the writes of each successful acquire that made any, by its position in the history."""
     sent: dict[str, list[Record]] = {}
     for record in sorted(wire, key=_time):
-        if record.kind == "request" and record.label not in HANDSHAKE + INCIDENTAL and not is_read(record):
+        if record.kind == "request" and record.label not in HANDSHAKE + INCIDENTAL and may_write(record):
             sent.setdefault(record.client, []).append(record)
     replies = {record.of: record for record in reversed(wire) if record.kind == "reply"}
     delayed = {record.of: record.time for record in wire if record.kind == "delivered"}
@@ -33,8 +33,9 @@ def by_grant(wire: Sequence[Record], history: History, clients: int) -> dict[int
 
     def is_store(request: Record, grant: Operation) -> bool:
         reply = replies.get(request.index)
-        awaited = reply is not None and reply.time <= grant.last_time
-        return awaited and request.label not in background and has_stored(request, reply and reply.label)
+        if reply is None or reply.time > grant.last_time:
+            return False
+        return request.label not in background and has_stored(request, reply.label)
 
     found = {}
     for grant in granted(history):

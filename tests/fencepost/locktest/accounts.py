@@ -4,6 +4,7 @@ import math
 
 from checker.claims.catalog import EXCLUSION
 from checker.explain.finding_messages import FINDINGS_MAX
+from checker.faults.known_limits import EXIT_ON_LOSS
 from fencepost.locktest.results.result import State
 from fencepost.runs.results.stored_run import StoredRun
 from tests.fencepost.locktest import second_opinion
@@ -63,6 +64,9 @@ def account(item, attempt, result, folder):
             return DOUBT
         return CLEARED if row in result.reruns else None
     reasons = {excused.limit for claim, excused in attempt.excused if claim in claims and contains(excused)}
+    if item.kind == OVERLAP:  # a paused holder can exit only once it is resumed
+        exits = (excused for _, excused in attempt.excused if excused.limit == EXIT_ON_LOSS)
+        reasons.update(excused.limit for excused in exits if excused.start_s <= item.last_s <= excused.end_s)
     if among(attempt.waived):
         reasons.add(attempt.case.waiver.reason)
     if any(limit.reason in reasons and row.name in limit.cases for limit in result.limits):

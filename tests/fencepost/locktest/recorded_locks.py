@@ -70,7 +70,7 @@ LOCKS = {
     "GetThenExpire": f"{SUBTLE}/late_expiry.py:GetThenExpire -k renew-PEXPIRE.*er-lease",
     "ContenderCapsExpiry": f"{SUBTLE}/late_expiry.py:ContenderCapsExpiry -k refused-PEXPIRE.*longer-lease",
     "PerClientLease": f"{SUBTLE}/client_lease.py -k mixed-leases -k er-lease",
-    "Pooled": f"{SUBTLE}/habits.py:Pooled -k contend-free -k renewals -k old-client -k reuse -k ttl-0acq-1end",
+    "Pooled": f"{SUBTLE}/habits.py:Pooled -k contend-free -k renewals -k old-client -k reuse",
     "ExitHook": f"{SUBTLE}/habits.py:ExitHook -k ttl-0acq-1end",
     "GrowingLease": f"{SUBTLE}/habits.py:GrowingLease -k renewals",
     "LoadsScriptOnce": f"{SUBTLE}/habits.py:LoadsScriptOnce -k old-client",

@@ -39,6 +39,11 @@ _READ = re.compile(
 _PREPARATION = re.compile(
     r"AUTH|TIME|MULTI|BEGIN|START|ROLLBACK|LISTEN|P?(UN)?SUBSCRIBE|Watch/Watch|login|connect|prepare|sync|close .*"
 )
+#: Requests that can store an owner's name.
+_STORE = re.compile(
+    r"(P?SET(NX|EX)?|GETSET|HM?SET(NX)?|[SZ]ADD|EXEC|EVAL(SHA)?|FCALL|INSERT|UPDATE|REPLACE|PUT|PATCH|POST"
+    r"|insert|update|findAndModify|create|setData)\b.*"
+)
 #: The author of a script chooses what its replies mean.
 _SCRIPT = re.compile(r"(EVAL|FCALL)\w*\b.*")
 
@@ -79,3 +84,12 @@ def is_declined(request: Record, reply: str | None) -> bool:
 
 def is_error(reply: str | None) -> bool:
     return bool(_ERROR.fullmatch(reply or ""))
+
+
+def has_stored(request: Record, reply: str) -> bool:
+    """Return whether a request can store an owner's name, and was not refused. A file must be one of the lock's."""
+    if request.file:
+        stores = verb(request) in ("create", "mkdir", *file_operations.STORES)
+        return stores and "KEY" in file_name(request) and reply == file_operations.DONE
+    refused = reply == "404" or is_declined(request, reply) or is_error(reply)
+    return bool(_STORE.fullmatch(request.label)) and not refused
