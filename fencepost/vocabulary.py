@@ -113,11 +113,12 @@ def plain(text: str) -> str:
     text = text.replace("its grant was still in force", "it did").replace(
         "client held it, but", "client held the lock, but"
     )
-    return re.sub(
-        r"no acquire succeeded from (\d+\.\d+) s to (\d+\.\d+) s",
-        lambda found: f"no acquire succeeded for {float(found[2]) - float(found[1]):.1f} s",
-        text,
-    )
+    return re.sub(r"no acquire succeeded from (\d+\.\d+) s to (\d+\.\d+) s", _failed_acquires, text)
+
+
+def _failed_acquires(found: re.Match[str]) -> str:
+    seconds = f"{float(found[2]) - float(found[1]):.1f}"
+    return "an acquire failed" if seconds == "0.0" else f"no acquire succeeded for {seconds} s"
 
 
 def capitalized(text: str) -> str:

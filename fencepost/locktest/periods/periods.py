@@ -75,8 +75,10 @@ def ruled_out(plan: Plan) -> dict[str, str]:
     """
     promises = plan.subject.promises
     reasons = {}
-    if adapters.wall_clock_limit(plan.base) is not None or CLOCKS in plan.subject.adapter.unpromised:
+    if adapters.wall_clock_limit(plan.base) is not None:
         reasons[kinds.CLOCK] = "the lock does not promise to survive a clock jump"
+    elif CLOCKS in plan.subject.adapter.unpromised:
+        reasons[kinds.CLOCK] = "the adapter lists clocks as unpromised"
     if promises.fsync == "deferred" or "restart" not in promises.survives:
         losing = kinds.POWER_CUT, kinds.DISK_SLOW, kinds.DISK_FULL, kinds.DISK_ERROR
         reasons |= dict.fromkeys(losing, "the lock does not promise to store a write before it confirms it")

@@ -85,7 +85,7 @@ class CaseProgress(Status):
         if total and total != agenda.total:
             text += f" The number of cases changed by {agenda.total - total:+}."
         if cut:
-            text += f" --for will leave out about {len(cut)}."
+            text += f" --for will leave out about {counted(len(cut), 'case')}."
         if lost := self._rows_left_out(cut):
             text += f" No time for: {', '.join(lost)}."
         return text
