@@ -85,6 +85,6 @@ BUGS = {
         script_kills=(0, 1, 1, 1, 2, 3),
         script_clients=6,
     ),
-    "pysyncobj-202-test": Bug(*_PYSYNCOBJ, "table_lock:TableLock", _LOST_GRANT, case="cluster.restart-majority"),
+    "pysyncobj-202-test": Bug(*_PYSYNCOBJ, "table_lock:TableLock", _LOST_GRANT, case="cluster.deposed-election"),
     "pysyncobj-snapshot": Bug(Release("pysyncobj", "0.3.17"), _PYSYNCOBJ[1], "table_lock:TableLock", _LOST_GRANT),
 }

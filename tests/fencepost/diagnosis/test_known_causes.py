@@ -19,6 +19,7 @@ EXPECTED = {
     "nats-7564": ("lost grant", "n2 and n3 (the leader) lost power", "did not have", "on disk"),
     "nats-7567": ("lost grant", "n3, the leader, lost power", "did not have", "on disk"),
     "etcd-14685": ("token went back", "e2 lost power before", "", ""),
+    "pysyncobj-202": ("lost grant", "p1 was killed", "", ""),
     "pysyncobj-snapshot": ("token went back", "p1, the leader, was cut off", "", ""),
 }
 
@@ -47,6 +48,10 @@ def test_a_lock_that_the_server_ended_is_not_called_a_lost_write(bug):
 @pytest.mark.parametrize(("bug", "leader"), [("pysyncobj-snapshot", "p3"), ("etcd-14685", "e2")])
 def test_the_new_leader_is_not_blamed_for_what_the_old_one_answered_on_its_return(bug, leader):
     assert leader not in diagnosis_of(bug).summary
+
+
+def test_a_clock_jump_beside_a_kill_is_not_blamed():
+    assert diagnosis_of("etcd-13766") is None
 
 
 def test_a_deposed_leader_that_still_claims_to_lead_was_not_elected():
