@@ -91,7 +91,11 @@ def blocks() -> Iterator[str]:
     control = combined_cases.mixed_leases(locks[0])
     yield from _section("## Combinations", combined_cases, [*combined.items(), (control.name, control.title)])
     for title, module in TOPICS.items():
-        yield from _section(f"## {title}", module, _rows(module.cases, locks))
+        rows = list(_rows(module.cases, locks))
+        if module is contention_cases:
+            confirmation = contention_cases.many_calls(locks[0])
+            rows.append((confirmation.name, f"{confirmation.title} (only to confirm a hang)"))
+        yield from _section(f"## {title}", module, rows)
     yield from _section(
         "## Sequences of actions", scripts, ((one.code, one.phrase) for one in actions.ACTIONS.values())
     )

@@ -34,6 +34,9 @@ class Clients:
         self.timeout_s = timeout
         return self
 
+    def using(self, **_: object) -> Clients:
+        return self
+
     async def use_lease(self, lease_s: float) -> None:
         self.lease_s = lease_s
 

@@ -117,7 +117,7 @@ def world(tmp_path, monkeypatch):
         folders=[],
     )
 
-    def run(*_):
+    def run(*_, **__):
         state.runs += 1
         exit = state.exits.pop(0) if state.exits else Exit.VALID
         folder = state.folders[state.runs % len(state.folders)] if state.folders else None
