@@ -25,7 +25,7 @@ def counter_went_back(incident: Incident) -> Diagnosis | None:
     again = "a second time" if highest.token == wrong.token else f"after token {highest.token}"
     return Diagnosis(
         "token went back",
-        f"{wording.server(wrong, cluster)} granted token {wrong.token} {again}",
+        f"{wording.wrong_server(agreed, wrong, cluster)} granted token {wrong.token} {again}",
         wording.when(faults, cluster),
         wording.steps(agreed, wrong, cluster, highest),
         cause="the token counter did not survive the restart of all nodes" * began_again,

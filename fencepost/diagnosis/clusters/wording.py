@@ -13,6 +13,9 @@ from fencepost.diagnosis.clusters.incident import is_denial, is_grant, is_refusa
 #: An entry names this many faults, and lists this many events between its calls. Its report has all.
 FAULTS_MAX, EVENTS_MAX = 3, 6
 
+#: Stands for a node that the run does not show.
+THE_CLUSTER = "the cluster"
+
 #: A time in ns, and what happened then.
 Step = tuple[int, str]
 
@@ -82,7 +85,15 @@ def client(call: Operation, cluster: Cluster) -> str:
 
 
 def server(call: Operation, cluster: Cluster) -> str:
-    return cluster.server(call) or "the cluster"
+    return cluster.server(call) or THE_CLUSTER
+
+
+def wrong_server(right: Operation, wrong: Operation, cluster: Cluster) -> str:
+    """Return who gave a wrong answer. A node that has restarted since the right one may have answered on its own."""
+    restarted = cluster.restarted(cluster.between(right.index, wrong.end), wrong.end)
+    if cluster.pinned and wrong.node in restarted and wrong.node != cluster.server(wrong):
+        return THE_CLUSTER
+    return server(wrong, cluster)
 
 
 def answer(call: Operation, cluster: Cluster, by: str | None = None) -> Step:
@@ -136,8 +147,8 @@ def ending(fault: Fault) -> str:
 def steps(right: Operation, wrong: Operation, cluster: Cluster, *others: Operation) -> tuple[Step, ...]:
     """Return the steps from a right answer to a wrong one, with the answers to `others` in between."""
     between = events(cluster.between(right.index, wrong.end), cluster, right.end, wrong.end)
-    answers = {answer(call, cluster) for call in (right, *others, wrong)}
-    return tuple(sorted([*answers, *between]))
+    answers = {answer(call, cluster) for call in (right, *others) if call is not wrong}
+    return tuple(sorted([*answers, answer(wrong, cluster, wrong_server(right, wrong, cluster)), *between]))
 
 
 def _ns(seconds: float) -> int:
