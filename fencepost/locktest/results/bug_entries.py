@@ -64,7 +64,20 @@ def shown(failure: Failure, result: LockTestResult, *, drawn: bool = False) -> B
 
 def listed(result: LockTestResult, *, drawn: bool = False) -> list[tuple[BugEntry, Failure]]:
     """Return each bug of a test with its entry, followed by those that no rerun repeated."""
-    return [(shown(failure, result, drawn=drawn), failure) for failure in (*result.failures, *result.unconfirmed)]
+    entries = []
+    separate = list(result.unconfirmed)
+    for failure in result.failures:
+        symptoms = [other for other in separate if _is_aftermath(failure, other)]
+        separate = [other for other in separate if other not in symptoms]
+        rows = (("Also", f"{other.kind} ({other.id}), seen once in the same run") for other in symptoms)
+        entries.append((shown(failure, result, drawn=drawn).shown_with(*rows), failure))
+    return entries + [(shown(failure, result, drawn=drawn), failure) for failure in separate]
+
+
+def _is_aftermath(bug: Failure, symptom: Failure) -> bool:
+    """Return whether a symptom showed only in the run in which a cluster lost a write. Its nodes then disagree."""
+    lost_a_write = bug.safety and bug.diagnosis is not None and not bug.tolerated
+    return lost_a_write and not symptom.safety and bug.folder == symptom.folder and len(symptom.cases) == 1
 
 
 def store(result: LockTestResult, test: Path) -> None:

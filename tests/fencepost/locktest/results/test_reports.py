@@ -7,10 +7,11 @@ from junitparser import JUnitXml, Skipped
 from msgspec.structs import replace
 
 from checker.severity import harm_of
+from fencepost.diagnosis.clusters import Diagnosis
 from fencepost.findings import accepted
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.results import junit, markdown, terminal
+from fencepost.locktest.results import bug_entries, junit, markdown, terminal
 from fencepost.locktest.results.result import CaseResult, LockTestResult, State
 from tests.fencepost.locktest.scripted_lock import LATE_RELEASE, SLOW, TWO_HOLDERS, result_of
 
@@ -35,6 +36,17 @@ def run(folder, histories, tolerance=None, basics=()):
 def test_fail_on_safety(histories, code, verdict, tmp_path):
     result = run(tmp_path, histories, Tolerance(safety_only=True))
     assert (result.exit_code, result.verdict) == (code, verdict)
+
+
+@pytest.mark.parametrize(("diagnosed", "same_run", "entries"), [(True, True, 1), (True, False, 2), (False, True, 2)])
+def test_a_symptom_seen_once_after_a_clusters_lost_write_is_part_of_its_entry(diagnosed, same_run, entries, tmp_path):
+    result = run(tmp_path, RACE)
+    bug = replace(result.failures[0], diagnosis=Diagnosis("lost grant", "it was lost") if diagnosed else None)
+    folder = bug.folder if same_run else None
+    symptom = replace(bug, claim="available", diagnosis=None, also=(), cases=bug.cases[:1], folder=folder)
+    listed = bug_entries.listed(replace(result, failures=[bug], unconfirmed=[symptom]))
+    assert len(listed) == entries
+    assert any(symptom.id in f"{entry.id} {entry.more}" for entry, _ in listed)
 
 
 def test_a_tolerated_promise_passes_once_the_cases_have_run(tmp_path):
