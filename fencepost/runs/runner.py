@@ -168,8 +168,8 @@ def _needs_server_data(outcome: Outcome) -> bool:
     return server_data.may_explain(outcome.scenario, outcome.results.violated)
 
 
-def _traced_adapter(scenario: Scenario) -> Path | None:
-    """Return the directory of the adapter if its clients are to be traced. That would throttle a random workload."""
+def _scripted_adapter(scenario: Scenario) -> Path | None:
+    """Return the directory of the adapter if the scenario is a script of a library."""
     adapter = adapters.for_scenario(scenario) if scenario.workload.steps else None
     return None if adapter is None else adapter.root
 
@@ -216,7 +216,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
         progress.enter("drawing")
         try:
             with _best_effort("issue.md could not be written"):
-                bug_report.write(folder, outcome.to_dict(), history.events, _traced_adapter(scenario))
+                bug_report.write(folder, outcome.to_dict(), history.events, _scripted_adapter(scenario))
             warning = analysis.write_report(
                 folder.report, history.events, outcome.to_dict(), analysis.run_info(outcome)
             )
@@ -362,7 +362,8 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
     try:
         run = phases.Run(scenario, folder, interrupts, observe, progress.enter)
         if (processes := run.service.clients.processes) is not None:
-            processes.traces = _traced_adapter(scenario) is not None
+            # Tracing can slow a call through a large framework by a second, which would hide a race or a short lease.
+            processes.traces = scenario.system == "files" and _scripted_adapter(scenario) is not None
         with stalls:
             spans, served_by = run.service.system.tokens_span_keys, run.service.version()
         record.write(folder, scenario, judging.rules_of(scenario, spans, adapters.promises(scenario)))

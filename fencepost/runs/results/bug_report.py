@@ -67,7 +67,7 @@ def entry_of(
 ) -> BugEntry:
     """Return the entry of a violation in a run that is no case of a test.
 
-    `root` is the adapter's directory if the run is a script of a library, whose clients were traced.
+    `root` is the adapter's directory if the run is a script of a library. Its clients may have been traced.
     """
     stored = StoredRun(folder)
     if root is None:
