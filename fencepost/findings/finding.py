@@ -161,7 +161,7 @@ class Finding:
 
     @property
     def needs_steps(self) -> bool:
-        """Whether its page needs `steps` and their picture, because the entry does not show what happened."""
+        """Whether its page needs `steps`, because the entry does not show what happened."""
         return bool(self.steps) and not self.shown.steps and self.shown.diagram is None
 
     @property

@@ -106,7 +106,8 @@ def test_what_is_new_comes_first_and_leads_to_its_story(page, address):
     assert "partition" in page.locator(".failure").inner_text()
     # Not `wait_for_function`, which the pages' security policy forbids.
     until(lambda: page.locator("img").evaluate("image => image.naturalWidth") > 0, "the picture")
-    assert page.locator(".steps li").count() > 1
+    assert "Seen" in page.locator(".failure dt").all_inner_texts()
+    assert page.locator(".steps").count() == 0, "the entry has the steps already"
     page.click("text=the last good one")
     assert page.locator("h1").inner_text() == "the report"
 
