@@ -6,7 +6,8 @@ request shows nothing. So each step waits for what the clients see:
 1. A fault lasts until the other nodes have granted a lock. Some end sooner, in the middle of the election.
 2. The next follows once every node grants locks again. Some come sooner, while a node is catching up.
 3. In a *relay*, the next node goes as the last one returns. After X, Y and Z in turn, only X has the latest writes, so
-   the node that was hit first must lead and update Y. Whatever its fault did to it then reaches the clients.
+   the node that was hit first must lead and update Y. Whatever its fault did to it then reaches the clients. If Y is
+   the leader, X also returns to an election that it must not win.
 4. Before some relays, the nodes that took over crash too, and must serve again without the first one.
 5. With five nodes or more, one may stay out for many steps.
 6. The load is highest just before a fault. While nodes return it mostly drops, in a *lull*: they start sooner, need no
@@ -161,7 +162,7 @@ class Walk:
             return
         served = await self._outlast(fault, settled=settled)
         relays = served and self._is_clean_outage(fault) and self._chance(self._gait.relay)
-        if relays and self._chance(0.5):
+        if relays and self._chance(self._gait.regroup):
             relays = await self._crash_others(fault)
         if relays:
             await self._relay(fault)
@@ -224,6 +225,9 @@ class Walk:
     async def _relay(self, first: Fault) -> None:
         """Take two more nodes away in turn, and heal all three."""
         previous: Fault | None = first
+        leader = self._watch.leader
+        if leader not in first.targets and self._chance(self._gait.leader):
+            self._queue.sort(key=lambda node: node != leader)
         for _ in range(2):
             spec = moves.draw(self._kind(Part.OUTAGE) or first.kind, (self._queue[0],), self._draws)
             # Before the healing, or this node could still update the one that returns.

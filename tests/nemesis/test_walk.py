@@ -22,13 +22,15 @@ PATIENCE_S = 100
 class Cluster:
     """Stands for the nemesis and the clients. With `shrinks`, a quorum is a majority of the nodes that last served."""
 
-    def __init__(self, size=3, failover_s=1, *, shrinks=False, survives=10**6, exits=False):
+    def __init__(self, size=3, failover_s=1, *, shrinks=False, survives=10**6, exits=False, probed=False):
         self.nodes = [f"n{number}" for number in range(1, size + 1)]
         self.failover_s, self.shrinks, self.survives, self.exits = failover_s, shrinks, survives, exits
         self.active, self.specs, self.groups = {}, [], [set(self.nodes)]
         #: For each fault, its nodes and those that were already out.
         self.strikes = []
         self.given_up = []
+        #: The leader, which the walk learns if it is `probed`, and who that was at each fault.
+        self.probed, self.leader, self.leaders = probed, None, []
         #: Whether there is a lull, and whether there was one at each fault and at each healing.
         self.lull, self.struck_in_lull, self.healed_in_lull = False, [], []
         self.changed_s = self.served_s = self.silence_s = self.now_s = 0
@@ -37,6 +39,7 @@ class Cluster:
         spec = planned.spec
         self.specs.append(spec)
         self.struck_in_lull.append(self.lull)
+        self.leaders.append(self.leader)
         targets = spec.target if isinstance(spec.target, tuple) else ()
         self.strikes.append((set(targets), set().union(*self.active.values())))
         self.active[planned.id], self.changed_s = targets, self.now_s
@@ -60,6 +63,9 @@ class Cluster:
                     watch.see(Event(next(positions), 0, NEMESIS, "info", "exit", None, {"node": "n1"}))
             elif 2 * len(up & voters) > len(voters) and self.now_s - self.changed_s >= self.failover_s:
                 self.served_s = self.now_s
+                if self.probed and self.leader not in up:
+                    self.leader = min(up)
+                    watch.see(Event(next(positions), 0, NEMESIS, "info", "leader", None, {"node": self.leader}))
                 if up != self.groups[-1]:
                     self.groups.append(up)
                 for node, type in itertools.product(sorted(up), ("invoke", "ok")):
@@ -113,6 +119,13 @@ def test_a_majority_restarts_while_the_third_node_stays_out():
     strikes = Cluster().walked(seconds=300).strikes
     assert any((len(hit), len(out)) == (2, 1) for hit, out in strikes)
     assert all(hit.isdisjoint(out) for hit, out in strikes)
+
+
+def test_most_relays_bring_the_first_node_back_to_an_election():
+    cluster = Cluster(probed=True).walked(seconds=600, steps="relays")
+    turns = zip(cluster.leaders, cluster.strikes, cluster.strikes[1:], strict=False)
+    on_leader = [hit == {leader} for leader, (hit, out), (_, out_next) in turns if out and out_next == hit]
+    assert sum(on_leader) > 0.75 * len(on_leader) > 10
 
 
 def test_one_of_five_nodes_may_stay_out_for_many_steps():

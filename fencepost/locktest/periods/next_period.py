@@ -77,8 +77,8 @@ class Chooser:
         self._expires = promises.lease != "never" and promises.permits == 1 and availability.CLAIM in plan.base.checks
         self._has_shown_expiry = False
         self._has_stuck_key = False
-        #: The themes that have had their opening.
-        self._opened: set[str] = set()
+        #: The openings that have had their period.
+        self._opened: set[Theme] = set()
         #: The theme of the latest period with a violation, which trials repeat.
         self._suspect: Theme | None = None
 
@@ -107,7 +107,7 @@ class Chooser:
         if measures and not given:
             named = outages(named)
         brief_lease = number == 1 and self._seeks_expiry(cluster)
-        seconds = min(seconds, OPENING_S) if measures or brief_lease or theme.steps == theme.opening else seconds
+        seconds = min(seconds, OPENING_S) if measures or brief_lease or theme in self._opened else seconds
         scenario = periods.draw(
             self._plan,
             named,
@@ -128,10 +128,13 @@ class Chooser:
         if cluster.is_trial and self._suspect is not None:
             return self._suspect
         theme = self.rotation.next_theme(cluster.kinds)
-        if theme.opening is None or theme.name in self._opened or not self.measurements.has_failover:
+        opening = theme.opening
+        if opening is None or opening in self._opened:
             return theme
-        self._opened.add(theme.name)
-        return replace(theme, steps=theme.opening, extras=())
+        if not (self.measurements.has_failover and opening.fits(cluster.kinds)):
+            return theme
+        self._opened.add(opening)
+        return opening
 
     def demand(self, cluster: Cluster, number: int) -> Period | None:
         """Return the period that demands the keys abandoned up to period `number`; None if none are due."""

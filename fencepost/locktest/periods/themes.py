@@ -24,15 +24,14 @@ RATES = (5000, 5000, 200, 5000, 5000, 30)
 class Theme:
     """A period has two of the `main` kinds of fault, and often one of the `extras`. One kind takes nodes away.
 
-    `steps` is its walk's gait. If there is an `opening` gait, the theme begins with a brief period of that, and of only
-    its main kinds.
+    `steps` is its walk's gait. An `opening` gets one brief period before the theme's first, outside the theme's time.
     """
 
     name: str
     steps: str
     main: tuple[str, ...]
     extras: tuple[str, ...] = ()
-    opening: str | None = None
+    opening: Theme | None = None
 
     def fits(self, usable: Collection[str]) -> bool:
         return any(kind in usable for kind in self.main)
@@ -65,9 +64,9 @@ THEMES = (
     Theme(
         "relays",
         kinds.RELAYS,
-        (kinds.KILL,),
-        (kinds.COMMAND, kinds.PARTITION, kinds.PAUSE, kinds.STARVE),
-        opening=kinds.ALL_NODES,  # one such crash shows a lock that is kept only in memory
+        (kinds.KILL, kinds.PARTITION),  # a node returns with only what it has stored, or with all that it believed
+        (kinds.COMMAND, kinds.PAUSE, kinds.STARVE),
+        opening=Theme("all nodes", kinds.ALL_NODES, (kinds.KILL,)),  # shows a lock that is kept only in memory
     ),
     Theme(
         "disks",
