@@ -51,6 +51,8 @@ ENDING_S = 8
 REFUSALS_MAX = 2
 #: How many periods in a row may end in an error, as all do if the adapter cannot be loaded.
 ERRORS_MAX = 3
+#: While a search looks for more bugs, it reduces one only as far as the trials fit into this share of its periods.
+TRIALS_SHARE = 0.2
 
 
 def searched_cluster(subject: LockUnderTest) -> Scenario:
@@ -165,10 +167,17 @@ class Searcher:
         plain = len(self.clusters) - costly
         return number % 2 == 0 if costly == plain else costly < plain
 
+    def _may_reduce(self) -> bool:
+        if self.spec.kinds is not None:  # a replay only has to show its bug
+            return False
+        if not (self.spec.keep_going and self._explores()):
+            return True
+        trials = 1 + sum(reduction.trials.total() for reduction in self.log.reductions.values())
+        return trials * TRIAL_PERIODS <= TRIALS_SHARE * self.totals.periods
+
     def _next_trial(self) -> Kinds | None:
         for bug, reduction in self.log.reductions.items():
-            # A search with given kinds is a replay, which only has to show its bug.
-            kinds = reduction.next_trial(confirmed=bug in self.log.confirmed, reduces=self.spec.kinds is None)
+            kinds = reduction.next_trial(confirmed=bug in self.log.confirmed, reduces=self._may_reduce())
             if kinds is not None:
                 return kinds
         return None

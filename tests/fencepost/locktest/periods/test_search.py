@@ -11,6 +11,8 @@ from cluster.errors import PlaceError
 from fencepost.diagnosis.clusters import Diagnosis
 from fencepost.locktest import seeded_runs
 from fencepost.locktest.judging import failures
+from fencepost.locktest.periods.next_period import Chooser
+from fencepost.locktest.periods.reduction import TRIAL_PERIODS
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import read
 from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
@@ -68,6 +70,13 @@ def test_a_bug_is_reduced_only_if_its_run_does_not_show_the_fix(fix, clusters):
     with mock.patch.object(failures, "cluster_diagnosis", return_value=Diagnosis("lost grant", "", fix=fix)):
         result, _ = search(needing("pause"), periods=30)
     assert (result.exit_code, min(2, result.search.clusters)) == (1, clusters)
+
+
+def test_a_reduction_leaves_most_of_the_time_to_a_search_that_keeps_going():
+    with mock.patch.object(Chooser, "with_faults", autospec=True, side_effect=Chooser.with_faults) as chosen:
+        search(lambda number, _: number in (5, 14) and Story(after=TWO_HOLDERS), periods=16, keep_going=True)
+    are_trials = "".join("t" if call.args[1].is_trial else "." for call in chosen.call_args_list)
+    assert are_trials.rstrip("t").count("t") == TRIAL_PERIODS < are_trials.count("t")
 
 
 def test_a_bug_that_never_recurs_fails_after_a_bounded_reduction():
