@@ -125,7 +125,8 @@ def _hits_leader(fault: Fault, cluster: Cluster) -> bool:
 def _outages(history: History, faults: Sequence[Fault]) -> Iterator[tuple[Fault, float]]:
     """Yield each time (s) without a successful call, with the active fault that began closest to its start."""
     served_s = sorted(call.last_time / NANOSECONDS for call in history.operations if call.outcome == "ok")
-    for start_s, end_s in pairwise(served_s):
+    last_call_s = max((call.last_time for call in history.operations), default=0) / NANOSECONDS
+    for start_s, end_s in pairwise([*served_s, last_call_s]):
         if end_s - start_s < OUTAGE_MIN_S:
             continue
         active = (fault for fault in faults if fault.start_s < end_s and start_s < (fault.end_s or math.inf))

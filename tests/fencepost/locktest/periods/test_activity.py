@@ -44,6 +44,12 @@ def test_an_outage_counts_for_the_fault_that_began_it():
     assert passed(recorded).search.table[1:] == [["kill", "2", "1", "3.0 s"], ["clock", "1", "0", "-"]]
 
 
+def test_an_outage_that_never_ends_is_counted():
+    log = ActivityLog()
+    log.add(history(grant(1, 1), fault("kill", "n1", 1.5, 3), call(41, 2, "acquire", "info timeout")))
+    assert log.figures(Counter(kill=1)).faults["kill"].longest_outage_s == pytest.approx(40, abs=0.5)
+
+
 def test_a_long_search_loses_no_call_and_stays_small():
     recorded = activity(400)
     assert SLICES_MAX / 2 <= len(recorded.answered) <= SLICES_MAX
