@@ -11,7 +11,8 @@ already: a client that first connected after the last fault, and gets its first 
 has succeeded, they start no other, which saves a quarter of their processes.
 
 The workload `steady` uses thousands of keys, so only one goes from client to client. The keys that an earlier run has
-abandoned are demanded too, for twice the time in which they must expire.
+abandoned are demanded too, for twice the time in which they must expire. So are those that were last refused although
+no client held them: under full load, starved servers would explain that.
 """
 
 from __future__ import annotations
@@ -75,7 +76,7 @@ def budget_s(scenario: Scenario) -> float:
 
 
 def demand_s(scenario: Scenario, lease_ms: int) -> float:
-    """Return the seconds for which an inherited key is demanded. An unseen election may begin its lease again, once."""
+    """Return the seconds for which a key of `steady` is demanded. An unseen election may begin its lease again, once."""
     return 2 * (_patience_s(adapters.promises(scenario) or Promises(), lease_ms) + _late_s(scenario))
 
 
@@ -114,6 +115,8 @@ class FinalPhase:
         self._answered: dict[int, bool] = {}
         self._walks = any(spec.is_walk for spec in scenario.nemesis)
         self._last_acquire: dict[str, Operation] = {}
+        #: The keys whose latest call was refused.
+        self._refused: set[str] = set()
         #: The keys whose latest grant was followed by a release that raised.
         self._release_raised: set[str] = set()
         self._unreleased: dict[object, Operation] = {}
@@ -127,6 +130,8 @@ class FinalPhase:
             for invoke, completion in itertools.pairwise(earlier)
             if (completion.f, completion.type) == ("acquire", "info")
         }
+        #: The same for all keys that are demanded.
+        self._demanded = dict(self._inherited)
 
     def record(self, *fields: Any, **named: Any) -> Event:
         event = self._record(*fields, **named)
@@ -147,6 +152,10 @@ class FinalPhase:
             self._release_raised.add(call.key)
         elif call.outcome == "ok":
             self._release_raised.discard(call.key)
+        if refused(call):
+            self._refused.add(call.key)
+        else:
+            self._refused.discard(call.key)
         acquire = call
         if call.f == "acquire":
             self._last_acquire[call.key] = call
@@ -176,6 +185,7 @@ class FinalPhase:
         keys, threads = self._keys(), self._takers(threads)
         if not threads:
             return
+        await self._demand_refused(clients, threads)
         if self._processes is None:
             await clients.run(first)
             keys = [key for key in keys if self._last_acquire[key].outcome == "ok"]
@@ -217,6 +227,14 @@ class FinalPhase:
         if self._inherited:
             self._orphans |= self._inherited
             await self._round(clients, _assign_keys(list(self._inherited), threads, 0), released=False)
+
+    async def _demand_refused(self, clients: Interpreter, threads: Sequence[int]) -> None:
+        may_be_held = self._orphans.keys() | {grant.key for grant in self._unreleased.values()}
+        keys = sorted(self._refused - may_be_held)
+        if keys and self._spec.kind == steady.KIND and self._spec.lease_ms <= kinds.OUTLASTED_MS_MAX:
+            # A failover may lose a release, which a known limit allows for one lease.
+            self._demanded |= dict.fromkeys(keys, self._spec.lease_ms)
+            await self._round(clients, _assign_keys(keys, threads, 0), released=False)
 
     async def _repeat_if_slow(
         self, clients: Interpreter, keys: Sequence[str], threads: Sequence[int], shift: int
@@ -305,8 +323,8 @@ class FinalPhase:
     def _limit_s(self, key: str) -> float:
         patience_s = _patience_s(self._promises if key in self._orphans else Promises(), self._orphans.get(key, 0))
         patience_s += self._late_s
-        if key in self._inherited:
-            patience_s = max(patience_s, self._demand_s(self._inherited[key]))
+        if key in self._demanded:
+            patience_s = max(patience_s, self._demand_s(self._demanded[key]))
         return patience_s if refused(self._last_acquire[key]) else max(patience_s, self._failing_s)
 
 

@@ -10,13 +10,14 @@ from unittest import mock
 import pytest
 
 from checker.history import NEMESIS
+from cluster.systems.base import Outcome
 from fencepost.locktest.periods import reduction
 from fencepost.locktest.results import result as results
 from fencepost.locktest.results.result import EXPIRY
 from fencepost.suites import lock_test_failures
 from tests.fencepost import typed
 from tests.fencepost.fuzzing import constructed_search
-from tests.fencepost.locktest.periods.model_cluster import NODES, Model, workers
+from tests.fencepost.locktest.periods.model_cluster import CALL_S, ERROR, NODES, Model, workers
 from tests.fencepost.locktest.periods.scripted_search import adapter
 from tests.fencepost.locktest.second_opinion import HANG, NOT_BACK, OUTAGE, OVERLAP, TOKEN
 from tests.fencepost.locktest.stories import without_docker  # noqa: F401
@@ -155,6 +156,52 @@ class NeverExpiresAndStarves(NeverExpires, StarvesWhileLeasesEnd):
     pass
 
 
+class StarvesUnderLoad(Model):
+    """A correct cluster that lacks CPU until the load ends. Its clients wait for a leader, as ZooKeeper's do."""
+
+    async def phases(self, scenario, record, clock, earlier):
+        self.is_loaded = True
+        starving = asyncio.create_task(self.starve(record))
+        await super().phases(scenario, record, clock, earlier)
+        starving.cancel()
+
+    async def starve(self, record):
+        while await asyncio.sleep(1, self.is_loaded):
+            record(NEMESIS, "info", "busy", value={"ms": 1000, "node": "n1"})
+
+    async def probe(self):
+        self.is_loaded = False
+        return await super().probe()
+
+    async def acquire(self, *call, **terms):
+        while (outcome := await super().acquire(*call, **terms)) is ERROR:
+            pass
+        return outcome
+
+    async def release(self, *call, **terms):
+        while (outcome := await super().release(*call, **terms)) is ERROR:
+            pass
+        return outcome
+
+
+class StarvesAndOnceKeepsAReleasedKey(StarvesUnderLoad):
+    """In the first cluster, a contender leaves a claim behind after an election. A clean repeat says nothing of it."""
+
+    contended, blocked = frozenset(), None
+
+    async def acquire(self, node, client, key, *more, **terms):
+        if key == self.blocked:
+            return await asyncio.sleep(CALL_S, Outcome("fail", error="held"))
+        outcome = await super().acquire(node, client, key, *more, **terms)
+        if outcome.error == "held" and key in self.contended:
+            self.blocked = self.blocked or (key if self.number == 1 and self.term > 1 else None)
+        return outcome
+
+    async def release(self, node, client, key, *more, **terms):
+        self.contended |= {key}
+        return await super().release(node, client, key, *more, **terms)
+
+
 class ElectionLosesLeases(Model):
     def elected(self):
         for lock in self.locks.values():
@@ -217,6 +264,7 @@ TABLE = [
     (SlowFailoverWithoutProbe, 3, set(), set()),
     (NodeNeverReturns, 1, {"recovery"}, {OUTAGE}),
     (StarvesWhileLeasesEnd, 4, set(), set()),
+    (StarvesUnderLoad, 2, set(), set()),
     (NodeOnceMissesItsProbe, 1, {"recovery"}, {OUTAGE, NOT_BACK}),
     (NodeReturnsWithErrors, 1, {"recovery"}, {OUTAGE}),
     (NodeReturnsAndHangs, 1, {"available", "timely"}, {HANG}),
@@ -265,8 +313,9 @@ def test_fuzz(model, periods, claims, items, tmp_path):
 
 
 @pytest.mark.slow
-def test_an_outage_that_no_other_cluster_repeats_is_no_pass(tmp_path):
-    assert fuzz(NodeOnceNeverReturns, tmp_path / "store")[0]["exit_code"] == 2
+@pytest.mark.parametrize("model", [NodeOnceNeverReturns, StarvesAndOnceKeepsAReleasedKey])
+def test_a_symptom_that_no_other_cluster_repeats_is_no_pass(model, tmp_path):
+    assert fuzz(model, tmp_path / "store")[0]["exit_code"] == 2
 
 
 @pytest.mark.parametrize(
