@@ -187,7 +187,9 @@ class _Ranking:
         return lines
 
     def is_notable(self, entry: Entry) -> bool:
-        unusual = log_lines.weight(entry.text) > 0 or self._count(entry) <= RARE_MAX
+        if entry.text.endswith(_TRACEBACK):  # the period ends before its exception
+            return False
+        unusual = bool(entry.trace) or log_lines.weight(entry.text) > 0 or self._count(entry) <= RARE_MAX
         return unusual and not _CONNECTION_ERROR.search(entry.text)
 
     def cost(self, entry: Entry) -> float:

@@ -234,3 +234,11 @@ def test_a_rare_line_beats_many_kinds_of_routine_that_are_nearer(run):
     [excerpt, _] = node_logs.around(run, [10 * S, 15 * S], ())
     assert {"I  Dropped an index", "Election succeeded"} <= {log_lines.untimed(entry.text) for entry in excerpt.entries}
     assert node_logs.telling(run, [10 * S, 15 * S], 80) == ["a  Election succeeded"]
+
+
+def test_a_repeated_traceback_is_told_by_its_exception_even_if_the_period_ends_within_one(run):
+    trace = "Traceback (most recent call last):", '  File "raft.py", line 7, in apply', "AssertionError"
+    logged(
+        run, "n1", [(11.6 + turn / 30 + place / 100, text) for turn in range(13) for place, text in enumerate(trace)]
+    )
+    assert node_logs.telling(run, [10 * S], 80) == ["n1  AssertionError"]
