@@ -76,7 +76,7 @@ def budget_s(scenario: Scenario) -> float:
 
 
 def demand_s(scenario: Scenario, lease_ms: int) -> float:
-    """Return the seconds for which a key of `steady` is demanded. An unseen election may begin its lease again, once."""
+    """Return the seconds for which a key is demanded. An unseen election may begin its lease again, once."""
     return 2 * (_patience_s(adapters.promises(scenario) or Promises(), lease_ms) + _late_s(scenario))
 
 
