@@ -72,7 +72,8 @@ class Lock(NamedTuple):
 
 ROWS = {
     "fast-failover": Lock("etcd_locks:EtcdLock", "-k cluster.split.leader", "--seeds 1..1"),
-    "slow-failover": Lock("etcd_locks:OnSlowEtcd", "-k cluster.kill.leader", "--seed 82 --for 110s"),
+    # This etcd grants no lease under 33 s.
+    "slow-failover": Lock("etcd_locks:OnSlowEtcd", "-k cluster.kill.leader --lease 40s", "--seed 82 --for 110s"),
     "never-expires": Lock("etcd_locks:NeverExpires", "-k holder-killed -x", "--seed 14 --for 90s"),
     "breaker": Lock("etcd_locks:Breaker", "-k release.*.drop-reply -x", "--seeds 19..19"),
     "stuck-node": Lock("etcd_locks:OnStuckEtcd", "-k cluster.kill -k cluster.restart-all -x", "--seeds 19..20"),

@@ -17,7 +17,7 @@ from tests.fencepost import typed
 from tests.fencepost.locktest import replay, second_opinion
 from tests.fencepost.locktest.periods import table
 from tests.fencepost.locktest.second_opinion import EXIT, HANG, NO_GRANT, NOT_BACK, OUTAGE, OVERLAP, TOKEN
-from tests.fencepost.locktest.stories import CRASH, LATE, TERMS, TWO_HOLDERS
+from tests.fencepost.locktest.stories import CRASH, LATE, TWO_HOLDERS
 
 #: Each lock's exit code, the claims of its bugs, and what the second opinion must notice in some history.
 RECORDED = {
@@ -71,6 +71,7 @@ def replayed(row, runs, command, engine, source, folder):
     options = (lock.test if engine == "test" else lock.fuzz or "--for 1m").split()
     search = {"search" if lock.fuzz else "explore": {"keep_going": "--keep-going" in options}, "for": "10m"}
     test = search if engine == "fuzz" else {"only": [one for flag, one in pairwise(options) if flag == "-k"]}
+    test["lease"] = dict(pairwise(options)).get("--lease", "3s")
     (source / "lock.yaml").write_text(json.dumps({"library": lock.adapter, "seed": 1, "test": test}))
     arguments = {
         "suite": ("suite", "lock.yaml", "--store", folder / "out"),
@@ -90,32 +91,11 @@ def noticed(history, scenario, folder):
     return {item.kind for item in (*items, *second_opinion.read_silences(path, patience_s=patience_s))}
 
 
-def slow_failover():
-    """Return the traces of the correct cluster, followed by Patroni's failover of half a minute."""
-    traces = [run for run in table.load("fast-failover", "test")["runs"] if not has_faults(run)]
-    kills = (run for run in replay.load("patroni-sync")["runs"] if run["case"] == "cluster.kill.leader")
-    return {"exit_code": None, "runs": [*traces, *(run | {"sort": run["case"], "cut_off": False} for run in kills)]}
-
-
-def stuck_node():
-    """Return that failover, after which the probe misses a node, and its client fails for a minute."""
-    errors = "".join(f"@ {at}\n1 acquire k1 {TERMS}\n1 fail no-leader\n" for at in range(0, 60, 5))
-    runs = [planted(run, errors, None) if has_faults(run) else run for run in slow_failover()["runs"]]
-    for run in filter(has_faults, runs):
-        (ready,) = (line for line in run["history"][0] if line["f"] == "ready")
-        ready["value"] = {"seconds": 40, "error": "not ready after 40 s", "missing": ["n2"]}
-    return {"exit_code": None, "runs": runs}
-
-
-#: The cells that have not run live. Remove one once it is recorded.
-BORROWED = {("stuck-node", "test"): stuck_node, ("slow-failover", "test"): slow_failover}
-
-
 @pytest.mark.parametrize(("command", "engine"), COLUMNS)
 @pytest.mark.parametrize("row", table.ROWS)
 def test_a_recorded_lock(row, command, engine, source, tmp_path):
     code, claims, items = EXCEPTIONS.get((row, engine), RECORDED[row])
-    recording = BORROWED[row, engine]() if (row, engine) in BORROWED else table.load(row, engine)
+    recording = table.load(row, engine)
     done, test, seen = replayed(row, recording["runs"], command, engine, source, tmp_path)
     assert recording["exit_code"] in (code, None)
     assert done.returncode == code, done.stdout + done.stderr

@@ -1,5 +1,6 @@
 """Variants of etcd for the locks in `etcd_locks.py`."""
 
+import re
 import shlex
 import sys
 from pathlib import Path
@@ -36,8 +37,8 @@ class Stuck(Etcd):
 
     def launch(self, node):
         usual = super().launch(node)
-        is_later_cluster = "/clusters/" in str(node.data) and "/clusters/1/" not in str(node.data)
-        return usual if node.id != "n2" or is_later_cluster else on_restart(usual, node, "exec sleep 1000")
+        is_spared = re.search(r"/store/(?!test-).*/clusters/(?!1/)", str(node.data))
+        return usual if node.id != "n2" or is_spared else on_restart(usual, node, "exec sleep 1000")
 
 
 class Forgetful(Etcd):
