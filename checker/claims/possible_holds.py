@@ -13,6 +13,7 @@
   alive.
 - A refused acquire may occupy the key while a fault delays its client in the middle of the call: queue-based locks and
   Redlock first write an entry, and delete it on refusal. If the fault outlasts the call, the entry may too.
+  If a server's fault keeps the call open beyond its wait, the entry may stay until the call ends.
 - An acquire that raised during a fault may be delivered after it. Even if the exception is declared to have no effect,
   the service needs a moment to take back a grant that nobody is waiting for.
 """
@@ -66,6 +67,7 @@ def _spans(operations: Sequence[Operation], exemptions: Exemptions, late_s_max: 
             continue
         if one.outcome == "fail" or refused(one):
             yield from _interrupted(one, exemptions)
+            yield from _held_up(one, exemptions)
             yield from _delivered_late(one, exemptions, grace_ns)
             continue
         if one.outcome == "ok":
@@ -90,6 +92,15 @@ def _interrupted(acquire: Operation, exemptions: Exemptions) -> Iterator[Span]:
     if healed := [one.end for one in felt if one.clients is not None and one.kind not in CLOCKS and start <= one.start]:
         settled = max(healed) + SETTLE_NS
         yield Span(start, settled if max(healed) > end else min(end, settled), acquire)
+
+
+def _held_up(acquire: Operation, exemptions: Exemptions) -> Iterator[Span]:
+    since, end = wait_end(acquire), acquire.last_time
+    if not refused(acquire) or end - since < SETTLE_NS:
+        return
+    felt = exemptions.impacts.affecting(acquire, acquire.invoke.time, end)
+    if any(one.clients is None and one.kind not in CLOCKS for one in felt):
+        yield Span(since, end, acquire)
 
 
 def _delivered_late(acquire: Operation, exemptions: Exemptions, grace_ns: int) -> Iterator[Span]:
