@@ -11,8 +11,9 @@ already: a client that first connected after the last fault, and gets its first 
 has succeeded, they start no other, which saves a quarter of their processes.
 
 The workload `steady` uses thousands of keys, so only one goes from client to client. The keys that an earlier run has
-abandoned are demanded too, for twice the time in which they must expire. So are those that were last refused although
-no client held them: under full load, starved servers would explain that.
+abandoned are demanded too, for twice the time in which they must expire. So are two kinds of the run's own keys, which
+its clients may block only until they exit: those that were last refused although no client held them, and those whose
+renewals should have stopped with a release that raised.
 """
 
 from __future__ import annotations
@@ -38,6 +39,7 @@ from workloads import kinds, script_thread_mapping
 from workloads.behaviours import steady
 from workloads.behaviours.final_generator import PATIENCE_MS, per_thread_steps
 from workloads.generators.client_state_machine import Step, names
+from workloads.generators.combinators import idle
 from workloads.generators.generator import Generator
 from workloads.interpreter import Interpreter
 
@@ -56,6 +58,9 @@ LEASE_MS_MIN = 1000
 PAUSE_S, LONG_PAUSE_S = 0.1, 0.5
 #: The checker's bound for recovery starts a moment after healing.
 RECOVERY_SLACK_S = 3
+#: A new leader may extend all leases by its election timeout, and grant none that is shorter. So each second of a
+#: failover may add this many seconds to a lease.
+EXTENSION = 3
 
 
 def is_judged(scenario: Scenario) -> bool:
@@ -117,6 +122,8 @@ class FinalPhase:
         self._last_acquire: dict[str, Operation] = {}
         #: The keys whose latest call was refused.
         self._refused: set[str] = set()
+        #: When a call last succeeded, and the longest time in which none did (ns).
+        self._succeeded_ns = self._silence_ns = 0
         #: The keys whose latest grant was followed by a release that raised.
         self._release_raised: set[str] = set()
         self._unreleased: dict[object, Operation] = {}
@@ -146,6 +153,8 @@ class FinalPhase:
         if call.outcome == "ok":
             self._worked.add(call.f)
             self._served.add(call.process % self._spec.clients)
+            self._silence_ns = max(self._silence_ns, answer.time - self._succeeded_ns)
+            self._succeeded_ns = answer.time
         else:
             self._troubled = True
         if call.f == "release" and call.reason is Reason.RAISED:
@@ -182,10 +191,12 @@ class FinalPhase:
         """
         newcomers, self._troubled = set(late).intersection(threads) - self._served, False
         await self._demand_inherited(clients, threads)
+        if self._spec.kind == steady.KIND and (answered := self._answered_threads(threads)):
+            await self._demand_refused(clients, answered)
+            await self._demand_half_released(clients, answered)
         keys, threads = self._keys(), self._takers(threads)
         if not threads:
             return
-        await self._demand_refused(clients, threads)
         if self._processes is None:
             await clients.run(first)
             keys = [key for key in keys if self._last_acquire[key].outcome == "ok"]
@@ -218,10 +229,11 @@ class FinalPhase:
 
     def _takers(self, threads: Sequence[int]) -> Sequence[int]:
         """Return the client threads that take turns: all, or for `steady` one of each node."""
-        if self._spec.kind != steady.KIND:
-            return threads
+        return self._answered_threads(threads[: self._nodes]) if self._spec.kind == steady.KIND else threads
+
+    def _answered_threads(self, threads: Sequence[int]) -> list[int]:
         # After a walk, `recovery` judges a client that has failed until now. One defect should violate one claim.
-        return [thread for thread in threads[: self._nodes] if not self._walks or self._answered.get(thread, True)]
+        return [thread for thread in threads if not self._walks or self._answered.get(thread, True)]
 
     async def _demand_inherited(self, clients: Interpreter, threads: Sequence[int]) -> None:
         if self._inherited:
@@ -229,12 +241,24 @@ class FinalPhase:
             await self._round(clients, _assign_keys(list(self._inherited), threads, 0), released=False)
 
     async def _demand_refused(self, clients: Interpreter, threads: Sequence[int]) -> None:
+        """Demand the free keys whose last call was refused. Under full load, starved servers would explain that."""
         may_be_held = self._orphans.keys() | {grant.key for grant in self._unreleased.values()}
         keys = sorted(self._refused - may_be_held)
-        if keys and self._spec.kind == steady.KIND and self._spec.lease_ms <= kinds.OUTLASTED_MS_MAX:
-            # A failover may lose a release, which a known limit allows for one lease.
-            self._demanded |= dict.fromkeys(keys, self._spec.lease_ms)
-            await self._round(clients, _assign_keys(keys, threads, 0), released=False)
+        if keys and self._spec.lease_ms <= kinds.OUTLASTED_MS_MAX:
+            await self._demand(clients, keys, threads)
+
+    async def _demand_half_released(self, clients: Interpreter, threads: Sequence[int]) -> None:
+        """Demand some keys whose release raised, if their lease is brief. Their clients may still be renewing them."""
+        keys = sorted(self._release_raised)[: len(threads)]
+        patience_s = _patience_s(self._promises, self._spec.lease_ms)
+        if keys and self._promises.lease == "renewed" and patience_s < self._failing_s:
+            # No failover may have been measured yet, so the checker would count each refusal of an extended lease.
+            await clients.run(idle(round(patience_s * 1e9) + EXTENSION * self._silence_ns))
+            await self._demand(clients, keys, threads)
+
+    async def _demand(self, clients: Interpreter, keys: Sequence[str], threads: Sequence[int]) -> None:
+        self._demanded |= dict.fromkeys(keys, self._spec.lease_ms)  # a failover may rightly lose a release
+        await self._round(clients, _assign_keys(keys, threads, 0), released=False)
 
     async def _repeat_if_slow(
         self, clients: Interpreter, keys: Sequence[str], threads: Sequence[int], shift: int

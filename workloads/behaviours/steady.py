@@ -9,6 +9,7 @@ So here a key is dropped at its first error. The clients have two roles:
   keys that were released. In the end every kept lock is challenged through every node.
 
 With `overrun`, writers abandon that share of their kept locks, one each at most, so that a later run can demand them.
+They also leave that share of their failed releases at that, as most applications do, instead of repeating them.
 
 A rival holds nothing while it waits, and a writer never waits for another client, so a blocking lock cannot deadlock.
 
@@ -262,10 +263,13 @@ class Steady:
         hold.releases += 1
         if hold.key in self._kept:
             self._kept.remove(hold.key)
-        if final or hold.releases >= RELEASES_MAX:
+        if final or hold.releases >= RELEASES_MAX or self._gives_up(client):
             client.holds.remove(hold)
         if event.type == "ok" and not client.is_rival:
             self._released.append(hold.key)
+
+    def _gives_up(self, client: _Client) -> bool:
+        return not client.is_rival and self._draws.random() < self._spec.overrun
 
     def _acquired(self, client: _Client, event: Event) -> None:
         now = event.time

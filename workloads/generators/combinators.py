@@ -12,7 +12,7 @@ from math import ceil
 import msgspec
 
 from checker.history import Event
-from workloads.generators.generator import PENDING, Answer, Context, Generator, Op, Wait
+from workloads.generators.generator import PENDING, Answer, Context, Generator, Nothing, Op, Wait
 from workloads.generators.seeds import Seed
 
 NS_PER_S = 1_000_000_000
@@ -28,6 +28,11 @@ def limit(count: int, generator: Generator) -> Generator:
 def time_limit(duration_ns: int, generator: Generator, grace_ns: int = 0) -> Generator:
     """Stop the generator after `duration_ns`. Holders may still release their locks for another `grace_ns`."""
     return _TimeLimit(duration_ns, generator, grace_ns)
+
+
+def idle(duration_ns: int) -> Generator:
+    """Emit nothing for `duration_ns`. Unlike a sleep, this ends when the run is stopped."""
+    return time_limit(duration_ns, _Pending())
 
 
 def stagger(seed: Seed, rate: float, generator: Generator) -> Generator:
@@ -69,6 +74,11 @@ class _Limit:
 
     def update(self, ctx: Context, event: Event) -> Generator:
         return _Limit(self.left, self.inner.update(ctx, event))
+
+
+class _Pending(Nothing):
+    def op(self, ctx: Context) -> Answer:
+        return PENDING, self
 
 
 class _TimeLimit(msgspec.Struct, frozen=True):

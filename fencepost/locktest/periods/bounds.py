@@ -22,14 +22,14 @@ from checker.verdict import Fault
 from fencepost.locktest.clusters.pace import GIVE_UP_S, RECOVERY_S
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.periods.periods import Bounds
+from fencepost.runs.final_phase import EXTENSION
 from nemesis.kinds import FAILOVERS
 from nemesis.walk.moves import outages
 
 #: After this many faults of one kind, some have hit the leader and lasted until it was replaced.
 MEASURED_AFTER = 10
-#: A new leader may extend all leases by its election timeout, and grant none that is shorter. Up to this failover
-#: time, the checker's own allowances cover that; each further second may add `EXTENSION` seconds.
-QUICK_ELECTION_S, EXTENSION = 2, 3
+#: Up to this failover time, the checker's own allowances cover the `EXTENSION` of leases.
+QUICK_ELECTION_S = 2
 
 
 def _longest_silence_s(grants: Sequence[Operation]) -> float:

@@ -37,6 +37,7 @@ class Model:
     timeout_s = 1
     has_probe = True
     renews = False
+    lease = "ends"
 
     def __init__(self, number):
         #: Its place among the clusters of the search.

@@ -74,10 +74,10 @@ class Executor:
 changed = msgspec.structs.replace
 
 
-def adapter(*, renews=False):
+def adapter(*, renews=False, lease="ends"):
     folder = Path(tempfile.mkdtemp())
     (folder / "compose.yaml").write_text(json.dumps(stories.COMPOSE))
-    source = stories.ADAPTER.format(place=stories.CLUSTER, promises={"tokens": "per-key"})
+    source = stories.ADAPTER.format(place=stories.CLUSTER, promises={"tokens": "per-key", "lease": lease})
     source += "    def renew(self, lock, lease_s): ...\n" * renews
     (folder / "lock.py").write_text(source + "    def token(self, lock): ...\n")
     return str(folder / "lock.py")

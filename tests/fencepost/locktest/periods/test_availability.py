@@ -202,6 +202,45 @@ class StarvesAndOnceKeepsAReleasedKey(StarvesUnderLoad):
         return await super().release(node, client, key, *more, **terms)
 
 
+class Heartbeats(Model):
+    """A correct lock that its client renews in the background, until it calls release or exits."""
+
+    lease = "renewed"
+
+    def __init__(self, number):
+        super().__init__(number)
+        self.renewed = set()
+
+    async def phases(self, *arguments):
+        self.renewed.clear()
+        beating = asyncio.create_task(self.beat())
+        await super().phases(*arguments)
+        beating.cancel()
+
+    async def beat(self):
+        while await asyncio.sleep(1, True):
+            for lock in self.locks.values():
+                if lock.token in self.renewed:
+                    lock.end_s = max(lock.end_s, self.expiry_s(lock.lease_s))
+
+    async def acquire(self, *call, **terms):
+        if (outcome := await super().acquire(*call, **terms)).type == "ok":
+            self.renewed.add(outcome.value["token"])
+        return outcome
+
+    async def release(self, node, client, key, token):
+        self.renewed.discard(token)
+        return await super().release(node, client, key, token)
+
+
+class HeartbeatsWithSlowFailover(Heartbeats, SlowFailover):
+    pass
+
+
+class HeartbeatOutlivesAFailedRelease(Heartbeats):
+    release = Model.release
+
+
 class ElectionLosesLeases(Model):
     def elected(self):
         for lock in self.locks.values():
@@ -265,6 +304,9 @@ TABLE = [
     (NodeNeverReturns, 1, {"recovery"}, {OUTAGE}),
     (StarvesWhileLeasesEnd, 4, set(), set()),
     (StarvesUnderLoad, 2, set(), set()),
+    (Heartbeats, 2, set(), set()),
+    (HeartbeatsWithSlowFailover, 1, set(), set()),
+    (HeartbeatOutlivesAFailedRelease, 1, {"available"}, set()),
     (NodeOnceMissesItsProbe, 1, {"recovery"}, {OUTAGE, NOT_BACK}),
     (NodeReturnsWithErrors, 1, {"recovery"}, {OUTAGE}),
     (NodeReturnsAndHangs, 1, {"available", "timely"}, {HANG}),
@@ -298,7 +340,7 @@ def run(model, *command, cut_off=None):
 
 def fuzz(model, store, periods=1, cut_off=None):
     options = "--seeds", f"1..{periods}", "--json", "--store", store
-    done, noticed = run(model, "fuzz", adapter(renews=model.renews), *options, cut_off=cut_off)
+    done, noticed = run(model, "fuzz", adapter(renews=model.renews, lease=model.lease), *options, cut_off=cut_off)
     return json.loads(done.stdout), noticed
 
 
