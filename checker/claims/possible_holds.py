@@ -13,7 +13,7 @@
   alive.
 - A refused acquire may occupy the key while a fault delays its client in the middle of the call: queue-based locks and
   Redlock first write an entry, and delete it on refusal. If the fault outlasts the call, the entry may too.
-  If a server's fault keeps the call open beyond its wait, the entry may stay until the call ends.
+  If the call stays open beyond its wait and well beyond a server's fault, the entry may stay until the call ends.
 - An acquire that raised during a fault may be delivered after it. Even if the exception is declared to have no effect,
   the service needs a moment to take back a grant that nobody is waiting for.
 """
@@ -99,7 +99,7 @@ def _held_up(acquire: Operation, exemptions: Exemptions) -> Iterator[Span]:
     if not refused(acquire) or end - since < SETTLE_NS:
         return
     felt = exemptions.impacts.affecting(acquire, acquire.invoke.time, end)
-    if any(one.clients is None and one.kind not in CLOCKS for one in felt):
+    if any(one.clients is None and one.kind not in CLOCKS and one.end + SETTLE_NS < end for one in felt):
         yield Span(since, end, acquire)
 
 
