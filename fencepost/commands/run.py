@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
+from functools import partial
 from pathlib import Path
 from typing import Annotated, NoReturn
 
@@ -254,7 +255,7 @@ class _Repeater:
         outcomes: list[Outcome] = []
         while len(outcomes) < times:
             try:
-                outcomes.append(self._once(len(outcomes) + 1, times, is_replaceable=is_replaceable))
+                outcomes.append(self._once(outcomes, times, is_replaceable=is_replaceable))
             except (UserError, KeyboardInterrupt) as problem:  # a full store, or Ctrl-C between two runs
                 if not outcomes:
                     raise
@@ -266,16 +267,20 @@ class _Repeater:
                 times = self.step.times
         return Repetition(times, tuple(outcomes))
 
-    def _once(self, number: int, times: int, *, is_replaceable: bool) -> Outcome:
+    def _once(self, earlier: Sequence[Outcome], times: int, *, is_replaceable: bool) -> Outcome:
+        number = len(earlier) + 1
+        # The search for a line takes another run. One is enough, and a bisection reads none.
+        find_line = self.step is None and all(one.exit is not Exit.VIOLATED for one in earlier)
+        run_plan = partial(run_or_test.run, self.plan, self.store, find_line=find_line)
         if self.replay is not None:
-            outcome = run_or_test.run(self.plan, self.store, make_console(False, quiet=True))
+            outcome = run_plan(make_console(False, quiet=True))
             self.replay.ran(number, outcome)
             return outcome
         if times > 1:
             self.console.rule(f"{number} of {times}", style="dim")
         if not is_replaceable:
-            return run_or_test.run(self.plan, self.store, self.console, verbose=self.verbose)
-        outcome = run_or_test.run(self.plan, self.store, self.console, summary=False)
+            return run_plan(self.console, verbose=self.verbose)
+        outcome = run_plan(self.console, summary=False)
         if changed_calls.request_is_gone([outcome]):
             self.console.print("no verdict: the targeted request did not occur")
         else:

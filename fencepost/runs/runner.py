@@ -44,7 +44,7 @@ from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable, w
 from fencepost.runs.live_check import InProcessMonitor, SubprocessMonitor
 from fencepost.runs.provenance.tested_code import Provenance, differences, lacking, withheld
 from fencepost.runs.provenance.versions import versions
-from fencepost.runs.results import analysis, bug_report, judging, node_evidence, record, tables
+from fencepost.runs.results import analysis, bug_report, judging, node_evidence, record, source_line_rerun, tables
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, adapters, container_fields, hosts_file, shipped
@@ -105,32 +105,63 @@ def run(
     accept_new_host_keys: bool = False,
     summary: bool = True,
     verbose: bool = False,
+    find_line: bool = False,
 ) -> Outcome:
     """Run a scenario, show its progress and store everything in a new run directory. Raises UserError.
 
     `stop_at_first` checks during the run and stops the workload at the first violation. `accept_new_host_keys` trusts
     and records the keys of unknown SSH hosts. Without `summary`, the caller prints the outcome. With
-    `verbose`, that has the table of all checks beside a diagnosed bug too.
+    `verbose`, that has the table of all checks beside a diagnosed bug too. With `find_line`, a script that shows a
+    violation may run a second time; see `source_line_rerun`.
     """
     if scenario.test is not None:
         raise UserError(f"{scenario.name} describes a whole `fencepost test`; use the repro.yaml of one of its cases")
     adapters.add_system_folder(scenario.library, scenario.path)  # another process may have loaded the scenario
-    work = partial(_run_here, scenario, store_folder, console, stop_at_first, accept_new_host_keys)
-    outcome = userns_fork.run(work) if userns_fork.is_needed(scenario) else work()
+    how = _How(stop_at_first, accept_new_host_keys, source_line_rerun.is_traced_at_once(scenario))
+    outcome = _run_anywhere(scenario, store_folder, console, how)
     if (retry := loopback_fallback.retry_of(outcome)) is not None:
         console.print(Text(f"warning     {loopback_fallback.NOTICE}", style="yellow"), soft_wrap=True)
-        first, outcome = outcome, _run_here(retry, store_folder, console, stop_at_first, accept_new_host_keys)
+        first, outcome = outcome, _run_here(retry, store_folder, console, how)
         server_data.discard(first.folder.path)
         with _best_effort("the first attempt's directory could not be moved into the retry's"):
             shutil.move(first.folder.path, outcome.folder.path / "in-namespaces")
+    if find_line and source_line_rerun.is_useful(outcome):
+        outcome = _with_source_lines(outcome, console, how)
     if summary:
         console.print(tables.outcome_table(outcome, verbose=verbose), soft_wrap=True)
     return outcome
 
 
-def _run_here(
-    scenario: Scenario, store_folder: Path, console: Console, stop_at_first: bool, accept_new_host_keys: bool
-) -> Outcome:
+@dataclass(frozen=True, slots=True)
+class _How:
+    stop_at_first: bool
+    accept_new_host_keys: bool
+    #: Whether the clients record the lines that they run.
+    traces: bool
+
+
+def _with_source_lines(outcome: Outcome, console: Console, how: _How) -> Outcome:
+    """Run a script again with traced clients. Nothing that happens to that run changes the verdict."""
+    console.print(Text.assemble((f"{'violation':<12}", "dim"), source_line_rerun.NOTICE), soft_wrap=True)
+    scratch = outcome.folder.path / "traced"
+    try:
+        with terminable(), _best_effort("the traced run gave no source line"):
+            rerun = _run_anywhere(outcome.scenario, scratch, Console(quiet=True), replace(how, traces=True))
+            source_line_rerun.add_lines(outcome, rerun.folder)
+            return replace(outcome, late_signal=rerun.signal)
+    except KeyboardInterrupt as signal:
+        return replace(outcome, late_signal=str(signal) or "SIGINT")
+    finally:
+        shutil.rmtree(scratch, ignore_errors=True)
+    return outcome
+
+
+def _run_anywhere(scenario: Scenario, store_folder: Path, console: Console, how: _How) -> Outcome:
+    work = partial(_run_here, scenario, store_folder, console, how)
+    return userns_fork.run(work) if userns_fork.is_needed(scenario) else work()
+
+
+def _run_here(scenario: Scenario, store_folder: Path, console: Console, how: _How) -> Outcome:
     try:
         folder = layout.create(store_folder, scenario.name)
     except layout.StoreError as problem:
@@ -140,11 +171,8 @@ def _run_here(
         try:
             plan_display.show(scenario, folder, console)
             _store_scenario(scenario, folder)
-            failure = _prepare_place(scenario, console, accept_new_host_keys)
-            if failure:
-                outcome = Outcome(scenario, folder, None, failure)
-            else:
-                outcome = _run(scenario, folder, console, stop_at_first)
+            failure = _prepare_place(scenario, console, how.accept_new_host_keys)
+            outcome = Outcome(scenario, folder, None, failure) if failure else _run(scenario, folder, console, how)
         except KeyboardInterrupt as signal:
             outcome = Outcome(scenario, folder, None, interrupted=str(signal) or "SIGINT")
         client_traces.discard(folder)
@@ -168,22 +196,16 @@ def _needs_server_data(outcome: Outcome) -> bool:
     return server_data.may_explain(outcome.scenario, outcome.results.violated)
 
 
-def _scripted_adapter(scenario: Scenario) -> Path | None:
-    """Return the directory of the adapter if the scenario is a script of a library."""
-    adapter = adapters.for_scenario(scenario) if scenario.workload.steps else None
-    return None if adapter is None else adapter.root
-
-
 def _is_simulated(scenario: Scenario) -> bool:
     return places.loop_factory(scenario.place) is not None
 
 
-def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first: bool) -> Outcome:
+def _run(scenario: Scenario, folder: RunFolder, console: Console, how: _How) -> Outcome:
     clock = None if _is_simulated(scenario) else time.monotonic
     progress = Progress(scenario.name, scenario.time_limit_ns / 1e9, clock)
     with shown(progress, console), contextlib.ExitStack() as analysing:
         with watchdog(time_budgets.budget_s(scenario), folder.log):
-            end = _drive(scenario, folder, progress, stop_at_first)
+            end = _drive(scenario, folder, progress, how)
         analysing.enter_context(watchdog(ANALYSIS_BUDGET_S, folder.log))
         with _best_effort("repro.yaml could not be written"):
             repro = replace(scenarios.resolved(scenario, end.resolved), version=end.version or scenario.version)
@@ -216,7 +238,8 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
         progress.enter("drawing")
         try:
             with _best_effort("issue.md could not be written"):
-                bug_report.write(folder, outcome.to_dict(), history.events, _scripted_adapter(scenario))
+                adapter = source_line_rerun.scripted_adapter(scenario)
+                bug_report.write(folder, outcome.to_dict(), history.events, adapter.root if adapter else None)
             warning = analysis.write_report(
                 folder.report, history.events, outcome.to_dict(), analysis.run_info(outcome)
             )
@@ -346,7 +369,7 @@ def _watcher(
     )
 
 
-def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_first: bool) -> _End:
+def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, how: _How) -> _End:
     interrupts = Interrupts()
     watcher: InProcessMonitor | SubprocessMonitor | None = None
     failure, resolved, version = None, scenario.nemesis, None
@@ -362,13 +385,12 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
     try:
         run = phases.Run(scenario, folder, interrupts, observe, progress.enter)
         if (processes := run.service.clients.processes) is not None:
-            # Tracing can slow a call through a large framework by a second, which would hide a race or a short lease.
-            processes.traces = scenario.system == "files" and _scripted_adapter(scenario) is not None
+            processes.traces = how.traces
         with stalls:
             spans, served_by = run.service.system.tokens_span_keys, run.service.version()
         record.write(folder, scenario, judging.rules_of(scenario, spans, adapters.promises(scenario)))
         version = run.service.clients.version(served_by)
-        if stop_at_first:
+        if how.stop_at_first:
             watcher = _watcher(scenario, folder, spans, interrupts)
         about = _system(scenario, served_by, spans)
         network = places.network(scenario.place, scenario.network)

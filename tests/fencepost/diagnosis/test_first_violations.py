@@ -1,6 +1,7 @@
 """The first violation of a history is explained, and by what caused it rather than by what came near it."""
 
 import json
+from dataclasses import replace
 from itertools import accumulate
 from unittest import mock
 
@@ -15,7 +16,7 @@ from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.results import bug_entries
 from fencepost.report import bug_entry, explanation
 from fencepost.run_folder import RunFolder
-from fencepost.runs.results import bug_report
+from fencepost.runs.results import bug_report, source_line_rerun
 from tests.checker import script
 from tests.fencepost.locktest import replay
 from tests.fencepost.locktest.constructed_runs import EXPIRED, blame, grant, refused
@@ -229,3 +230,53 @@ def test_a_run_and_its_replay_name_the_source_line(tmp_path):
         assert done.returncode == 1, done
         assert all("unlinks.py:14 in lock" in text for text in (done.stdout, latest.issue.read_text())), done
         assert not list(latest.path.glob("clients/*.lines"))
+
+
+DELETES = """\
+import redis
+
+
+class Lock:
+    server = "redis"
+    packages = ["redis==5.0.8"]
+
+    def __init__(self, server):
+        self.redis = redis.Redis(server.host, server.port)
+
+    def acquire(self, key, lease_s, wait_s):
+        return key if self.redis.set(key, 1, nx=True, px=int(lease_s * 1000)) else None
+
+    def release(self, key):
+        self.redis.delete(key)
+"""
+LATE_RELEASE = """\
+library: deletes
+workload:
+  steps:
+    - {id: first, client: 0, do: acquire, lease: 1s}
+    - {id: second, after: first, client: 1, do: acquire, lease: 9s, retry: 5s}
+    - {id: late, after: second, client: 0, do: release}
+    - {after: late, client: 2, do: acquire}
+"""
+
+
+@pytest.mark.slow
+def test_a_run_on_a_server_gets_its_line_from_a_second_run_that_is_not_kept(tmp_path):
+    (tmp_path / "deletes.py").write_text(DELETES)
+    (tmp_path / "incident.yaml").write_text(LATE_RELEASE)
+    latest = RunFolder(tmp_path / "store/latest")
+    for command in (("run", "incident.yaml"), ("repro", "store/latest/repro.yaml")):
+        done = fencepost(*command, cwd=tmp_path)
+        assert done.returncode == 1, done
+        texts = done.stdout, latest.issue.read_text(), latest.report.read_text()
+        assert ["deletes.py:15 in release" in text for text in texts] == [True] * 3, done
+    assert len(list(tmp_path.glob("store/*/*/**/history.*"))) == 2
+
+
+def test_a_traced_run_lends_its_line_only_to_the_same_mistake():
+    entry = bug_entry.BugEntry(EXCLUSION, "first run", where=("DEL in release",), cause="DEL came late")
+    line = ("lock.py:15 in release sent DEL",)
+    same = replace(entry, sentence="second run", where=line)
+    others = [replace(same, cause="SET came late"), replace(same, claim="fencing"), replace(same, where=())]
+    assert source_line_rerun.with_line(entry, others) == entry
+    assert source_line_rerun.with_line(entry, [*others, same]) == replace(entry, where=line)
