@@ -94,12 +94,13 @@ def _aligned(table: Sequence[Sequence[str]]) -> Iterator[str]:
 
 def last_line(result: LockTestResult) -> str:
     """Return the verdict, the counts and the time within `WIDTH`. It ends with the caveats, for `tail -1`."""
-    news = _news(result) and f"{_news(result)}. "
-    ending = "; ".join([f" in {result.seconds:.0f} s", *_caveats(result)])
-    verdict = f"{result.verdict.upper()}: {news}{result.tally}"
-    if len(verdict + ending) > WIDTH:
-        verdict = f"{result.verdict.upper()}: {news}{_total(result)}"
-    return indented(textwrap.shorten(verdict, WIDTH - len(ending), placeholder=" ...") + ending)
+    news = _news(result)
+    lead = f"{result.verdict.upper()}: {news}{'. ' * bool(news)}"
+    caveats = "".join(f"; {one}" for one in _caveats(result))
+    for counts in (result.tally, _total(result)):
+        if len(line := f"{lead}{counts} in {result.seconds:.0f} s{caveats}") <= WIDTH:
+            return indented(line)
+    return indented(textwrap.shorten(lead.rstrip(".: "), WIDTH - len(caveats), placeholder=" ...") + caveats)
 
 
 def _caveats(result: LockTestResult) -> Iterator[str]:

@@ -96,6 +96,8 @@ def test_an_unpromised_overlap_is_prominent_unless_most_locks_have_it(tmp_path):
     assert ("thread" in caveats, "fork" in caveats) == (True, False)
     last = terminal.last_line(result)
     assert (harm_of("mutual-exclusion") in last, "caveat" in last, len(last) <= 100) == (True, True, True)
+    long = terminal.last_line(replace(result, seconds=1e30))
+    assert ("..." in long, harm_of("mutual-exclusion") in long, len(long) <= 100) == (False, True, True)
     assert "known limit:" not in terminal.last_line(replace(result, limits=[one for one in result.limits if one.usual]))
     assert ["safe_for" in one for one in limits] == [True, True]
 
