@@ -17,8 +17,10 @@ from fencepost.locktest.cases.case_scenario import EXPIRY_SLACK_S, STUCK, Case, 
 from fencepost.locktest.cases.request_cases import RequestFault
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.sequences.sent_requests import BACKGROUND, Sent
+from fencepost.scenario import Scenario
 from fencepost.scenario.reader import NAME_CHARACTERS_MAX
 from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, FAILURES, HOLDS, MESSAGE_FAULTS
+from nemesis.spec import FaultSpec
 from nemesis.step_signals import HEALED, STARTED, TIMEOUT
 
 #: In a name, this separates the other case from the added fault.
@@ -58,8 +60,15 @@ def case(subject: LockUnderTest, parent: Case, aim: Aim) -> Case:
     def later(signals: tuple[str, ...]) -> tuple[str, ...]:
         return (*signals, *branch.last) if sent.step in signals and sent.call != BACKGROUND else signals
 
+    def postponed(one: FaultSpec) -> FaultSpec:
+        # A fault cannot hit a client that is between two processes.
+        kills = (kill.id + HEALED for kill in branch.faults if kill.id and kill.fault == CLIENT_KILL)
+        hits_again = one.id in following and one.target == branch.faults[0].target
+        return replace(one, after=(*later(one.after), *(kills if hits_again else ())))
+
+    following = set() if sent.call == BACKGROUND else _following(sent.step, scenario)
     steps = (*(replace(step, after=later(step.after)) for step in workload.steps or ()), *branch.steps)
-    nemesis = (*(replace(one, after=later(one.after)) for one in scenario.nemesis), *branch.faults)
+    nemesis = (*map(postponed, scenario.nemesis), *branch.faults)
     held_ns = branch.faults[0].for_ns
     workload = replace(
         workload,
@@ -88,6 +97,17 @@ def case(subject: LockUnderTest, parent: Case, aim: Aim) -> Case:
         inherited=parent.inherited,
         generated=True,
     )
+
+
+def _following(step: str, scenario: Scenario) -> set[str]:
+    """Return the ids of the steps and faults that start only after a step has ended."""
+    waits = {one.id: one.after for one in (*(scenario.workload.steps or ()), *scenario.nemesis) if one.id}
+    found = set[str]()
+    new = {id for id, signals in waits.items() if step in signals}
+    while new:
+        found |= new
+        new = {id for id, signals in waits.items() if any(one.partition(".")[0] in new for one in signals)} - found
+    return found
 
 
 def _branch(subject: LockUnderTest, parent: Case, aim: Aim) -> Script:

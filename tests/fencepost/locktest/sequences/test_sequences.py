@@ -81,6 +81,14 @@ def test_an_added_fault_can_be_replayed_and_follows_its_step_in_a_reduction(call
         assert slices == [f"sequence.0acq-1acq-0drp-1acq+m4.DEL.{fault.name}"]
 
 
+def test_only_a_later_fault_of_the_same_client_waits_for_the_end_of_an_added_kill():
+    lock, sent = lock_of("redis-py"), Sent(Request("DEL", 1, True), 0, "m3", "release")
+    (kill,) = (fault for fault in added_faults.faults(lock, sent) if fault.name == "kill")
+    recipe = Recipe(actions.parse("sequence.0new-0acq-0rel-1acq-1kil-0end"), (added_faults.Aim(sent, kill, True),))
+    faults = recipe.case(lock).scenario.nemesis
+    assert [fault.id for fault in faults if f"{faults[-1].id}.healed" in fault.after] == ["m6"]
+
+
 def test_a_request_is_new_by_its_line_or_else_by_its_call():
     known, sent = KnownCode(), Sent(Request("EVAL", 1, True), 0, "call", "release", 7)
     known.add([sent])
