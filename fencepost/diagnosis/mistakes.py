@@ -222,7 +222,8 @@ def _token_outside_lock(blame: Blame) -> str | None:
     return _interleaved(blame) if blame.stale_token or blame.finding.claim == fencing.CLAIM else None
 
 
-def _deleted_file(blame: Blame) -> str | None:
+def locked_file_removal(blame: Blame) -> tuple[Operation, Record] | None:
+    """Return the release that removed the file which two overlapping grants had locked, and its request."""
     if blame.overlap is None:
         return None
     requests = (request for grant in blame.overlap for request in blame.requests(grant))
@@ -239,8 +240,16 @@ def _deleted_file(blame: Blame) -> str | None:
             and (call.f, call.key) == ("release", blame.finding.key)
             and start < (blame.arrival(request) or 0) < end
         ):
-            return f"{blame.named(call)} removed {file}, so the two holders locked different files of that name"
+            return call, request
     return None
+
+
+def _deleted_file(blame: Blame) -> str | None:
+    if (removal := locked_file_removal(blame)) is None:
+        return None
+    call, request = removal
+    file = effects.file_name(request)
+    return f"{blame.named(call)} removed {file}, so the two holders locked different files of that name"
 
 
 def _empty_file(blame: Blame) -> str | None:

@@ -72,8 +72,20 @@ def _removal(blame: Blame, traces: Traces) -> Line | None:
     # A client rightly takes a stale lock over. If the run shows why the lock went stale, that is the bug.
     observed = Observation() if mistakes.recognize(blame) else observations.observe(blame)
     takers = blame.grants if observed.hint and observed.culprit else ()
-    removals = _removals(blame, traces)
-    return next((line for line in removals if _call_at(blame, line.client, line.entry.time) not in takers), None)
+    removals = (
+        line for line in _removals(blame, traces) if _call_at(blame, line.client, line.entry.time) not in takers
+    )
+    return next(removals, None) or _logged_removal(blame, traces)
+
+
+def _logged_removal(blame: Blame, traces: Traces) -> Line | None:
+    """Return the line of a removal that the requests prove. A trace marks its attempt, which may precede the open."""
+    if (removal := mistakes.locked_file_removal(blame)) is None:
+        return None
+    call, request = removal
+    if (entry := traces.sender(request, blame.wire, call)) is None:
+        return None
+    return Line(request.client, entry, "removed the file that another client had opened", True)
 
 
 def _entered_unwritten(blame: Blame, traces: Traces) -> Line | None:

@@ -10,7 +10,8 @@ import pytest
 import checker
 from checker import Options, Promises
 from checker.history import History
-from fencepost.diagnosis import culprit, first_violations, mistakes, observations
+from fencepost.diagnosis import culprit, first_violations, mistakes, observations, source_lines
+from fencepost.diagnosis.client_traces import Entry, Traces
 from fencepost.findings.accepted import Accepted
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.results import bug_entries
@@ -143,6 +144,16 @@ def test_a_removal_is_blamed_only_if_it_succeeded(reply, blamed):
     first, second = (acquire(client, "create+KEY done") for client in (1, 2))
     steps = f"{EXPIRED}; {first}; 0 release k; > 0 unlink+KEY {reply}; 0 ok; {second}"
     assert (blame(EXCLUSION, steps, on_files=True).foreign_release is not None) is blamed
+
+
+def test_the_line_that_deleted_a_locked_file_is_named_even_if_the_trace_misses_the_race():
+    first, second, third = (acquire(client, "flock+KEY done") for client in range(3))
+    evidence = blame(EXCLUSION, f"{first}; 0 release k; {second}; > 0 unlink+KEY done; 0 ok; {third}", on_files=True)
+    (removal,) = (one for one in evidence.wire if (one.kind, one.label) == ("request", "unlink KEY"))
+    traces = Traces(None)
+    traces.by_client = {"client-0": [Entry(removal.time, "request", [("lock.py", 83, "release")], "")]}
+    line = source_lines.find(evidence, traces)
+    assert (line.entry.frames[0][1], line.telling) == (83, True)
 
 
 @pytest.mark.parametrize(("reply", "blamed"), [("1", True), ("0", False)])
