@@ -70,6 +70,10 @@ def is_script(request: Record) -> bool:
     return bool(_SCRIPT.fullmatch(request.label))
 
 
+def frees_kernel_lock(request: Record) -> bool:
+    return request.file and verb(request) in ("unlock", "close")
+
+
 def is_removal(request: Record) -> bool:
     return request.file and verb(request) in _REMOVALS
 

@@ -10,11 +10,13 @@ from cluster.libraries.call_options import FORK
 from fencepost.diagnosis.blame import Blame, end_of, start_of
 from fencepost.diagnosis.observations.calls import HEED_RENEWAL, crossed_replies
 from fencepost.diagnosis.observations.observation import Culprit, Observation, ending, seconds
-from fencepost.request_effects import may_write
+from fencepost.request_effects import frees_kernel_lock, may_write
 
 #: Events that are at most this far apart count as simultaneous. A traced client is slow.
 _MOMENT_NS = NANOSECONDS // 2
 OWN_LOCKS_ONLY = "release a lock only in the process that acquired it, and only while that process still holds it"
+_NEW_OWNER = "use a new owner for each acquire, so that a release frees only its own"
+_GUARD_THREADS = "threads can share the kernel's lock on a file; take a threading.Lock first, and release it last"
 _HEED_REFUSAL = "raise, or keep waiting, when the server refuses the lock"
 
 
@@ -117,7 +119,7 @@ def _own_late_release(blame: Blame, holder: Operation, rival: Operation) -> Obse
         return None
     return Observation(
         f"{late.label} of client {blame.client(holder)}'s earlier release arrived after it had acquired the lock again",
-        "use a new owner for each acquire, so that a release frees only its own",
+        _GUARD_THREADS if frees_kernel_lock(late) else _NEW_OWNER,
         Culprit(release, late),
     )
 

@@ -156,6 +156,14 @@ def test_the_line_that_deleted_a_locked_file_is_named_even_if_the_trace_misses_t
     assert (line.entry.frames[0][1], line.telling) == (83, True)
 
 
+@pytest.mark.parametrize(("takes", "frees", "has_owner"), [("SET", "EVAL", True), ("flock+KEY", "unlock+KEY", False)])
+def test_a_new_owner_is_advised_only_for_a_lock_that_has_owners(takes, frees, has_owner):
+    first, again, rival = (acquire(client, f"{takes} done") for client in (0, 4, 1))  # process 4 is client 0's too
+    steps = f"{first}; 0 release k; held 0 {frees}; {again.replace('> 4', '> 0')}; delivered 0 {frees} 1; 0 ok; {rival}"
+    hint = observations.observe(blame(EXCLUSION, steps, on_files=not has_owner)).hint
+    assert ("owner" in hint, "thread" in hint) == (has_owner, not has_owner)
+
+
 @pytest.mark.parametrize(("reply", "blamed"), [("1", True), ("0", False)])
 def test_a_delayed_write_is_an_act_only_if_it_took_effect(reply, blamed):
     steps = f"{EXPIRED}; 0 release k; > 0 GET value; held 0 DEL; {grant(1)}; delivered 0 DEL {reply}; 0 ok; {grant(2)}"
