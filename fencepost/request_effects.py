@@ -60,9 +60,13 @@ def is_read(request: Record) -> bool:
     return verb(request) in file_operations.READS if request.file else bool(_READ.fullmatch(request.label))
 
 
+def prepares(request: Record) -> bool:
+    return bool(_PREPARATION.fullmatch(request.label))
+
+
 def may_write(request: Record) -> bool:
     """Return whether a request can take, change or free a lock, whatever its reply."""
-    incidental = request.label in AFTERMATH or _PREPARATION.fullmatch(request.label) or NEW_LEASE.search(request.label)
+    incidental = request.label in AFTERMATH or prepares(request) or NEW_LEASE.search(request.label)
     return not incidental and not is_read(request)
 
 

@@ -166,7 +166,7 @@ def _blind_retry(blame: Blame) -> str | None:
         return None
     # Repeating these is safe, or would be if the owner were checked.
     unchecked = blame.late_renewal or (blame.foreign_release and blame.finding.claim == mutual_exclusion.CLAIM)
-    if unchecked or blame.is_harmless(request) or blame.is_outdated(request):
+    if unchecked or effects.prepares(request) or blame.is_harmless(request) or blame.is_outdated(request):
         return None
     if any(one.label == request.label and one.index > request.index for one in blame.requests(call)):
         return f"the server executed {request.label}, its reply did not arrive, and {call.f} sent it again"

@@ -89,6 +89,12 @@ def test_a_release_that_is_sent_again():
     assert seen(blame("answers", text)) == ("EVAL", "release", "blind retry")
 
 
+@pytest.mark.parametrize(("label", "is_retry"), [("SET", True), ("COMMIT", True), ("SUBSCRIBE", False)])
+def test_only_a_write_can_be_retried_blindly(label, is_retry):
+    text = f"{grant(1)}; 0 acquire k lease_ms=9000; unanswered 0 {label}; > 0 CLIENT; > 0 {label}; 0 ok"
+    assert (seen(blame("mutual-exclusion", text))[-1] == "blind retry") is is_retry
+
+
 def test_every_mistake_has_a_section_in_the_manual():
     headings = re.findall("^## (.*)", (DOCS / "guides/mistakes.md").read_text(), re.MULTILINE)
     assert {f"mistakes#{one.lower().replace(' ', '-')}" for one in headings} == {
