@@ -15,10 +15,11 @@ from tests.fencepost.other_engines import SCENARIO
 from tests.needed import needs
 from tests.rootless_engine import missing, rootless_engine
 
+#: Faults take turns, so on a busy machine a late one may still be waiting when the run ends.
 MORE = """\
+  - {fault: pause, target: one, at: 100ms, for: 500ms}
+  - {fault: starve, target: one, cpu: 20%, at: 700ms, for: 500ms}
   - {fault: clock, clock: wall, target: one, jump: +5s, at: 5s, for: 1s}
-  - {fault: pause, target: one, at: 7s, for: 1s}
-  - {fault: starve, target: one, cpu: 20%, at: 9s, for: 1s}
 coverage: {partitions: 1, kills: 1, clocks: 1, fault_kinds: 3}
 """
 
