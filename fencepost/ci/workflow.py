@@ -22,6 +22,7 @@ from cluster.places.base import DISK_FAULTS
 from fencepost import command_hints, option_defaults
 from fencepost.ci import gitlab_pipeline, install_source, own_adapters
 from fencepost.exits import UserError
+from fencepost.locktest import seeded_runs
 from fencepost.scenario import Scenario, ScenarioError, adapters, fault_plan, load, prebuilt_images, suite_file
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
@@ -126,9 +127,10 @@ def _from_suite(path: Path | str) -> str:
 
 
 def _adapter_entries(folder: Path, scenarios: Sequence[Scenario]) -> Iterator[tuple[dict[str, Any], Scenario]]:
-    """Yield suite entries that test each of the project's own adapters, and then search for the rest of the time.
+    """Yield suite entries that test each of the project's own adapters, and then search those that have a cluster.
 
-    Without them, the suite of a new project would inject no faults.
+    Without them, the suite of a new project would inject no faults. A library's search has found no bug that its test
+    missed, so the suite repeats that test with new seeds instead.
     """
     used = [own_adapters.of_scenario(scenario) for scenario in scenarios]
     tested = {own.path for own, scenario in zip(used, scenarios, strict=True) if own and scenario.test is not None}
@@ -143,6 +145,8 @@ def _adapter_entries(folder: Path, scenarios: Sequence[Scenario]) -> Iterator[tu
         compose = {"compose": files[0] if len(files) == 1 else files} if files else {}
         if own.path not in tested:
             yield {"test": _from_suite(own.path), **compose}, scenario
+        if not seeded_runs.has_cluster(scenario):
+            continue
         search_ns = _CLUSTER_SEARCH_NS if scenario.deployment and scenario.nodes > 1 else suite_file.FUZZ_NS
         yield {"fuzz": _from_suite(own.path), **compose}, replace(scenario, test=None, time_limit_ns=search_ns)
 

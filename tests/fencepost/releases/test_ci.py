@@ -71,7 +71,6 @@ def test_it_installs_the_server_and_this_fencepost_and_overwrites_nothing(tmp_pa
     assert yaml.safe_load((tmp_path / SUITE).read_text())["scenarios"] == [
         "../chaos/load.yaml",
         {"test": "../chaos/adapter"},
-        {"fuzz": "../chaos/adapter"},
     ]
     (server, install, _), _ = job(tmp_path, "github")
     assert "redis-server" in server
