@@ -46,8 +46,9 @@ def test_an_announcement_is_retried_until_it_succeeds(tmp_path):
 def test_an_interrupted_suite_resumes_and_counts_once(tmp_path, monkeypatch):
     real = runner.run
 
-    def interrupted(scenario, *rest):
-        return replace(real(scenario, *rest), interrupted="SIGINT" if scenario.name == "good" else None)
+    def interrupted(scenario, *rest, **options):
+        outcome = real(scenario, *rest, **options)
+        return replace(outcome, interrupted="SIGINT" if scenario.name == "good" else None)
 
     command = ["suite", "bad.yaml", "good.yaml", "-j1", "--fail-on", "new", "--on-new", "echo x >> told", "--json"]
     with monkeypatch.context() as patch:
