@@ -101,7 +101,8 @@ def case(subject: LockUnderTest, parent: Case, aim: Aim) -> Case:
 
 def _following(step: str, scenario: Scenario) -> set[str]:
     """Return the ids of the steps and faults that start only after a step has ended."""
-    waits = {one.id: one.after for one in (*(scenario.workload.steps or ()), *scenario.nemesis) if one.id}
+    waits = {one.id: one.after for one in scenario.workload.steps or () if one.id}
+    waits |= {one.id: one.after for one in scenario.nemesis if one.id}
     found = set[str]()
     new = {id for id, signals in waits.items() if step in signals}
     while new:
