@@ -7,7 +7,8 @@ Without a time budget, each entry runs once, in order. With one, the important w
 2. Tests. Each gets a share of the time that the other scenarios leave, and runs the most valuable cases that fit.
 3. The other scenarios, once each.
 4. The search: `fuzz` entries, and then repeats with fresh seeds in proportion to the weights, while a run still fits.
-   A test is not repeated if a `fuzz` entry searches its adapter. One search lasts up to half an hour.
+   A test is not repeated if a `fuzz` entry searches its adapter. One search lasts up to half an hour. Repeats wait
+   until every test has ended once.
 
 A search starts only when the tests of its adapter have ended, and skips the cases that the suite has run. So two
 searches of one library never overlap; those of a cluster may. A test that did not fit into earlier suite runs starts
@@ -185,7 +186,7 @@ class Plan:
         fitting = next((place for place in ready if self._fits(place, left_s)), None)
         if fitting is not None:
             return self._job(fitting, self._seeded(fitting), left_s)
-        if self._budget_s is None or self._first:
+        if self._budget_s is None or self._first or self._is_testing():
             return None
         free = (place for place in self._repeated if not self._must_wait(place))
         again = [place for place in free if self._needs_s(place) <= left_s and self._expected_s[place]]
@@ -194,6 +195,10 @@ class Plan:
         draws = self._draws()
         place = min(again, key=lambda one: (self._runs[one] / self._weight(one), draws.random()))
         return self._job(place, replace(self._entries[place], seed=draws.randint(0, SEED_MAX)), left_s)
+
+    def _is_testing(self) -> bool:
+        """Return whether the first run of a test is under way. A repeat beside it would take the CPU from its cases."""
+        return any(self._running[place] and self._runs[place] == 1 for place in self._tests)
 
     def _must_wait(self, place: int) -> bool:
         """Return whether the entry is a search that would repeat the cases of a run that has not ended."""

@@ -55,6 +55,15 @@ def entries(tmp_path, text=SUITE):
     return suite_file.load(tmp_path / "suite.yaml").entries
 
 
+def test_nothing_is_repeated_beside_the_first_run_of_a_test(tmp_path):
+    plan = Plan(entries(tmp_path, "scenarios: [mutex-kills, {test: redis-py}]"), seed=1, budget_s=3600, width=2)
+    test, scenario = plan.next(0), plan.next(0)
+    plan.took(scenario, 30)
+    assert (test.place, plan.next(30)) == (1, None)
+    plan.took(test, 200)
+    assert {plan.next(200).place, plan.next(200).place} == {0, 1}
+
+
 @pytest.mark.parametrize("budget_s", [600, None])
 def test_a_search_waits_for_its_test_and_gets_its_cases(tmp_path, budget_s):
     plan = Plan(entries(tmp_path), seed=1, budget_s=budget_s, width=2)
