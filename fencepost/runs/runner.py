@@ -141,7 +141,7 @@ class _How:
 
 
 def _with_source_lines(outcome: Outcome, console: Console, how: _How) -> Outcome:
-    """Run a script again with traced clients. Nothing that happens to that run changes the verdict."""
+    """Run a script again with traced clients. The stored verdict stays that of the first run."""
     console.print(Text.assemble((f"{'violation':<12}", "dim"), source_line_rerun.NOTICE), soft_wrap=True)
     scratch = outcome.folder.path / "traced"
     try:
