@@ -187,7 +187,9 @@ class Attempt:
         rules = judging.rules_of(scenario, systems.create(scenario.system).tokens_span_keys, promises)
         results = judging.judge(self.history, rules, self.evidence.wire, parts=False)
         again = replace(self, outcome=replace(self.outcome, results=results))
-        return bool(again.violations or again.doubts) or node_exits.CLAIM in self.violated
+        # Its script was written for other promises, so a step that failed shows nothing.
+        unsafe = any(is_safety(finding.claim) for finding in (*again.violations, *again.doubts))
+        return unsafe or node_exits.CLAIM in self.violated
 
     @cached_property
     def starved(self) -> bool:
