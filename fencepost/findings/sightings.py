@@ -18,6 +18,7 @@ from fencepost.atomic_files import document
 from fencepost.findings import bug_marks, violations
 from fencepost.findings.finding import Finding
 from fencepost.findings.lock_tests import FailureRecord
+from fencepost.findings.replaced_cases import COMBINED, is_replaced
 from fencepost.findings.signature import TEST_KINDS, Signature, lock_of
 from fencepost.findings.violations import Violation
 from fencepost.report import explanation
@@ -37,7 +38,6 @@ COMMIT_DIGITS = 12
 #: Selects only the basic checks of a test. Their own name, "try", is part of every "retry" too.
 BASIC_CHECKS = "basic-checks"
 _BASIC_CASES = "try."
-_COMBINED_CASES = "combined."
 _SKIPPED = "not exercised"
 #: The name of a rerun of a cluster's fault with one state of the lock.
 _ISOLATED = re.compile(r"(cluster\..+)\.[^.]+\.alone")
@@ -147,12 +147,14 @@ class Sighting:
         if states:
             return _SKIPPED in states
         has_the_bug = self.build in finding.broken_builds
-        return not self._lacks_case(name, not_run) or (has_the_bug and self.may_not_have_drawn(example))
+        return not self._lacks_case(name, not_run) or (has_the_bug and name.startswith(COMBINED))
 
     def may_not_have_drawn(self, example: RunFolder) -> bool:
         """Return whether this test lacks the case of an `example`, which only some seeds may run."""
         name = str(document(example.record).get("name", ""))
-        return bool(self._test) and name.startswith(_COMBINED_CASES) and not self._states(name.__eq__)
+        if not self._test or not name.startswith(COMBINED):
+            return False
+        return not self._states(name.__eq__) and not is_replaced(name, self._test)
 
     def _states(self, selects: Callable[[str], object]) -> set[str]:
         return {case["state"] for case in self._test["cases"] if selects(case["name"])}

@@ -69,8 +69,13 @@ def draw(scenario: Scenario, seed: int) -> Scenario:
 
 def test_of_case(case: Scenario, spec: LockTestSpec) -> Scenario:
     """Return a `fencepost test` of the code and the servers that one of its cases has."""
-    base = replace(without_expectations(case, 0), name=f"test-{case.name}"[:NAME_CHARACTERS_MAX], connects_to=None)
+    base = replace(without_expectations(case, 0), name=name_of_test(case.name), connects_to=None)
     return _as_test(base, spec)
+
+
+def name_of_test(case: str) -> str:
+    """Return the scenario name of `test_of_case`."""
+    return f"test-{case}"[:NAME_CHARACTERS_MAX]
 
 
 def without_expectations(scenario: Scenario, seed: int) -> Scenario:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from dataclasses import asdict, dataclass
 from fnmatch import fnmatchcase
 from typing import Any
@@ -116,6 +117,11 @@ class LockTestSpec:
             return {"search": self.search.to_dict(), "lease": lease, "fork": self.fork, **budget}
         plain = {"thorough": self.thorough, "lease": lease, "only": list(self.only), "fork": self.fork, **budget}
         return plain if self.explore is None else {**plain, "explore": self.explore.to_dict()}
+
+
+def request_slug(request: str) -> str:
+    """Return a request as it stands in the names of cases: `EVAL-627b-2` for `EVAL 627b #2`."""
+    return re.sub(r"\W+", "-", request).strip("-")
 
 
 def read(item: Item) -> LockTestSpec:

@@ -124,8 +124,12 @@ def _row(scenario: str, before: Sequence[Run], after: Sequence[Run]) -> Row:
 
 def undecided(rows: Iterable[Row], before: Iterable[Run], after: Iterable[Run]) -> list[str]:
     """Return the scenarios that both sides ran, but one without a complete verdict. They may hide a regression."""
-    common = {run.scenario for run in newest_builds(before)} & {run.scenario for run in newest_builds(after)}
+    common = _unreplaced(newest_builds(before)) & _unreplaced(newest_builds(after))
     return sorted(common - {row.scenario for row in rows if row.change is not Change.MISSING})
+
+
+def _unreplaced(runs: Sequence[Run]) -> set[str]:
+    return {run.scenario for run in runs if not run_bugs.is_superseded(run, runs)}
 
 
 def newest_builds(runs: Iterable[Run]) -> list[Run]:

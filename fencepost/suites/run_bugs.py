@@ -10,14 +10,18 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+import msgspec
+
 from fencepost import vocabulary
 from fencepost.atomic_files import document
-from fencepost.exits import UserError
+from fencepost.exits import Exit, UserError
 from fencepost.findings import same_bug
 from fencepost.findings.bug_marks import Mark
+from fencepost.findings.replaced_cases import is_replaced
 from fencepost.findings.signature import lock_of
 from fencepost.locktest.results import result
 from fencepost.locktest.results.result import LockTestResult, State
+from fencepost.locktest.seeded_runs import name_of_test
 from fencepost.run_folder import RunFolder
 from fencepost.store.index import Run
 from fencepost.stored_results import results_of
@@ -82,16 +86,27 @@ def is_fixed(bug: Bug, runs: Iterable[Run]) -> bool:
     """Return whether a test among the runs shows that the bug is gone.
 
     All the bug's cases must pass. In a whole test that passed, one suffices, since a fix can remove the requests that
-    the others aim at. A failure of a cluster can be a race, which one pass does not rule out.
+    the others aim at; so do the cases that replace one. A failure of a cluster can be a race, which one pass does not
+    rule out.
     """
     if bug.searched or not bug.cases or any(name.startswith("cluster.") for name in bug.cases):
         return False
     for test in filter(None, map(_test_of, runs)):
         passed = {case.name for case in test.cases if case.state in (State.HELD, State.NOT_PROMISED)}
         whole = test.passed and not (test.only or test.left_out or test.failures)
-        if passed.issuperset(bug.cases) or (whole and passed.intersection(bug.cases)):
+        stored = msgspec.to_builtins(test)
+        answered = any(name in passed or is_replaced(name, stored) for name in bug.cases)
+        if passed.issuperset(bug.cases) or (whole and answered):
             return True
     return False
+
+
+def is_superseded(replay: Run, runs: Iterable[Run]) -> bool:
+    """Return whether the replay of a case found no request to aim at, and `repro` saw its call's cases pass instead."""
+    if replay.exit_code != Exit.COVERAGE:
+        return False
+    tests = (_test_of(run) for run in runs if run.scenario == name_of_test(replay.scenario))
+    return any(test.passed and test.only for test in filter(None, tests))
 
 
 def _test_of(run: Run) -> LockTestResult | None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -14,6 +13,7 @@ from cluster.wire.incidental_requests import HANDSHAKE, INCIDENTAL
 from cluster.wire.log import Record
 from fencepost.locktest.cases.baseline_cases import Situation
 from fencepost.locktest.cases.case_scenario import KEY, RIVAL, VICTIM
+from fencepost.scenario.lock_test import request_slug
 from nemesis.faults.clients import client_name
 
 #: A longer gap between two requests of a waiter means that it slept or polled.
@@ -50,7 +50,7 @@ class Request:
 
     @property
     def slug(self) -> str:
-        return re.sub(r"\W+", "-", self.name).strip("-")
+        return request_slug(self.name)
 
 
 def of_protocol(records: Sequence[Record], skipped: Sequence[str]) -> list[Record]:

@@ -118,6 +118,37 @@ def test_a_bug_is_fixed_when_its_case_passes_on_other_code(build, repeatable, st
     assert outcome(tmp_path, broken) == (int(fixed), 1)
 
 
+RACED = "combined.renew-PEXPIRE.hold-request.longer-lease"
+ATOMIC = ["renew", "renew.EVAL-799d.kill", "combined.renew-EVAL-799d.hold-request.longer-lease"]
+
+
+@pytest.mark.parametrize(
+    ("name", "requests", "ran", "not_run", "fixed"),
+    [
+        (RACED, ["EVAL 799d"], ATOMIC, [], True),
+        (RACED, ["EVAL 799d"], ATOMIC, ["release.DEL.kill"], True),
+        (RACED.replace("PEXPIRE", "woken-GET-2"), ["EVAL 799d"], ATOMIC, [], True),
+        (RACED.replace("PEXPIRE", "woken-GET-2"), ["EVAL 799d", "GET #2"], ATOMIC, [], False),
+        (RACED, ["EVAL 799d", "PEXPIRE"], ATOMIC, [], False),  # this seed did not draw it
+        (RACED, ["EVAL 799d"], ATOMIC[:2], ATOMIC[2:], False),
+        (RACED, ["EVAL 799d"], ATOMIC[:1], [], False),
+        (RACED, [], ATOMIC, [], False),
+        ("combined.renew.kill.rival-holds", ["EVAL 799d"], ATOMIC, [], False),
+        ("combined.renew-expired.kill.rival-holds", ["EVAL 799d"], ATOMIC, ["renew-expired"], False),
+    ],
+)
+def test_a_bug_is_fixed_when_the_cases_that_replace_its_own_pass(
+    name, requests, ran, not_run, fixed, failure, tmp_path
+):
+    night(tmp_path, failure(name, repeatable=True))
+    clean = built(Story().run(tmp_path), "2")
+    cases = [CaseResult(one, "", f"title of {one}", State.HELD) for one in ran]
+    protocol = {"title of renew": requests}
+    test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], protocol, cases, left_out={"": not_run})
+    write_json(clean.folder / "test.json", msgspec.to_builtins(test))
+    assert bool(night(tmp_path, clean)[1].fixed) is fixed
+
+
 @pytest.mark.slow
 def test_no_planted_bug_hides_another(tmp_path):
     runs = {name: runs_of(name, tmp_path / name) for name in BROKEN}

@@ -1,0 +1,37 @@
+"""Decides whether a test ran other cases in place of one whose request the lock does not send any more.
+
+The usual fix of a race joins two requests into one, and so removes the case that showed the race. A case can also be
+missing because a seed did not draw it, or because time ran out. Only the traced requests of its call tell these apart.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from fencepost.scenario.lock_test import request_slug
+
+COMBINED = "combined."
+_WOKEN = "woken-"
+
+
+def is_replaced(name: str, test: Mapping[str, Any]) -> bool:
+    """Return whether the case's request is gone, and the call's present cases have run. `test` is a `test.json`."""
+    titles = {case["name"]: case["title"] for case in test["cases"]}
+    not_run = [case for names in test.get("left_out", {}).values() for case in names]
+    aim = _aim(name)
+    # `acquire` is also the start of `acquire-expired`.
+    call = max((one for one in (*titles, *not_run) if f"{aim}-".startswith(f"{one}-")), key=len, default=aim)
+    requests = test.get("protocol", {}).get(titles.get(call))
+    if call == aim or not requests:
+        return False
+    present = {f"{call}-{woken}{request_slug(request)}" for request in requests for woken in ("", _WOKEN)}
+    has_run = not present.isdisjoint(map(_aim, titles)) and present.isdisjoint(map(_aim, not_run))
+    return aim not in present and has_run
+
+
+def _aim(name: str) -> str:
+    """Return the call and the request in a case's name, such as `renew-GET`."""
+    if name.startswith(COMBINED):
+        return name.split(".")[1]
+    return "-".join(name.split(".")[:2])
