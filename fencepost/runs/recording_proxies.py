@@ -30,9 +30,14 @@ def are_needed(scenario: Scenario) -> bool:
         return True
     if scenario.workload.wire is not None:
         return scenario.workload.wire
-    simple = scenario.library is not None and scenario.place == "local" and scenario.nodes == 1
     scripted = scenario.workload.steps is not None and bool(faults)  # an incident, whose cause is in its requests
-    return simple and faults <= _UNCHANGED and (scripted or bool(faults & _CAUSE_RETRIES))
+    return change_no_fault(scenario) and (scripted or bool(faults & _CAUSE_RETRIES))
+
+
+def change_no_fault(scenario: Scenario) -> bool:
+    """Return whether the clients of a library would see the same faults through proxies."""
+    simple = scenario.library is not None and scenario.place == "local" and scenario.nodes == 1
+    return simple and {fault.fault for fault in fault_plan.faults(scenario)} <= _UNCHANGED
 
 
 def decrypted_nodes(scenario: Scenario, system: System) -> Sequence[str]:

@@ -146,7 +146,8 @@ def _with_source_lines(outcome: Outcome, console: Console, how: _How) -> Outcome
     scratch = outcome.folder.path / "traced"
     try:
         with terminable(), _best_effort("the traced run gave no source line"):
-            rerun = _run_anywhere(outcome.scenario, scratch, Console(quiet=True), replace(how, traces=True))
+            scenario = source_line_rerun.with_requests(outcome.scenario)
+            rerun = _run_anywhere(scenario, scratch, Console(quiet=True), replace(how, traces=True))
             source_line_rerun.add_lines(outcome, rerun.folder)
             return replace(outcome, late_signal=rerun.signal)
     except KeyboardInterrupt as signal:

@@ -3,10 +3,14 @@
 Tracing can slow a call through a large framework by a second, which would hide a race or a short lease. So the first
 run is not traced, and it alone gives the verdict. The second adds a line only if it shows the same mistake. The clients
 of a file lock are traced from the start: all their requests pass through Fencepost's hooks anyway.
+
+A script without faults has no proxies, so its first run cannot show a mistake in the requests. The second records them,
+and then gives the cause too.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -15,11 +19,13 @@ from cluster.libraries.adapter_metadata import Adapter
 from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
 from fencepost.run_folder import RunFolder
+from fencepost.runs import recording_proxies
 from fencepost.runs.results import analysis, bug_report
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario, adapters
 
 NOTICE = "running the steps once more to find the source line; Ctrl-C skips that"
+_EXPLANATION = ("where", "cause", "fix", "docs", "seen", "hint", "shown_as")
 
 
 def scripted_adapter(scenario: Scenario) -> Adapter | None:
@@ -42,19 +48,35 @@ def is_useful(outcome: Outcome) -> bool:
     return adapter is not None and adapter.program is None and not is_traced_at_once(scenario)
 
 
+def with_requests(scenario: Scenario) -> Scenario:
+    """Return the scenario of the second run, which records requests unless that is declined or would alter a fault."""
+    if scenario.workload.wire is not None or not recording_proxies.change_no_fault(scenario):
+        return scenario
+    return replace(scenario, workload=replace(scenario.workload, wire=True))
+
+
 def add_lines(outcome: Outcome, rerun: RunFolder) -> None:
     """Copy the lines of the rerun's entries into the first run's entries, issue and report. Raises OSError."""
     folder = outcome.folder
     traced = bug_entry.read(rerun.path)
-    bug_entry.write(folder.path, [with_line(entry, traced) for entry in bug_entry.read(folder.path)])
+    recorded = folder.wire.exists()
+    bug_entry.write(folder.path, [with_line(one, traced, recorded=recorded) for one in bug_entry.read(folder.path)])
     events = checker.read(folder.history).events
     bug_report.write(folder, outcome.to_dict(), events)
     analysis.write_report(folder.report, events, outcome.to_dict(), analysis.run_info(outcome))
 
 
-def with_line(entry: BugEntry, traced: Sequence[BugEntry]) -> BugEntry:
-    """Return the entry with the line of a traced one that has its claim and its cause, if there is such a one."""
+def with_line(entry: BugEntry, traced: Sequence[BugEntry], *, recorded: bool = True) -> BugEntry:
+    """Return the entry with the explanation of a traced one that has its claim, clients and cause, if there is one.
+
+    Unless the first run has `recorded` its requests, the lack of a cause says nothing.
+    """
     for other in traced:
-        if other.where and (other.claim, other.cause) == (entry.claim, entry.cause):
-            return replace(entry, where=other.where, seen=other.seen, hint=other.hint, shown_as=other.shown_as)
+        same_cause = other.cause == entry.cause or not (recorded or entry.cause)
+        if other.where and same_cause and (other.claim, _clients(other)) == (entry.claim, _clients(entry)):
+            return replace(entry, **{field: getattr(other, field) for field in _EXPLANATION})
     return entry
+
+
+def _clients(entry: BugEntry) -> list[str]:
+    return re.findall(r"[Cc]lient (\d+)", entry.sentence)

@@ -289,6 +289,7 @@ def test_a_run_on_a_server_gets_its_line_from_a_second_run_that_is_not_kept(tmp_
         assert done.returncode == 1, done
         texts = done.stdout, latest.issue.read_text(), latest.report.read_text()
         assert ["deletes.py:15 in release" in text for text in texts] == [True] * 3, done
+        assert [entry.docs for entry in bug_entry.read(latest.path)] == ["mistakes#release-without-an-owner-check"]
     assert len(list(tmp_path.glob("store/*/*/**/history.*"))) == 2
 
 
@@ -297,5 +298,13 @@ def test_a_traced_run_lends_its_line_only_to_the_same_mistake():
     line = ("lock.py:15 in release sent DEL",)
     same = replace(entry, sentence="second run", where=line)
     others = [replace(same, cause="SET came late"), replace(same, claim="fencing"), replace(same, where=())]
+    others.append(replace(same, sentence="Client 2 acquired the lock while client 0 held it"))
     assert source_line_rerun.with_line(entry, others) == entry
     assert source_line_rerun.with_line(entry, [*others, same]) == replace(entry, where=line)
+
+
+@pytest.mark.parametrize(("recorded", "cause", "lent"), [(False, "", True), (True, "", False), (False, "SET", False)])
+def test_a_traced_run_lends_its_cause_only_to_a_run_that_could_not_see_one(recorded, cause, lent):
+    entry = bug_entry.BugEntry(EXCLUSION, "two holders", cause=cause)
+    traced = replace(entry, where=("lock.py:15 in release sent DEL",), cause="DEL came late", fix="compare the owner")
+    assert source_line_rerun.with_line(entry, [traced], recorded=recorded) == (traced if lent else entry)
