@@ -189,9 +189,18 @@ class Blame(Exchanges):
 
     @cached_property
     def late_renewal(self) -> Operation | None:
-        """A renewal that succeeded although its lease had run out, and another client had acquired the lock since."""
-        position = self.finding.data.get("late_renewal")
-        return next((one for one in self.history.operations if one.index == position), None)
+        """The first renewal that succeeded although its lease had run out, and another client had acquired the lock.
+
+        The checker names the first that began so late. An earlier one whose write was still under way has given the
+        lock back to its old holder, and then even a careful renewal succeeds.
+        """
+        data = self.finding.data
+        if (position := data.get("late_renewal")) is None:
+            return None
+        cited = [one for one in self.history.operations if one.index in (*data.get("renewals", ()), position)]
+        lost = OPEN if self.overlap is None else self.decided(self.overlap[1])
+        overtaken = (one for one in cited if any((self.arrival(write) or 0) > lost for write in self.writes(one)))
+        return next(overtaken, next(reversed(cited), None))
 
     @cached_property
     def last_holder(self) -> Operation | None:

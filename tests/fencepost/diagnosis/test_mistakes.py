@@ -48,6 +48,11 @@ OVERLAPS = {
         f"{EXPIRED}; {grant(1)}; 0 renew k lease_ms=9000; > 0 EXPIRE; 0 ok; 0 release k; > 0 DEL; 0 ok",
         ("EXPIRE", "renew", "renewal without an owner check"),
     ),
+    "a race of a renewal, after which the next renewal finds its own owner": (
+        f"0 acquire k lease_ms=1; > 0 SET; 0 ok; 0 renew k lease_ms=1; > 0 GET; held 0 SET; {grant(1)};"
+        " delivered 0 SET; 0 ok; 0 renew k lease_ms=9000; > 0 GET; > 0 SET; 0 ok; 0 release k; > 0 EVAL; 0 ok",
+        ("SET", "renew", "check then act"),
+    ),
     "an overwrite in the background": (
         f"{EXPIRED}; {grant(1)}; > 0 SET OK; 0 release k; > 0 EVAL 1; 0 ok; {grant(2)}",
         ("SET", None, "renewal without an owner check"),
