@@ -85,7 +85,8 @@ class SuiteFindings:
                 yield "Fixed", brief(finding)
             elif finding.id not in whole and (label := labels.get(self.state(finding))):
                 nights = sum(night.seen > 0 for night in finding.nights)
-                yield label, f"{brief(finding)}, seen in {counted(nights, 'suite run')}"
+                runs = "suite run" if finding.nights[-1].seen else "earlier suite run"
+                yield label, f"{brief(finding)}, seen in {counted(nights, runs)}"
 
     def runs(self, summary: Summary) -> list[tuple[Entry, list[Lead]]]:
         """Return the suite's entries with their findings. Of a test's failures, one stands for each finding."""

@@ -55,22 +55,22 @@ def test_of(entry: Entry) -> LockTestResult | None:
 
 def whole_test(entry: Entry) -> LockTestResult | None:
     """Return the result of the `fencepost test` that the entry is, or is a failure of."""
-    return None if (folder := _whole(entry)) is None else result.read(folder)
+    return None if (folder := whole_folder(entry)) is None else result.read(folder)
 
 
 def caveats_of(entry: Entry) -> tuple[str, ...]:
     """Return an entry's caveats. A failure has those of its test, which say what else may have been missed."""
-    if (folder := _whole(entry)) is None or folder == entry.folder:
+    if (folder := whole_folder(entry)) is None or folder == entry.folder:
         return entry.caveats
     return caveats(document(RunFolder(folder).results) or entry.results)
 
 
 def is_test(entry: Entry) -> bool:
     """Return whether the entry is a `fencepost test`, a search, or a failure of one."""
-    return (folder := _whole(entry)) is not None and (folder / result.FILE).is_file()
+    return (folder := whole_folder(entry)) is not None and (folder / result.FILE).is_file()
 
 
-def _whole(entry: Entry) -> Path | None:
+def whole_folder(entry: Entry) -> Path | None:
     """Return the directory of the test that an entry is a failure of, or else its own."""
     if entry.folder is None or (failure := FailureRecord.of(entry)) is None:
         return entry.folder
@@ -96,7 +96,7 @@ def _not_tested(tests: Sequence[LockTestResult]) -> dict[str, str]:
 
 def tests_of(entries: Iterable[Entry]) -> list[LockTestResult]:
     """Return the tests and searches behind the entries, each once. A deliberate bug's does not count."""
-    folders = (_whole(entry) for entry in entries if not entry.planted)
+    folders = (whole_folder(entry) for entry in entries if not entry.planted)
     return list(filter(None, map(result.read, filter(None, dict.fromkeys(folders)))))
 
 

@@ -43,9 +43,22 @@ def show(summary: Summary, found: SuiteFindings, console: Console) -> None:
     lines = [""]
     for lead in (one for one in found.leads if one.urgent):
         lines += [*lead.entry().lines("NEW  " if lead.finding in found.new else "KNOWN  "), ""]
-    for label, text in [*found.briefs(), ("Result", escape_controls(summary.severity))]:
+    for label, text in [*found.briefs(), *_next_night(summary), ("Result", escape_controls(summary.severity))]:
         lines += bug_entry.wrapped(f"{label}: ", text)
     bug_entry.show(lines, console)
+
+
+def _next_night(summary: Summary) -> Iterator[tuple[str, str]]:
+    """Yield a label and a line if the time was too short for a test; see `case_ledger`."""
+    if left_out := _case_counts(summary)[1]:
+        yield "Not run", f"{counted(left_out, 'case')}; the next run with these findings starts there"
+
+
+def _case_counts(summary: Summary) -> tuple[int, int]:
+    """Return the numbers of the tests' cases that ran, and that were left out."""
+    tests = lock_test_failures.tests_of(summary.entries)
+    cases = lock_test_failures.combine([test for test in tests if test.search is None])
+    return (0, 0) if cases is None else (len(cases.cases), sum(map(len, cases.left_out.values())))
 
 
 def runs_table(summary: Summary, entries: Sequence[Entry]) -> RenderableType:
@@ -98,11 +111,9 @@ def last_line(summary: Summary, news: str | None, seconds: float) -> Text:
 def _counts(summary: Summary) -> Iterator[str]:
     """Yield what the suite has run, the most important first."""
     tests = lock_test_failures.tests_of(summary.entries)
-    cases = lock_test_failures.combine([test for test in tests if test.search is None])
-    if cases is not None:
-        left_out = sum(map(len, cases.left_out.values()))
-        total = counted(len(cases.cases) + left_out, "case")
-        yield f"{len(cases.cases)} of {total}" if left_out else total
+    ran, left_out = _case_counts(summary)
+    if cases := ran + left_out:
+        yield f"{ran} of " * bool(left_out) + counted(cases, "case")
     if faults := sum(sum(test.search.faults.values()) for test in tests if test.search):
         yield counted(faults, "random fault")
     if sequences := sum(test.explored for test in tests):

@@ -7,7 +7,6 @@ from collections.abc import Sequence
 
 from checker import COVERAGE, Finding, Results, Verdict
 from checker.verdict import BELOW_FLOOR, ClaimResult
-from cluster.plurals import counted
 from fencepost.exits import Exit
 from fencepost.locktest.results.result import BASICS, CaseResult, LockTestResult, State
 from fencepost.locktest.results.verdict import Decision, decide
@@ -29,8 +28,7 @@ def merged(test: LockTestResult, runs: Sequence[Results]) -> Results:
     for run in runs:
         operations.update(run.operations)
         coverage.update({name: count for name, count in run.coverage.items() if name not in _NOT_ADDITIVE})
-    skipped = sum(case.state is State.NOT_EXERCISED for case in test.cases)
-    warnings = (*test.caveats, *test.advice, *([f"{counted(skipped, 'case')} not exercised"] if skipped else []))
+    warnings = (*test.weaknesses(beside_advice=True), *test.advice)
     return Results(claims, dict(operations), dict(coverage), sum(run.seconds for run in runs), warnings)
 
 

@@ -279,8 +279,11 @@ class LockTestResult(msgspec.Struct, frozen=True):
     def caveats(self) -> Iterator[str]:
         return self.weaknesses()
 
-    def weaknesses(self, *, brief: bool = False) -> Iterator[str]:
-        """Yield a phrase for everything that weakens the result. `brief` omits what `tally` and `limits` say."""
+    def weaknesses(self, *, brief: bool = False, beside_advice: bool = False) -> Iterator[str]:
+        """Yield a phrase for everything that weakens the result.
+
+        `brief` omits what `tally` and `limits` say, and `beside_advice` the untested faults that `advice` explains.
+        """
         yield from self._limit_phrases(brief=brief)
         if tolerated := [str(failure.id) for failure in (*self.parts, *self.unconfirmed) if failure.tolerated]:
             yield f"tolerated: {', '.join(tolerated)}"
@@ -288,7 +291,9 @@ class LockTestResult(msgspec.Struct, frozen=True):
             in_tally = brief and phrase in self.tally
             if cases and not in_tally:
                 yield f"{counted(len({case.name for case in cases}), 'case')} {phrase}"
-        yield from self._brief_omissions() if brief else self._omissions()
+        yield from (
+            self._brief_omissions() if brief else self._omissions(self._unadvised() if beside_advice else self.untested)
+        )
 
     def _limit_phrases(self, *, brief: bool) -> Iterator[str]:
         by_declaration: dict[tuple[str, str], list[KnownLimit]] = {}
@@ -318,11 +323,14 @@ class LockTestResult(msgspec.Struct, frozen=True):
             "skipped": [case for case in self.cases if case.state is State.NOT_EXERCISED and not case.optional],
         }
 
-    def _omissions(self) -> Iterator[str]:
+    def _unadvised(self) -> list[str]:
+        return [fault for fault in self.untested if not any(f"'{fault}'" in note for note in self.advice)]
+
+    def _omissions(self, untested: list[str]) -> Iterator[str]:
         if self.left_out:
             yield f"{counted(sum(map(len, self.left_out.values())), 'case')} not run"
-        if self.untested:
-            yield f"not tested: {', '.join(self.untested)}"
+        if untested:
+            yield f"not tested: {', '.join(untested)}"
         if self.problems:
             yield "incomplete"
 

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from checker.run_warnings import message_kind
 from checker.verdict import BELOW_FLOOR, COVERAGE, Verdict
 from cluster.plurals import counted
+from fencepost import vocabulary
 from fencepost.stored_results import AnyResults, results_of
 
 
@@ -28,8 +29,13 @@ def caveats(results: AnyResults) -> tuple[str, ...]:
         if not (named and reason.startswith("not promised: "))
     ]
     if idle := [name for name, claim in claims.items() if claim.verdict is Verdict.NOT_JUDGED]:
-        lines.append(f"checks skipped: {', '.join(idle)}")
+        lines.append(f"checks skipped, with nothing to judge: {', '.join(map(_named, idle))}")
     return tuple(lines)
+
+
+def _named(claim: str) -> str:
+    meaning = vocabulary.check(claim)
+    return claim if meaning == claim else f"{claim} ({meaning})"
 
 
 class CaveatCounts:

@@ -165,7 +165,7 @@ def test_caveats_name_warnings_exemptions_and_unexercised_claims():
     assert caveats({"claims": claims, "warnings": [SKIPPED]}) == (
         SKIPPED,
         "permits: known limit in 2 cases (server restart)",
-        "checks skipped: told",
+        "checks skipped, with nothing to judge: told (a lost lock is noticed)",
     )
 
 

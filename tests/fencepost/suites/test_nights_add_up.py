@@ -188,3 +188,16 @@ def test_the_last_line_has_the_verdict_and_the_counts_in_100_columns(tmp_path):
     line = tables.last_line(red, "12 new bugs, 10 known, 11 fixed", 3480).plain
     assert line.startswith("INVALID: 12 new bugs, 10 known, 11 fixed, incomplete. 2 of 4 cases")
     assert len(line) <= 100
+
+
+@pytest.mark.parametrize(("left_out", "announced"), [("cd", ["Not run"]), ("", [])])
+def test_only_a_short_night_says_that_the_next_one_continues(tmp_path, left_out, announced):
+    entry = Entry(Path(), "mine", Status.PASSED, results=stored(result("ab", left_out), tmp_path).to_dict())
+    assert [label for label, _ in tables._next_night(Summary("nightly", (entry,)))] == announced
+
+
+def test_a_night_names_each_untested_fault_once():
+    advice = "'reuse' was not tested: add a `lock` method"
+    test = result("a", not_tested={"reuse": "add a `lock` method", "power failure": "no FUSE"})
+    warnings = merged(msgspec.structs.replace(test, notes=[advice]), []).warnings
+    assert [sum(fault in line for line in warnings) for fault in test.not_tested] == [1, 1]

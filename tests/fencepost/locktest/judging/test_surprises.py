@@ -17,7 +17,7 @@ from fencepost.report.explanation import explain_finding
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.stored_run import StoredRun
-from fencepost.suites.lock_test_failures import _whole
+from fencepost.suites.lock_test_failures import whole_folder
 from tests.fencepost.findings.recorded_nights import runs_of
 from tests.fencepost.locktest import replay
 from tests.fencepost.locktest.stories import without_docker  # noqa: F401
@@ -79,7 +79,7 @@ def test_an_outage_of_a_step_in_two_cases_is_a_finding_that_passes_the_check_of_
     assert findings
     assert all("no leader" in finding.shown.sentence for finding in findings)
 
-    test, checked = _whole(runs[0]), SimpleNamespace(problems=[], facts=[])
+    test, checked = whole_folder(runs[0]), SimpleNamespace(problems=[], facts=[])
     done = results.read(test)
     done.reruns.clear()  # they were not recorded
     done.cases[:] = [case for case in done.cases if case.name in steps]
