@@ -28,23 +28,24 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
 
 
-def store(version: str, code: str, *bugs: Failure, cases=("hold", "release"), copy: bool = False, search=None) -> None:
+def store(version, code, *bugs, cases=("hold", "release"), copy=False, name="night", exit_code=None, **fields):
     """Store a test of a package whose code has the digest `code`, or a suite's `copy` of one of its failures."""
-    name = "fuzz" if search else "night"
+    name = "fuzz" if fields.get("search") else name
     run = Path(f"store/{name}/2026-01-{len([*Path().glob('store/*/*')]) + 1:02}T00-00-00Z")
     run.mkdir(parents=True)
     (run / "scenario.yaml").touch()
     wheel = Subject("wheel", "lease", version, f"{code}{run.name[8:10]}", code_sha256=code).to_dict()
     (run / "versions.json").write_text(json.dumps({"subject": wheel, "components": [wheel]}))
     verdict = "invalid" if bugs else "valid"
-    about = {"exit_code": int(bool(bugs)), **({"test_failure": {"test": "night/x"}} if copy else {})}
+    about = {"exit_code": exit_code or int(bool(bugs)), **({"test_failure": {"test": "night/x"}} if copy else {})}
     claims = {one.claim: {"verdict": "invalid"} for one in bugs}
     (run / "results.json").write_text(json.dumps({"verdict": verdict, "run": about, "claims": claims}))
     failed = {name for one in bugs for name in one.cases}
     ran = [CaseResult(name, "", "", State.BROKEN if name in failed else State.HELD) for name in cases]
     if ran and not copy:
+        protocol = fields.pop("protocol", {})
         test = LockTestResult(
-            "lock", "", verdict, int(bool(bugs)), 1.0, str(run), {}, [*bugs], [], [], {}, ran, search=search
+            "lock", "", verdict, int(bool(bugs)), 1.0, str(run), {}, [*bugs], [], [], protocol, ran, **fields
         )
         (run / "test.json").write_bytes(msgspec.json.encode(test))
 
@@ -138,3 +139,20 @@ def test_a_scenario_without_a_verdict_does_not_pass_beside_one_that_has_it(side,
     assert "as before" in [row["change"] for row in document["rows"]]
     assert done.returncode == 2
     assert document["notes"][-1].startswith("night ")
+
+
+def test_the_cases_that_replace_a_removed_request_show_a_fix():
+    raced = "combined.renew-PEXPIRE.hold-request.longer-lease"
+    store("1.0.0", "a", bug("f0000001", "told", "check then act", raced), cases=[raced])
+    store("1.1.0", "b", cases=["renew", "renew.EVAL.kill"], protocol={"": ["EVAL"]})
+    assert compared()[1]["change"] == "got better"
+
+
+@pytest.mark.parametrize(("only", "bugs", "code"), [(("renew",), [], 0), (("renew",), [BLIND], 2), ((), [], 2)])
+def test_a_replay_that_found_no_request_is_settled_by_the_cases_of_its_call(only, bugs, code):
+    store("1.0.0", "a")
+    store("1.1.0", "b")
+    store("1.0.0", "a", UNNOTICED, cases=(), name="renew.GET.pause")
+    store("1.1.0", "b", cases=(), name="renew.GET.pause", exit_code=3)
+    store("1.1.0", "b", *bugs, name="test-renew.GET.pause", only=only)
+    assert fencepost("diff", "1.0.0", "1.1.0").returncode == code
