@@ -139,7 +139,8 @@ def try_adapter(
     console.print()
     _print_claims(console, found, promises)
     if CheckStatus.WRONG in marks:
-        console.print(f"fix the failed checks first; the clients' logs are in {folder / 'clients'}", soft_wrap=True)
+        advice = "fix the adapter or, if it is right, the lock"
+        console.print(f"a check failed: {advice}; the clients' logs are in {folder / 'clients'}", soft_wrap=True)
         raise Finished(Exit.VIOLATED)
     raise Finished(Exit.UNKNOWN if CheckStatus.UNKNOWN in marks else Exit.VALID)
 
