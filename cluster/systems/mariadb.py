@@ -10,14 +10,15 @@ from cluster.systems.server import Server, shell
 
 #: Any user name and password are accepted. By default, 100 probes that never log in would get the harness blocked.
 #: With --user, mariadb-install-db fails on a path that contains a space.
+#: A starting server deletes all temporary tables in its tmpdir, also those of other servers, so each uses its datadir.
 START = """
 if ! [ -e "$1/db" ]; then
   rm -rf "$1/db.new"
-  mariadb-install-db --no-defaults --datadir="$1/db.new" --skip-test-db >&2
+  mariadb-install-db --no-defaults --datadir="$1/db.new" --tmpdir=. --skip-test-db >&2
   mv "$1/db.new" "$1/db"
 fi
 exec "$4" --no-defaults --user="$(id -un)" --datadir="$1/db" --socket=socket --bind-address="$2" --port="$3" \\
-  --skip-grant-tables --skip-name-resolve --max-connect-errors=4294967295 --max-connections=500
+  --tmpdir=. --skip-grant-tables --skip-name-resolve --max-connect-errors=4294967295 --max-connections=500
 """
 
 
