@@ -13,10 +13,15 @@ from fencepost.scenario.lock_test import request_slug
 
 COMBINED = "combined."
 _WOKEN = "woken-"
+#: The stored states of a case that passed.
+_PASSED = ("held", "not promised")
 
 
 def is_replaced(name: str, test: Mapping[str, Any]) -> bool:
-    """Return whether the case's request is gone, and the call's present cases have run. `test` is a `test.json`."""
+    """Return whether the case's request is gone, and the call's present cases have run. `test` is a `test.json`.
+
+    One of those must have passed, since a skipped or undecided case is no evidence.
+    """
     titles = {case["name"]: case["title"] for case in test["cases"]}
     not_run = [case for names in test.get("left_out", {}).values() for case in names]
     aim = _aim(name)
@@ -26,7 +31,8 @@ def is_replaced(name: str, test: Mapping[str, Any]) -> bool:
     if call == aim or not requests:
         return False
     present = {f"{call}-{woken}{request_slug(request)}" for request in requests for woken in ("", _WOKEN)}
-    has_run = not present.isdisjoint(map(_aim, titles)) and present.isdisjoint(map(_aim, not_run))
+    passed = (case["name"] for case in test["cases"] if case["state"] in _PASSED)
+    has_run = not present.isdisjoint(map(_aim, passed)) and present.isdisjoint(map(_aim, not_run))
     return aim not in present and has_run
 
 

@@ -12,6 +12,7 @@ from fencepost.atomic_files import write_json
 from fencepost.findings import storage
 from fencepost.findings.bug_marks import Basis, Mark
 from fencepost.findings.finding import Finding, Size
+from fencepost.findings.replaced_cases import is_replaced
 from fencepost.findings.signature import Signature
 from fencepost.locktest.judging.failure_marks import of_search
 from fencepost.locktest.results.result import CaseResult, LockTestResult, State
@@ -147,6 +148,13 @@ def test_a_bug_is_fixed_when_the_cases_that_replace_its_own_pass(
     test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], protocol, cases, left_out={"": not_run})
     write_json(clean.folder / "test.json", msgspec.to_builtins(test))
     assert bool(night(tmp_path, clean)[1].fixed) is fixed
+
+
+@pytest.mark.parametrize("state", list(State))
+def test_only_a_case_that_passes_replaces_another(state):
+    cases = [CaseResult("renew", "", "renewing", State.HELD), *(CaseResult(one, "", "", state) for one in ATOMIC[1:])]
+    test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], {"renewing": ["EVAL 799d"]}, cases)
+    assert is_replaced(RACED, msgspec.to_builtins(test)) is (state in (State.HELD, State.NOT_PROMISED))
 
 
 @pytest.mark.slow
