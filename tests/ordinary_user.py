@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
+import stat
 import subprocess
 import sys
 import sysconfig
@@ -27,11 +28,24 @@ def python() -> tuple[str, ...]:
     become = ("setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "env", f"PYTHONPATH={paths}")
     environment = ("PYTHONDONTWRITEBYTECODE=1", "HOME=/nonexistent")
     for interpreter in (sys.executable, "/usr/bin/python3"):
-        command = (*become, *environment, interpreter)
+        command = (*_with_checkout(), *become, *environment, interpreter)
         same = f"import sys; sys.exit(sys.version_info[:2] != {sys.version_info[:2]})"
         if subprocess.run([*command, "-c", same], capture_output=True, cwd="/", check=False).returncode == 0:
             return command
     pytest.fail(f"nobody but root may run {sys.executable}, and /usr/bin/python3 is of another version")
+
+
+def _with_checkout() -> tuple[str, ...]:
+    """Return the start of a command that can reach a checkout in a private directory, such as root's home.
+
+    In the command's own mount namespace, an open directory that has only the checkout covers the private one.
+    """
+    private = [parent for parent in ROOT.parents if not parent.stat().st_mode & stat.S_IXOTH]
+    if not private:
+        return ()
+    cover = 'mount -t tmpfs -o mode=755 none "$2"; mkdir -p "$1"'
+    script = f'kept=$(mktemp -d); mount --bind "$1" "$kept"; {cover}; mount --move "$kept" "$1"; rmdir "$kept"'
+    return ("unshare", "--mount", "sh", "-euc", f'{script}; shift 2; exec "$@"', "sh", str(ROOT), str(private[-1]))
 
 
 def with_fuse() -> tuple[str, ...]:
