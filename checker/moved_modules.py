@@ -80,6 +80,7 @@ _MOVES = {
         "observations",
     ),
     ("fencepost.report", "fencepost.diagnosis"): ("blame", "mistakes"),
+    ("fencepost.findings", "fencepost.replays"): ("bisecting",),
     ("fencepost.report", "fencepost.findings"): ("bug_marks",),
     ("fencepost.locktest", "fencepost.locktest.planning"): (
         "agenda",

@@ -1,20 +1,51 @@
-"""Runs a scenario file as a single run or, if it has a `test` field, as the cases of `fencepost test`."""
+"""Runs or replays a scenario file: as a single run or, if it has a `test` field, as the cases of `fencepost test`."""
 
 from __future__ import annotations
 
+import math
 from pathlib import Path
+from typing import Any
 
 from rich.console import Console
 
+from fencepost import changed_calls, replays
 from fencepost.locktest import runner as locktest
+from fencepost.replays.terminal import Display
+from fencepost.report.bug_entry import BugEntry
 from fencepost.runs import runner
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario
+from fencepost.scenario.reproduces import Reproduces
 
 
-def run(scenario: Scenario, store: Path, console: Console, *, find_line: bool = True, **run_options: bool) -> Outcome:
+def run(scenario: Scenario, store: Path, console: Console, *, find_line: bool = True, **run_options: Any) -> Outcome:
     """Run the scenario, or all its cases if it has a `test` field, and return the outcome. Raises UserError."""
     if scenario.test is None:
         return runner.run(scenario, store, console, find_line=find_line, **run_options)
     _, outcome = locktest.run(scenario, store, console)
     return outcome
+
+
+def replay(
+    scenario: Scenario,
+    store: Path,
+    *,
+    entry: BugEntry | None = None,
+    times: int | None = None,
+    until: float = math.inf,
+    display: Display | None = None,
+) -> replays.Replay:
+    """Replay the file of a run, case, test or search, as `replays.replay` does. Raises UserError.
+
+    `entry` is as for `replays.wanted`. If a case's request is gone, the cases of its call give the result.
+    """
+    display = display or Display(Console(quiet=True))
+    bug = replays.wanted(scenario, entry)
+    done = replays.replay(scenario, bug, store, times=times, until=until, display=display, run=run)
+    if not done.stopped and changed_calls.request_is_gone(done.outcomes) and (call := changed_calls.call_of(scenario)):
+        display.say(call.announcement())
+        test, outcome = locktest.run(call.test(), store, display.console)
+        trial = replays.judge(outcome, Reproduces())
+        done = replays.Replay(None, trials=(trial,), conclusion=call.conclusion(test))
+    display.end(done)
+    return done

@@ -48,7 +48,7 @@ GROUPS = {
     "locktest": ("fencepost/locktest/",),
     "watch": ("fencepost/watching/",),
     "checker": ("checker/", "fencepost/report/", "fencepost/findings/", "fencepost/web/"),
-    "runs": ("fencepost/runs/", "fencepost/scenario/"),
+    "runs": ("fencepost/runs/", "fencepost/replays/", "fencepost/scenario/"),
     "tutorials": ("docs/*[[]tutorial-", "docs/*[[]README"),
     "docs": ("docs/",),
     "releases": ("compatibility/", "fencepost/"),

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass
-from functools import partial
+from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated, NoReturn
 
 import typer
-from rich.console import Console
 
 from fencepost import audit_folder, changed_calls, run_or_test
 from fencepost.commands import bug_ids
@@ -27,27 +25,21 @@ from fencepost.commands.app import (
     print_json,
 )
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.findings import bisecting, same_bug
-from fencepost.locktest import runner as locktest
-from fencepost.report import bug_entry
+from fencepost.replays import Replay, bisecting, terminal
 from fencepost.report.bug_entry import BugEntry
 from fencepost.run_folder import RunFolder
 from fencepost.runs import runner
 from fencepost.runs.provenance import tested_code
 from fencepost.runs.results import tables
 from fencepost.runs.results.outcome import Outcome
-from fencepost.runs.results.replay_summary import Replay
 from fencepost.runs.results.stored_run import RunState, StoredRun
-from fencepost.runs.results.violation_rate import Repetition
-from fencepost.scenario import Scenario, adapters, container_replay, release_artefacts
+from fencepost.scenario import Scenario, release_artefacts
 from fencepost.store import index
 from fencepost.terminal_escaping import indented
 
 app = typer.Typer()
 
 
-#: The exit code that tells `git bisect run` to skip a commit.
-BISECT_SKIP = 125
 _OTHER_REQUESTS = (
     "This scenario targets a specific request. To judge code that sends other requests, run `fencepost test`;"
     " to bisect, use the repro.yaml at the top of that test's directory."
@@ -127,7 +119,7 @@ def repro(
         int | None,
         typer.Option(
             min=1,
-            help="Run this many times and print the violation rate. Default: 1, or for --bisect what a finding needs.",
+            help="Run this many times and print the violation rate. Default: as many as a result needs.",
         ),
     ] = None,
     subject: Annotated[
@@ -140,7 +132,7 @@ def repro(
         bool,
         typer.Option(
             "--bisect",
-            help="Use exit codes for `git bisect run`: 1 for a violation, 0 if valid, 125 if unknown.",
+            help="Use exit codes for `git bisect run`: 1 if reproduced, 0 if valid, otherwise 125.",
         ),
     ] = False,
     build: Annotated[
@@ -154,9 +146,9 @@ def repro(
 ) -> None:
     """Replay a failure, by its bug ID or from its YAML file.
 
-    Exit codes are those of `run`. With several runs the worst counts, so one violation gives 1. `git bisect` treats 2
-    and 3 as bad and aborts on 254 and 255, so `--bisect` turns them into 125 (skip). It stops the bisection
-    rather than test an image of another commit.
+    The exit code is 1 if the bug, or another, shows. It is 0 if the bug's situation occurred often enough without it,
+    and 3 if that situation did not occur. `--bisect` skips a commit that shows only another bug or has no verdict, and
+    stops the bisection rather than test an image of another commit.
 
     If a fix has removed the request that a test case targets, the cases of that call run instead and give the verdict.
     """
@@ -171,18 +163,19 @@ def repro(
     if subject is not None:
         plan = release_artefacts.substituted(plan, release_artefacts.identify(subject)[1])
     if bisect:
-        _expect_this_commit(plan, file, built=bool(build))
-    step = bisecting.Step(file, _warn) if bisect and times is None else None
-    # The details of each run matter less if it is known what to look for.
-    is_brief = not verbose and plan.test is None
-    replay = Replay(entry, console, same_bug.in_a_replay) if entry is not None and is_brief else None
-    result = _Repeater(plan, folder, console, replay, step, verbose).run(times or 1)
+        if reason := bisecting.stored_code(plan):
+            _skip_commit(reason)
+        bisecting.expect_current_images(plan, _warn, built=bool(build))
+    display = terminal.Display(console, verbose, wants_line=not bisect)
+    result = run_or_test.replay(plan, folder, entry=entry, times=times, display=display)
+    if bisect and result.bug is None and times is None and not result.conclusion:
+        _warn("one run decides each step; if the violation is intermittent, use --times or a finding's repro.yaml")
     _print_result(result, plan, quiet=quiet, as_json=as_json)
-    raise Finished(_bisection_code(result, step) if bisect else result.exit)
+    raise Finished(bisecting.exit_code(result) if bisect else result.exit)
 
 
 def _example(scenario: Path, store: Path) -> tuple[BugEntry | None, Path]:
-    """Return the entry of the bug to replay, if it has one, and the scenario file. Raises UserError."""
+    """Return the entry of the bug to replay, if an ID names it, and the scenario file. Raises UserError."""
     entry = None
     if bug_ids.is_id(scenario):
         entry, example = bug_ids.find(str(scenario), audit_folder.runs_of(store))
@@ -190,108 +183,24 @@ def _example(scenario: Path, store: Path) -> tuple[BugEntry | None, Path]:
             raise UserError(f"{scenario} was found without faults: `fencepost try` on its adapter replays it")
         scenario = example
     file = RunFolder(scenario).repro if RunFolder(scenario).repro.is_file() else scenario
-    if entry is None and file == RunFolder(file.parent).repro:
-        entry = next(iter(bug_entry.read(file.parent)), None)
     return entry, file
 
 
 def _skip_commit(reason: str) -> NoReturn:
     print(reason, file=sys.stderr)
-    raise Finished(BISECT_SKIP)
+    raise Finished(bisecting.SKIP)
 
 
-def _expect_this_commit(plan: Scenario, file: Path, *, built: bool) -> None:
-    """End the command if the replay would test other code than the commit that is checked out."""
-    if adapters.uses_stored_code(plan):
-        _skip_commit(f"{file} would test the code stored with it, not this commit; add `--subject .`")
-    if container_replay.uses_stored_project(plan):
-        _skip_commit(f"{file} would test the Compose project stored with it: this commit has none")
-    bisecting.expect_current_images(plan, _warn, built=built)
-
-
-def _bisection_code(result: Repetition, step: bisecting.Step | None) -> int:
-    if step is not None and result.exit is Exit.VALID and not step.has_enough_evidence:
-        _skip_commit("too few runs had a fault that hit the leader, so this commit is skipped")
-    return result.exit if result.exit in (Exit.VALID, Exit.VIOLATED) else BISECT_SKIP
-
-
-def _print_result(result: Repetition, plan: Scenario, *, quiet: bool, as_json: bool) -> None:
+def _print_result(result: Replay, plan: Scenario, *, quiet: bool, as_json: bool) -> None:
     if as_json:
         print_json(result.to_dict())
     elif quiet:
-        print(result.describe())
+        print(indented(result.describe() if result.bug else result.repetition.describe()))
         _print_failures(result.outcomes)
-        for warning in tested_code.differences(plan, result.outcomes[0].folder):
+        for warning in (*tested_code.differences(plan, result.outcomes[0].folder), *terminal.caveats(result)):
             _warn(warning)
     if changed_calls.request_is_gone(result.outcomes):
         print(_OTHER_REQUESTS, file=sys.stderr)
-
-
-@dataclass(frozen=True, slots=True)
-class _Repeater:
-    """Makes the runs of `repro` and prints them. With a `step`, the bisection decides on their number."""
-
-    plan: Scenario
-    store: Path
-    console: Console
-    replay: Replay | None
-    step: bisecting.Step | None
-    verbose: bool = False
-
-    def run(self, times: int) -> Repetition:
-        call = changed_calls.call_of(self.plan)
-        result = self._repeat(self.step.times if self.step else times, is_replaceable=call is not None)
-        if call is not None and changed_calls.request_is_gone(result.outcomes):
-            return self._test(call)
-        if self.replay is not None:
-            self.replay.end(result)
-        elif result.times > 1:
-            self.console.print(f"rate        {result.describe()}", markup=False, highlight=False, soft_wrap=True)
-        return result
-
-    def _repeat(self, times: int, *, is_replaceable: bool) -> Repetition:
-        if self.replay is not None:
-            self.replay.begin(self.plan, times)
-        outcomes: list[Outcome] = []
-        while len(outcomes) < times:
-            try:
-                outcomes.append(self._once(outcomes, times, is_replaceable=is_replaceable))
-            except (UserError, KeyboardInterrupt) as problem:  # a full store, or Ctrl-C between two runs
-                if not outcomes:
-                    raise
-                return Repetition(times, tuple(outcomes), str(problem) if isinstance(problem, UserError) else None)
-            if outcomes[-1].signal is not None:
-                break
-            if self.step is not None:
-                self.step.add(outcomes[-1])
-                times = self.step.times
-        return Repetition(times, tuple(outcomes))
-
-    def _once(self, earlier: Sequence[Outcome], times: int, *, is_replaceable: bool) -> Outcome:
-        number = len(earlier) + 1
-        # The search for a line takes another run. One is enough, and a bisection reads none.
-        find_line = self.step is None and all(one.exit is not Exit.VIOLATED for one in earlier)
-        run_plan = partial(run_or_test.run, self.plan, self.store, find_line=find_line)
-        if self.replay is not None:
-            outcome = run_plan(make_console(False, quiet=True))
-            self.replay.ran(number, outcome)
-            return outcome
-        if times > 1:
-            self.console.rule(f"{number} of {times}", style="dim")
-        if not is_replaceable:
-            return run_plan(self.console, verbose=self.verbose)
-        outcome = run_plan(self.console, summary=False)
-        if changed_calls.request_is_gone([outcome]):
-            self.console.print("no verdict: the targeted request did not occur")
-        else:
-            self.console.print(tables.outcome_table(outcome, verbose=self.verbose), soft_wrap=True)
-        return outcome
-
-    def _test(self, call: changed_calls.ChangedCall) -> Repetition:
-        bug_entry.show([indented(call.announcement())], self.console)
-        test, outcome = locktest.run(call.test(), self.store, self.console)
-        bug_entry.show([indented(call.conclusion(test))], self.console)
-        return Repetition(1, (outcome,))
 
 
 @app.command(epilog=EPILOG)

@@ -83,7 +83,9 @@ def without_expectations(scenario: Scenario, seed: int) -> Scenario:
     usual = scenario.checks if scenario.path is None else adapters.defaults(scenario.library, scenario.path).checks
     checks = tuple(claim for claim in usual if claim != guarded_resource.CLAIM)  # no client writes to the resource
     coverage = scenario.waived_coverage()
-    return replace(scenario, seed=seed, checks=checks, coverage=coverage, expect=Expectation(), test=None)
+    return replace(
+        scenario, seed=seed, checks=checks, coverage=coverage, expect=Expectation(), test=None, reproduces=None
+    )
 
 
 def _can_be_tested(scenario: Scenario) -> bool:

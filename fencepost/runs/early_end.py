@@ -10,6 +10,7 @@ a stuck lock would only wait for its lease.
 from __future__ import annotations
 
 import math
+from collections.abc import Collection
 from typing import NamedTuple
 
 import checker
@@ -31,10 +32,22 @@ class StoppedEarly(NamedTuple):
 
 
 class EarlyEnd:
-    """An observer of the events of the run in `folder`. If a violation is `expected`, it waits for no sign."""
+    """An observer of the events of the run in `folder`. If a violation is `expected`, it waits for no sign.
 
-    def __init__(self, folder: RunFolder, interrupts: Interrupts, *, expected: bool, shown_s: float = math.inf) -> None:
+    With `checks`, only a violation of one of them ends the run.
+    """
+
+    def __init__(
+        self,
+        folder: RunFolder,
+        interrupts: Interrupts,
+        *,
+        expected: bool,
+        shown_s: float = math.inf,
+        checks: Collection[str] = (),
+    ) -> None:
         self._folder, self._interrupts = folder, interrupts
+        self._checks = checks
         self._steps: list[Event] = []
         self._steps_over, self._troubled = False, expected
         # What exempts a delay, such as CPU starvation, is recorded only after it.
@@ -58,5 +71,6 @@ class EarlyEnd:
             self._judge(checker.History.of(steps))
 
     def _judge(self, history: checker.History) -> None:
-        if StoredRun(self._folder).judge(history).violated:
+        violated = StoredRun(self._folder).judge(history).violated
+        if set(violated).intersection(self._checks or violated):
             self._interrupts.stop_early(REASON)

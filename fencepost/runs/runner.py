@@ -47,6 +47,7 @@ from fencepost.runs.provenance.versions import versions
 from fencepost.runs.results import analysis, bug_report, judging, node_evidence, record, source_line_rerun, tables
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
+from fencepost.runs.violation_watch import ViolationWatch
 from fencepost.scenario import Scenario, adapters, container_fields, hosts_file, shipped
 from fencepost.scenario.writer import dump_repro
 from fencepost.store import layout, server_data
@@ -106,18 +107,20 @@ def run(
     summary: bool = True,
     verbose: bool = False,
     find_line: bool = False,
+    stop_at: tuple[str, ...] = (),
 ) -> Outcome:
     """Run a scenario, show its progress and store everything in a new run directory. Raises UserError.
 
     `stop_at_first` checks during the run and stops the workload at the first violation. `accept_new_host_keys` trusts
     and records the keys of unknown SSH hosts. Without `summary`, the caller prints the outcome. With
     `verbose`, that has the table of all checks beside a diagnosed bug too. With `find_line`, a script that shows a
-    violation may run a second time; see `source_line_rerun`.
+    violation may run a second time; see `source_line_rerun`. A violation of one of the checks `stop_at` ends a run on
+    real nodes; the rest of a simulation costs little.
     """
     if scenario.test is not None:
         raise UserError(f"{scenario.name} describes a whole `fencepost test`; use the repro.yaml of one of its cases")
     adapters.add_system_folder(scenario.library, scenario.path)  # another process may have loaded the scenario
-    how = _How(stop_at_first, accept_new_host_keys, source_line_rerun.is_traced_at_once(scenario))
+    how = _How(stop_at_first, accept_new_host_keys, source_line_rerun.is_traced_at_once(scenario), stop_at)
     outcome = _run_anywhere(scenario, store_folder, console, how)
     if (retry := loopback_fallback.retry_of(outcome)) is not None:
         console.print(Text(f"warning     {loopback_fallback.NOTICE}", style="yellow"), soft_wrap=True)
@@ -138,6 +141,7 @@ class _How:
     accept_new_host_keys: bool
     #: Whether the clients record the lines that they run.
     traces: bool
+    stop_at: tuple[str, ...] = ()
 
 
 def _with_source_lines(outcome: Outcome, console: Console, how: _How) -> Outcome:
@@ -372,7 +376,7 @@ def _watcher(
 
 def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, how: _How) -> _End:
     interrupts = Interrupts()
-    watcher: InProcessMonitor | SubprocessMonitor | None = None
+    watcher: InProcessMonitor | SubprocessMonitor | ViolationWatch | None = None
     failure, resolved, version = None, scenario.nemesis, None
     run: phases.Run | None = None
 
@@ -393,6 +397,8 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, how: _How)
         version = run.service.clients.version(served_by)
         if how.stop_at_first:
             watcher = _watcher(scenario, folder, spans, interrupts)
+        elif how.stop_at and new_loop is None:
+            watcher = ViolationWatch(folder, interrupts, how.stop_at, scripted=scenario.workload.steps is not None)
         about = _system(scenario, served_by, spans)
         network = places.network(scenario.place, scenario.network)
         provenance = Provenance(scenario, folder)

@@ -16,6 +16,7 @@ from cluster.systems.base import Address
 from cluster.systems.credentials import Tls
 from fencepost.scenario.credentials import Auth
 from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.scenario.reproduces import Reproduces
 from nemesis.spec import FaultSpec
 from workloads.spec import WorkloadSpec
 
@@ -169,6 +170,8 @@ class Scenario:
     ready_timeout_ns: int | None = None
     #: The service's kind of quorum, if the lock's promises do not say.
     quorum: Quorum | None = None
+    #: The bug that a replay looks for.
+    reproduces: Reproduces | None = None
 
     def node_names(self) -> tuple[str, ...]:
         """Return the names of the Compose services that are the nodes, or else n1, n2, ..."""

@@ -28,6 +28,7 @@ from fencepost.scenario import (
     hosts_file,
     lock_test,
     replay_code_lookup,
+    reproduces,
 )
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.model import (
@@ -101,6 +102,7 @@ FIELDS = (
     "checks",
     "coverage",
     "expect",
+    "reproduces",
     "test",
 )
 _GUESSES = {"steps": "workload.steps", "faults": "nemesis", "adapter": "library"}
@@ -391,6 +393,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         checks=fields.get("checks", _claims, _default_claims(workload, defaults.checks)),
         coverage=fields.get("coverage", _coverage, {}),
         expect=fields.get("expect", _expectation, Expectation()),
+        reproduces=fields.get("reproduces", reproduces.read, None),
         path=path,
         test=test,
     )

@@ -93,6 +93,8 @@ def dump(scenario: Scenario) -> str:
     if scenario.test is not None:
         plain = {name: value for name, value in plain.items() if name not in lock_test.GENERATED}
         plain["test"] = scenario.test.to_dict()
+    if scenario.reproduces is not None:
+        plain["reproduces"] = scenario.reproduces.to_dict()
     return "".join(_line(name, value) for name, value in plain.items())
 
 

@@ -22,7 +22,6 @@ from fencepost import run_or_test
 from fencepost import scenario as scenarios
 from fencepost.ci import gitlab_pipeline, workflow
 from fencepost.exits import Exit
-from fencepost.findings import bisecting
 from fencepost.findings.finding import Finding, Size, SuiteRunCounts
 from fencepost.findings.signature import Signature
 from fencepost.run_folder import RunFolder
@@ -31,8 +30,8 @@ from fencepost.scenario import container_replay, prebuilt_images
 from fencepost.scenario.writer import dump_repro
 from tests.docker_engine import engine
 from tests.fencepost.releases.repository import git
-from tests.fencepost.report.renewing import Script
-from tests.fencepost.typed import fencepost, written
+from tests.fencepost.replays import outcomes
+from tests.fencepost.typed import fencepost
 
 SERVER = '''"""A line `acquire KEY MS` gets a token or `no`; `release KEY TOKEN` gets `yes` or `no`."""
 import socketserver, time
@@ -114,14 +113,12 @@ def world(tmp_path, monkeypatch):
         image={"RepoDigests": [], "Metadata": {"LastTagTime": "2020-01-01T00:00:00.123456789Z"}},
         exits=[],
         runs=0,
-        folders=[],
     )
 
-    def run(*_, **__):
+    def run(scenario, *_, **__):
         state.runs += 1
         exit = state.exits.pop(0) if state.exits else Exit.VALID
-        folder = state.folders[state.runs % len(state.folders)] if state.folders else None
-        return SimpleNamespace(exit=exit, folder=folder, signal=None, results=None, failure=None)
+        return outcomes.of(scenario, tmp_path, outcomes.PASSED if exit is Exit.VALID else outcomes.LOST)
 
     monkeypatch.chdir(state.root)
     monkeypatch.setattr(project, "load", lambda *_: {"services": {"lock": dict(state.service)}})
@@ -207,22 +204,6 @@ def test_a_commit_is_good_only_after_as_many_runs_as_the_findings_rate_needs(wor
     assert (step().returncode, world.runs) == (0, needed)
     world.runs, world.exits = 0, [Exit.VALID] * (needed // 2) + [Exit.VIOLATED]
     assert (step().returncode, world.runs) == (1, needed // 2 + 1)
-
-
-@pytest.mark.parametrize(("cut_off", "code", "runs"), [("a", 0, 1), ("abc", 0, 3), ("bc", 125, bisecting.TRIES_MAX)])
-def test_if_the_findings_fault_hit_the_leader_only_such_runs_count(world, tmp_path, cut_off, code, runs):
-    def isolating(node, folder):
-        script = Script()
-        script.note(0, "leader", node="a", term=1)
-        script.cut_off(1, node, "abc".replace(node, ""))
-        folder.mkdir(exist_ok=True)
-        written(folder / "history.jsonl", script.events)
-        return RunFolder(folder)
-
-    world.service["build"] = {"context": "."}
-    isolating("a", Path("tests"))
-    world.folders = [isolating(node, tmp_path / node) for node in cut_off]
-    assert (step().returncode, world.runs) == (code, runs)
 
 
 def test_the_paths_of_a_repro_file_work_beside_the_adapter_and_from_its_run(world, tmp_path, monkeypatch):

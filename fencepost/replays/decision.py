@@ -1,0 +1,166 @@
+"""Decides when a replay has run often enough, and with which result.
+
+1. One run that shows the bug reproduces it.
+2. A clean run is evidence only if the bug's situation occurred. Any other run is repeated, within a limit.
+3. The bug is not reproduced after so many clean runs that, at the report's own rate, one of them would have shown it
+   with a probability of `CONFIDENCE`. A number of runs that the user gives replaces that number.
+4. If it is not known which node had which role, runs take turns with the assignments, and each must have had its turn.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Any
+
+from cluster.plurals import counted
+from fencepost.exits import Exit, worst
+from fencepost.replays.trial import Shown, Trial
+from fencepost.report.bug_entry import BugEntry
+from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.results.violation_rate import Repetition
+from fencepost.scenario.reproduces import Reproduces
+
+CONFIDENCE = 0.95
+#: A rarer bug needs a better scenario, not more runs.
+RUNS_MAX = 100
+
+
+class Result(StrEnum):
+    REPRODUCED = "reproduced"
+    NOT_REPRODUCED = "not reproduced"
+    #: Too few runs had the bug's situation and a verdict.
+    DID_NOT_HAPPEN = "did not happen"
+
+
+def clean_runs_needed(bug: Reproduces, assignments: int = 1) -> int:
+    """Return after how many clean runs the bug is not reproduced. This may exceed `RUNS_MAX`."""
+    # A small sample must not overestimate the rate. If no replay showed the bug, the original run still did.
+    rate = bug.seen / (bug.runs + 1) if bug.seen else 1 / max(bug.runs + 2, assignments)
+    return max(assignments, math.ceil(math.log(1 - CONFIDENCE) / math.log(1 - rate)))
+
+
+@dataclass(frozen=True, slots=True)
+class Replay:
+    """The runs of a replay so far. `bug` is None for a scenario that is not known to show one."""
+
+    bug: Reproduces | None
+    #: The clean runs that are enough, and the runs that may be tried for each of them.
+    needed: int = 1
+    tries: int = 1
+    #: The number of runs, if the user gave one.
+    times: int | None = None
+    trials: tuple[Trial, ...] = ()
+    #: The exit code and the reason, if a further run could not start.
+    stopped: tuple[Exit, str] | None = None
+    #: The last line, if other cases took the scenario's place.
+    conclusion: str = ""
+
+    @property
+    def outcomes(self) -> tuple[Outcome, ...]:
+        return tuple(trial.outcome for trial in self.trials)
+
+    @property
+    def seen(self) -> int:
+        return self._count(Shown.SAME_BUG)
+
+    @property
+    def clean(self) -> int:
+        return sum(trial.is_clean for trial in self.trials)
+
+    @property
+    def entry(self) -> BugEntry | None:
+        """The bug, with the evidence of the first run that showed it."""
+        return next((trial.entry for trial in self.trials if trial.entry is not None), None)
+
+    @property
+    def others(self) -> list[BugEntry]:
+        """The first entry of each other bug."""
+        first: dict[str, BugEntry] = {}
+        for trial in self.trials:
+            for entry in trial.others:
+                first.setdefault(entry.diagnosis or entry.claim, entry)
+        return list(first.values())
+
+    @property
+    def known_limits(self) -> list[str]:
+        """The exemptions that the bug's own checks applied in clean runs. They may be why it did not show."""
+        checks = () if self.bug is None else self.bug.checks
+        clean = [trial.outcome.results for trial in self.trials if trial.is_clean]
+        return sorted({why for run in clean if run for check in checks for why in run.claims[check].exempted})
+
+    @property
+    def signal(self) -> str | None:
+        return next((outcome.signal for outcome in self.outcomes if outcome.signal), None)
+
+    @property
+    def is_over(self) -> bool:
+        if self.signal or self.stopped:
+            return True
+        if self.times is not None:
+            return len(self.trials) >= self.times
+        if self.result is not Result.DID_NOT_HAPPEN or any(outcome.failure for outcome in self.outcomes):
+            return True
+        return len(self.trials) >= self.tries * (self.clean + 1)
+
+    @property
+    def result(self) -> Result:
+        if self.seen:
+            return Result.REPRODUCED
+        is_enough = self.clean >= self.needed and len(self.trials) >= (self.times or 0)
+        return Result.NOT_REPRODUCED if is_enough else Result.DID_NOT_HAPPEN
+
+    @property
+    def exit(self) -> Exit:
+        """The exit code. Another bug gives 1 too."""
+        if self.seen or self._count(Shown.OTHER_BUG):
+            return Exit.VIOLATED
+        if any(outcome.failure for outcome in self.outcomes):
+            return Exit.HARNESS
+        if self.result is Result.NOT_REPRODUCED:
+            return Exit.VALID
+        code = Exit.UNKNOWN if self.signal or self._count(Shown.NO_VERDICT) else Exit.COVERAGE
+        return code if self.stopped is None else worst([code, self.stopped[0]])
+
+    @property
+    def repetition(self) -> Repetition:
+        error = self.stopped[1] if self.stopped and self.stopped[0] is Exit.HARNESS else None
+        return Repetition(self.times or len(self.trials), self.outcomes, error)
+
+    def describe(self) -> str:
+        """Return the verdict and its reason, in one line."""
+        verdict = {Exit.VALID: "VALID", Exit.VIOLATED: "INVALID"}.get(self.exit, "UNKNOWN")
+        parts = [self._reason()]
+        if other := self._count(Shown.OTHER_BUG):
+            parts.append(f"{counted(other, 'run')} showed another bug")
+        elif self.result is Result.NOT_REPRODUCED and self.bug is not None and self.bug.runs:
+            parts.append(f"it showed in {self.bug.seen} of {self.bug.runs} before")
+        if self.stopped is not None:
+            parts.append(f"no further run could start: {self.stopped[1]}")
+        return self.conclusion or f"{verdict}: {'; '.join(parts)}"
+
+    def to_dict(self) -> dict[str, Any]:
+        return self.repetition.to_dict() | {
+            "exit_code": int(self.exit),
+            "result": str(self.result),
+            "summary": self.describe(),
+            "reproduced": self.seen,
+            "shown": [str(trial.shown) for trial in self.trials],
+            "other_bugs": [entry.sentence for entry in self.others],
+        }
+
+    def _reason(self) -> str:
+        if self.seen and self.times is None:
+            return f"reproduced in run {len(self.trials)}"
+        if self.seen:
+            return f"reproduced in {self.seen} of {counted(len(self.trials), 'run')}"
+        if self.result is Result.NOT_REPRODUCED:
+            return f"not reproduced in {counted(self.clean, 'run')}"
+        reasons = [trial.reason for trial in self.trials if trial.reason]
+        if reasons:
+            return reasons[-1]
+        return f"{counted(self.clean, 'clean run')}, but a verdict needs {max(self.needed, self.times or 0)}"
+
+    def _count(self, shown: Shown) -> int:
+        return sum(trial.shown is shown for trial in self.trials)

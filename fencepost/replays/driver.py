@@ -1,0 +1,80 @@
+"""Makes the runs of a replay."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+
+from rich.console import Console
+
+from cluster import places
+from fencepost.exits import Exit, UserError
+from fencepost.replays.decision import RUNS_MAX, Replay, clean_runs_needed
+from fencepost.replays.terminal import Display
+from fencepost.replays.trial import Shown, Trial, judge
+from fencepost.runs import runner
+from fencepost.runs.results.outcome import Outcome
+from fencepost.scenario import Scenario
+from fencepost.scenario.reproduces import Reproduces
+
+#: The runs that a cluster gets for each one that counts. An election has the needed winner about every other time.
+TRIES = 4
+
+
+def try_once(scenario: Scenario, bug: Reproduces, store: Path) -> Trial:
+    """Run the scenario quietly on a fresh cluster, until it shows the bug. Raises UserError."""
+    return judge(runner.run(scenario, store, Console(quiet=True), summary=False, stop_at=bug.checks), bug)
+
+
+def replay(
+    scenario: Scenario,
+    bug: Reproduces | None,
+    store: Path,
+    *,
+    times: int | None = None,
+    until: float = math.inf,
+    display: Display | None = None,
+    run: Callable[..., Outcome] = runner.run,
+) -> Replay:
+    """Run the scenario until there is a result, or else `times` times. Raises UserError if no run can start.
+
+    No run but the first starts after `until`, on the clock `time.monotonic`. `run` is called as `runner.run` is.
+    """
+    display = display or Display(Console(quiet=True))
+    state = _planned(scenario, bug, times)
+    display.begin(scenario, state)
+    while not state.is_over:
+        if state.trials and time.monotonic() >= until:
+            return replace(state, stopped=(Exit.COVERAGE, "the time was up"))
+        # The search for a source line takes another run, and one line is enough.
+        find_line = display.wants_line and state.exit is not Exit.VIOLATED
+        console = display.next_run(scenario, state)
+        stop_at = _stop_at(scenario, state)
+        try:
+            outcome = run(scenario, store, console, summary=False, find_line=find_line, stop_at=stop_at)
+        except (UserError, KeyboardInterrupt) as problem:  # a full store, or Ctrl-C between two runs
+            if not state.trials:
+                raise
+            is_error = isinstance(problem, UserError)
+            return replace(state, stopped=(Exit.HARNESS, str(problem)) if is_error else (Exit.UNKNOWN, "interrupted"))
+        state = replace(state, trials=(*state.trials, judge(outcome, bug or Reproduces())))
+        display.ran(state)
+    return state
+
+
+def _planned(scenario: Scenario, bug: Reproduces | None, times: int | None) -> Replay:
+    # A simulation repeats itself exactly, and the time limit of a test or search already allows for chance.
+    if bug is None or scenario.test is not None or places.loop_factory(scenario.place) is not None:
+        return Replay(bug, needed=times or 1, times=times)
+    needed = min(clean_runs_needed(bug), times or RUNS_MAX)
+    return Replay(bug, needed, TRIES if scenario.nodes > 1 else 2, times)
+
+
+def _stop_at(scenario: Scenario, state: Replay) -> tuple[str, ...]:
+    """Return the checks whose violation ends the next run. After a stop at something else, runs go to their end."""
+    if state.bug is None or any(trial.outcome.enough and trial.shown is not Shown.SAME_BUG for trial in state.trials):
+        return ()
+    return state.bug.checks or scenario.checks

@@ -1,0 +1,111 @@
+"""What `fencepost repro` prints: a line for each run, the entry once, and the result."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from rich.console import Console
+
+from cluster.plurals import counted
+from fencepost import vocabulary
+from fencepost.replays.decision import Replay, Result, clean_runs_needed
+from fencepost.replays.trial import Shown, Trial
+from fencepost.report import bug_entry
+from fencepost.runs.results import tables
+from fencepost.scenario import Scenario
+from fencepost.terminal_escaping import indented
+
+
+@dataclass(frozen=True, slots=True)
+class Display:
+    """Shows a replay. With `verbose`, or if it is not known what to look for, each run is shown as `run` shows it."""
+
+    console: Console
+    verbose: bool = False
+    #: Whether the entry should name the source line, which may take another run.
+    wants_line: bool = False
+
+    def begin(self, scenario: Scenario, replay: Replay) -> None:
+        if not self._is_brief(scenario, replay):
+            return
+        if replay.times is None:
+            self.say(f"Replaying {scenario.name} until its bug shows, or for {counted(replay.needed, 'clean run')}")
+        else:
+            self.say(f"Replaying {scenario.name}: {counted(replay.times, 'run')}")
+
+    def next_run(self, scenario: Scenario, replay: Replay) -> Console:
+        """Announce the next run, and return its console."""
+        if self._is_brief(scenario, replay):
+            return Console(quiet=True)
+        if (replay.times or replay.needed) > 1:
+            self.console.rule(f"run {len(replay.trials) + 1}", style="dim")
+        return self.console
+
+    def ran(self, replay: Replay) -> None:
+        trial = replay.trials[-1]
+        outcome = trial.outcome
+        if self._is_brief(outcome.scenario, replay):
+            self.say(f"run {len(replay.trials)}: {_what_showed(trial)}  {outcome.folder.path}")
+        elif outcome.scenario.test is None:  # a test prints its own summary
+            self.console.print(tables.outcome_table(outcome, verbose=self.verbose), soft_wrap=True)
+
+    def end(self, replay: Replay) -> None:
+        if self._is_brief(replay.outcomes[0].scenario, replay):
+            bug_entry.show(_evidence(replay), self.console)
+        if replay.bug is not None or replay.conclusion:
+            self.say(replay.describe())
+        elif (replay.times or 1) > 1:
+            self.say(f"rate        {replay.repetition.describe()}")
+
+    def say(self, line: str) -> None:
+        bug_entry.show([indented(line)], self.console)
+
+    def _is_brief(self, scenario: Scenario, replay: Replay) -> bool:
+        return replay.bug is not None and not self.verbose and scenario.test is None
+
+
+def caveats(replay: Replay) -> Iterator[str]:
+    """Yield what weakens the result "not reproduced"."""
+    if replay.bug is None or replay.result is not Result.NOT_REPRODUCED:
+        return
+    if replay.tries > 1 and replay.clean < (needed := clean_runs_needed(replay.bug)):
+        yield f"so few runs may miss this bug; it needs --times {needed}"
+    for limit in replay.known_limits:
+        yield f"a known limit applied to this bug's check: {limit}"
+
+
+def _what_showed(trial: Trial) -> str:
+    if trial.shown is Shown.SAME_BUG and trial.entry is not None:
+        return trial.entry.diagnosis or trial.entry.kind
+    if trial.shown is Shown.OTHER_BUG and trial.others:
+        return f"{trial.shown} ({trial.others[0].diagnosis or trial.others[0].kind})"
+    return str(trial.shown)
+
+
+def _example(replay: Replay) -> Trial:
+    """Return the run that best explains the result."""
+    failed = [trial for shown in (Shown.SAME_BUG, Shown.OTHER_BUG) for trial in replay.trials if trial.shown is shown]
+    is_valid = replay.result is Result.NOT_REPRODUCED
+    telling = [trial for trial in reversed(replay.trials) if trial.is_clean == is_valid]
+    return (*failed, *telling, *replay.trials)[0]
+
+
+def _evidence(replay: Replay) -> Iterator[str]:
+    outcome = _example(replay).outcome
+    yield ""
+    if replay.entry is not None:
+        yield from (*replay.entry.lines(), "")
+    # Beside the bug, an entry that only repeats a check's finding is its aftermath.
+    for entry in replay.others:
+        if entry.is_diagnosed or not replay.seen:
+            yield from ("Also failed:" if replay.seen else "Another bug:", *entry.lines(), "")
+    if (subject := outcome.folder.subject()) is not None:
+        yield indented(f"Tested: {subject.label}")
+    warnings = () if outcome.results is None else outcome.results.warnings
+    for warning in (*warnings, *map(vocabulary.plain, caveats(replay))):
+        yield indented(f"Warning: {warning}")
+    if outcome.failure is not None:
+        yield indented(f"Log: {outcome.folder.log}")
+    if outcome.folder.report.exists():
+        yield indented(f"Report: {outcome.folder.report}")

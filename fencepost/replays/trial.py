@@ -1,0 +1,96 @@
+"""Decides what one run of a replay has shown."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from checker.verdict import COVERAGE, NEUTRAL, Results, Verdict
+from fencepost import vocabulary
+from fencepost.exits import Exit
+from fencepost.findings import same_bug
+from fencepost.report import bug_entry
+from fencepost.report.bug_entry import BugEntry
+from fencepost.runs.results.outcome import Outcome
+from fencepost.scenario.reproduces import Reproduces
+
+
+class Shown(StrEnum):
+    SAME_BUG = "same bug"
+    OTHER_BUG = "another bug"
+    #: The bug's situation occurred, and every check passed.
+    NOTHING = "passed"
+    DID_NOT_HAPPEN = "did not happen"
+    #: A check was undecided, Fencepost failed, or a signal ended the run.
+    NO_VERDICT = "no verdict"
+
+
+@dataclass(frozen=True, slots=True)
+class Trial:
+    """One run. `entry` is its own evidence of the bug, and `reason` says why it is no evidence."""
+
+    outcome: Outcome
+    shown: Shown
+    entry: BugEntry | None = None
+    others: tuple[BugEntry, ...] = ()
+    reason: str = ""
+
+    @property
+    def is_clean(self) -> bool:
+        """Whether the bug had its whole chance, and did not show."""
+        if self.shown is not Shown.OTHER_BUG:
+            return self.shown is Shown.NOTHING
+        outcome = self.outcome
+        return not (self.reason or outcome.enough or outcome.failure or outcome.interrupted)
+
+
+def judge(outcome: Outcome, bug: Reproduces) -> Trial:
+    """Return what a run shows about the bug."""
+    results = outcome.results
+    if results is not None and outcome.exit is Exit.VIOLATED:
+        return _violation(outcome, results, bug)
+    if outcome.failure is not None:
+        return Trial(outcome, Shown.NO_VERDICT, reason=f"Fencepost failed: {outcome.failure}")
+    if results is None or outcome.interrupted is not None:
+        return Trial(outcome, Shown.NO_VERDICT, reason="the run was interrupted")
+    if outcome.enough is not None:
+        return Trial(outcome, Shown.NO_VERDICT, reason="the run stopped at a violation that later events exempted")
+    if outcome.exit is Exit.UNKNOWN:
+        return Trial(outcome, Shown.NO_VERDICT, reason=_doubt(results, *results.claims) or "no check was exercised")
+    if reason := _what_is_missing(results, bug):
+        return Trial(outcome, Shown.DID_NOT_HAPPEN, reason=reason)
+    return Trial(outcome, Shown.NOTHING)
+
+
+def _violation(outcome: Outcome, results: Results, bug: Reproduces) -> Trial:
+    entries = bug_entry.read(outcome.folder.path)
+    violated = [*results.violated, *(entry.claim for entry in entries)]
+    if not _is_same(bug, violated, entries):
+        return Trial(outcome, Shown.OTHER_BUG, None, tuple(entries), _what_is_missing(results, bug))
+    same = [entry for entry in entries if _is_same(bug, [entry.claim], [entry])]
+    # Several checks may notice one event, and only the most severe of them gets an entry.
+    own = min(same or entries, key=lambda entry: entry.diagnosis != bug.diagnosis, default=None)
+    return Trial(outcome, Shown.SAME_BUG, own, tuple(entry for entry in entries if entry not in (own, *same)))
+
+
+def _is_same(bug: Reproduces, violated: list[str], entries: list[BugEntry]) -> bool:
+    known = (BugEntry(check, "", diagnosis=bug.diagnosis) for check in bug.checks or violated)
+    return any(same_bug.in_a_replay(entry, violated, entries) for entry in known)
+
+
+def _what_is_missing(results: Results, bug: Reproduces) -> str:
+    """Return why the run could not have shown the bug; empty if it could."""
+    if results.coverage_short:
+        return _doubt(results, COVERAGE) or "the run's coverage is too low"
+    for check in bug.checks:
+        result = results.claims.get(check)
+        if result is None:
+            return f"the check {check} did not run"
+        if result.verdict is Verdict.NOT_PROMISED or (result.verdict in NEUTRAL and result.exempted):
+            return f"a known limit exempts the whole run from the check '{vocabulary.check(check)}'"
+    return ""
+
+
+def _doubt(results: Results, *checks: str) -> str:
+    findings = (finding for check in checks for finding in results.claims[check].findings)
+    return next((finding.message.partition("\n")[0] for finding in findings if finding.verdict is Verdict.UNKNOWN), "")

@@ -1,0 +1,79 @@
+"""Ends a run on real nodes once it has violated one of the checks that a replay looks for.
+
+The history so far is judged by the run's own rules, so every check and exemption applies. While calls are open, only a
+violation of safety is final. A script is judged for the others when its steps are over, by `EarlyEnd`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import threading
+import time
+from collections.abc import Collection
+
+import checker
+from checker.bounds import SETTLE_NS
+from checker.history import Event
+from checker.severity import proves_itself
+from fencepost.run_folder import RunFolder
+from fencepost.runs.early_end import EarlyEnd
+from fencepost.runs.interrupts import Interrupts
+from fencepost.runs.results.stored_run import StoredRun
+
+INTERVAL_S = 1.0
+#: Checking competes with the clients for the interpreter, so it gets at most this share of the time.
+CPU_SHARE = 0.1
+
+logger = logging.getLogger(__name__)
+
+
+class ViolationWatch:
+    """An observer of the events of the run in `folder`. It judges them in a thread, which starts at the first one."""
+
+    def __init__(self, folder: RunFolder, interrupts: Interrupts, checks: Collection[str], *, scripted: bool) -> None:
+        self._folder = folder
+        self._interrupts = interrupts
+        self._final_checks = set(filter(proves_itself, checks))
+        self._after_steps = EarlyEnd(folder, interrupts, expected=True, checks=checks) if scripted else None
+        self._events: list[Event] = []
+        self._closed = threading.Event()
+        self._thread: threading.Thread | None = None
+
+    def observe(self, event: Event) -> None:
+        self._events.append(event)
+        if self._after_steps is not None:
+            self._after_steps(event)
+        if self._thread is None and self._final_checks:
+            self._thread = threading.Thread(target=self._watch, args=(asyncio.get_running_loop(),), daemon=True)
+            self._thread.start()
+
+    def close(self) -> None:
+        self._closed.set()
+        if self._thread is not None:
+            self._thread.join()
+
+    def _watch(self, loop: asyncio.AbstractEventLoop) -> None:
+        try:
+            check = self._await_violation()
+            # The diagnosis and the exemptions need what is recorded late, such as the new leader.
+            if check is not None and not self._closed.wait(SETTLE_NS / 1e9) and not loop.is_closed():
+                loop.call_soon_threadsafe(self._interrupts.stop_early, f"{check} is violated")
+        except Exception:
+            logger.exception("the live check failed; the run continues without it")
+
+    def _await_violation(self) -> str | None:
+        """Return the violated check, or None if the run ends first."""
+        judged = 0
+        cost_s = 0.0
+        while not self._closed.wait(max(INTERVAL_S, cost_s / CPU_SHARE)):
+            events = self._events[:]
+            if len(events) == judged:
+                continue
+            judged = len(events)
+            began_s = time.thread_time()
+            results = StoredRun(self._folder).judge(checker.History.of(events))
+            if violated := self._final_checks.intersection(results.violated):
+                return min(violated)
+            cost_s = time.thread_time() - began_s
+        return None

@@ -1,0 +1,65 @@
+"""A scenario's `reproduces` field: the bug that the file shows, and how often it did."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, replace
+from typing import Any
+
+from checker.claims.catalog import CATALOG
+from fencepost.scenario.syntax import value_parsers
+from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, one_of
+from nemesis.kinds import KINDS
+
+FIELDS = ("bug", "checks", "seen", "needs", "not_with")
+NOT_TRIED = "not tried"
+_A_RATE = f"the runs that failed, such as `9 of 10`, or `{NOT_TRIED}`"
+
+
+@dataclass(frozen=True, slots=True)
+class Reproduces:
+    """A bug that violates one of `checks`, or any check if there are none. The file showed it in `seen` of `runs`."""
+
+    checks: tuple[str, ...] = ()
+    #: What went wrong first in a cluster, such as "lost grant".
+    diagnosis: str = ""
+    seen: int = 0
+    runs: int = 0
+    #: The kinds of fault without which the bug did not show, and the weaker ones that were not enough.
+    needs: tuple[str, ...] = ()
+    not_with: tuple[str, ...] = ()
+
+    def with_rate(self, seen: int, runs: int) -> Reproduces:
+        return replace(self, seen=seen, runs=runs)
+
+    def to_dict(self) -> dict[str, Any]:
+        rate = f"{self.seen} of {self.runs}" if self.runs else NOT_TRIED
+        values = self.diagnosis, list(self.checks), rate, list(self.needs), list(self.not_with)
+        return {name: value for name, value in zip(FIELDS, values, strict=True) if value}
+
+
+def read(item: Item) -> Reproduces:
+    fields = item.fields(FIELDS)
+    seen, runs = fields.get("seen", _rate, (0, 0))
+    return Reproduces(
+        fields.get("checks", lambda names: names.each("checks", one_of(tuple(CATALOG))), ()),
+        fields.get("bug", value_parsers.text("the kind of bug, such as lost grant"), ""),
+        seen,
+        runs,
+        fields.get("needs", _faults, ()),
+        fields.get("not_with", _faults, ()),
+    )
+
+
+def _faults(item: Item) -> tuple[str, ...]:
+    return item.each("faults", one_of(tuple(KINDS)))
+
+
+def _rate(item: Item) -> tuple[int, int]:
+    text = item.text(_A_RATE)
+    if text == NOT_TRIED:
+        return 0, 0
+    match = re.fullmatch(r"([0-9]{1,9}) of ([0-9]{1,9})", text)
+    if match is None or int(match[1]) > int(match[2]):
+        raise InvalidValueError(item.found(), _A_RATE)
+    return int(match[1]), int(match[2])

@@ -1,0 +1,93 @@
+"""How often `repro` runs, and with which result."""
+
+import itertools
+import json
+
+import pytest
+
+from fencepost import run_or_test
+from fencepost.report import bug_entry
+from fencepost.scenario import load
+from tests.fencepost.replays import outcomes
+from tests.fencepost.replays.outcomes import CRASHED, DOUBTED, EXEMPTED, LOST, MISSED, PASSED, STUCK
+from tests.fencepost.typed import fencepost
+
+SCENARIO = """nodes: 3
+time_limit: 9s
+workload: {kind: mutex, clients: 3, keys: 1, rate: 10/s, lease: 2s, hold: 50ms}
+reproduces: {bug: lost grant, checks: [mutual-exclusion], seen: %s}
+"""
+
+
+@pytest.fixture
+def repro(tmp_path, monkeypatch):
+    """Return a function that replays a file whose runs repeat `runs`. It also returns the options of each run."""
+
+    def replay(runs, *options, seen="3 of 3"):
+        def run(scenario, *_, **given):
+            calls.append(given)
+            return outcomes.of(scenario, tmp_path / f"run{len(calls)}", next(results))
+
+        calls, results = [], itertools.cycle(runs)
+        (tmp_path / "repro.yaml").write_text(SCENARIO % seen)
+        monkeypatch.setattr(run_or_test, "run", run)
+        return fencepost("repro", "repro.yaml", *options, cwd=tmp_path), calls
+
+    return replay
+
+
+@pytest.mark.parametrize(
+    ("runs", "result", "code", "bisection", "count"),
+    [
+        ([PASSED, LOST], "reproduced", 1, 1, 2),
+        ([MISSED, STUCK, LOST], "reproduced", 1, 1, 3),
+        ([LOST._replace(check="fencing")], "reproduced", 1, 1, 1),
+        ([PASSED], "not reproduced", 0, 0, 3),
+        ([MISSED, PASSED], "not reproduced", 0, 0, 6),
+        ([STUCK], "not reproduced", 1, 125, 3),
+        ([MISSED], "did not happen", 3, 125, 4),
+        ([PASSED, *[MISSED] * 9], "did not happen", 3, 125, 8),
+        ([EXEMPTED], "did not happen", 3, 125, 4),
+        ([DOUBTED], "did not happen", 2, 125, 4),
+        ([PASSED, CRASHED], "did not happen", 255, 125, 2),
+    ],
+)
+def test_the_three_results(repro, runs, result, code, bisection, count):
+    done, calls = repro(runs, "--json")
+    assert (json.loads(done.stdout)["result"], done.returncode, len(calls)) == (result, code, count)
+    assert repro(runs, "--bisect")[0].returncode == bisection
+
+
+@pytest.mark.parametrize(("seen", "count"), [("not tried", 5), ("10 of 10", 2), ("2 of 10", 15), ("0 of 3", 14)])
+def test_the_reports_rate_decides_how_many_clean_runs_are_enough(repro, seen, count):
+    done, calls = repro([PASSED], seen=seen)
+    assert (done.returncode, len(calls)) == (0, count)
+
+
+@pytest.mark.parametrize("seen", ["4 of 3", "often", "[1]"])
+def test_a_wrong_rate_is_refused(repro, seen):
+    done, calls = repro([PASSED], seen=seen)
+    assert (done.returncode, calls, "repro.yaml:4" in done.stderr) == (254, [], True)
+
+
+@pytest.mark.parametrize(("runs", "code"), [([LOST, PASSED], 1), ([PASSED], 0), ([PASSED, MISSED], 3)])
+def test_times_gives_the_number_of_runs(repro, runs, code):
+    done, calls = repro(runs, "--times", 2)
+    assert (done.returncode, len(calls)) == (code, 2)
+
+
+def test_the_entry_has_the_replays_own_evidence(repro, tmp_path):
+    bug_entry.write(tmp_path, [bug_entry.BugEntry(outcomes.CHECK, "evidence of the report")])
+    printed = repro([PASSED, LOST], "--times", 4)[0].stdout
+    assert (printed.count("evidence of"), "evidence of run2" in printed) == (1, True)
+
+
+def test_a_run_that_stopped_at_something_else_is_not_clean(repro):
+    done, calls = repro([PASSED._replace(stopped="a violation"), PASSED, PASSED, PASSED])
+    assert (done.returncode, [call["stop_at"] for call in calls]) == (0, [(outcomes.CHECK,), (), (), ()])
+
+
+def test_too_little_time_gives_no_verdict(repro, tmp_path):
+    repro([PASSED])
+    replay = run_or_test.replay(load(tmp_path / "repro.yaml"), tmp_path, until=0)
+    assert (replay.exit, len(replay.trials)) == (3, 1)

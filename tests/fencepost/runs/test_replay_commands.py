@@ -1,0 +1,32 @@
+"""The commands that repeat a run."""
+
+import io
+import shlex
+from dataclasses import replace
+
+import pytest
+from rich.console import Console
+
+from fencepost.run_folder import RunFolder
+from fencepost.runs import runner
+from fencepost.runs.results import analysis, tables
+from fencepost.runs.results.outcome import Outcome
+
+
+@pytest.fixture
+def scenario(tmp_path):
+    workload = "{kind: mutex, clients: 2, keys: 1, rate: 10/s, lease: 2s, hold: 50ms}"
+    (tmp_path / "s.yaml").write_text(f"time_limit: 9s\nworkload: {workload}\n")
+    return runner.load(tmp_path / "s.yaml")
+
+
+def test_the_commands_that_repeat_a_run_keep_its_subject(scenario, tmp_path):
+    folder = RunFolder(tmp_path)
+    folder.repro.touch()
+    scenario = replace(scenario, subject="locks:fixed")
+    console = Console(file=io.StringIO())
+    console.print(tables.outcome_table(Outcome(scenario, folder, None)), soft_wrap=True)
+    (again,) = (line for line in console.file.getvalue().splitlines() if line.startswith("again"))
+    for command in (again, analysis.replay_command(scenario, folder)):
+        words = shlex.split(command)
+        assert (words[-4], words[-2:]) == ("repro", ["--subject", "locks:fixed"])
