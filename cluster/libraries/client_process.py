@@ -38,7 +38,6 @@ from cluster.ticks import TICK_S, each_tick
 START_BUDGET_S = 60.0
 #: For exit hooks. A thread of the library may keep the process alive for good.
 EXIT_BUDGET_S = 2.0
-LOG_BYTES_MAX = 16 * 1024 * 1024
 READ_BYTES = 64 * 1024
 #: A program that owes an answer but reads its input for this long has not flushed. If it has other threads they may
 #: still be working, so that is only concluded for `ready`, and later.
@@ -258,18 +257,16 @@ class ClientProcess:
             await process.ended(None)
         self._read()
         if self.opened and not (self._killed or self.exiting):
-            self._log.append(self._redactor.finish())
+            self._log.finish(self._redactor.finish())
             self.on_exit(await process.account())
         self._fail(ClientGoneError(ENDED, Reason.ENDED))
         with contextlib.suppress(ProcessLookupError, PermissionError):
             os.killpg(process.pid, signal.SIGKILL)
         if not self._killed:
             await asyncio.to_thread(kill_marked, CLIENT_VARIABLE, self._mark)
-        self._truncate_log()
         self._close_streams()
 
     def _check(self) -> None:
-        self._truncate_log()
         if self._protocol.uses_stdio and not self._paused and (pid := self._live_pid()) is not None:
             self._check_flushed(pid)
 
@@ -286,18 +283,13 @@ class ClientProcess:
     def _append_to_log(self, output: bytes) -> None:
         self._log.append(self._redactor.feed(output))
 
-    def _truncate_log(self) -> None:
-        with contextlib.suppress(OSError):
-            if os.path.getsize(self._log.path) > LOG_BYTES_MAX:
-                os.truncate(self._log.path, LOG_BYTES_MAX // 2)
-
     def _close_streams(self) -> None:
         if self._output >= 0:
             asyncio.get_running_loop().remove_reader(self._output)
             os.close(self._input)
             os.close(self._output)
             self._input = self._output = -1
-            self._log.append(self._redactor.finish())
+            self._log.finish(self._redactor.finish())
             self._log.drain()
 
     # ---- faults

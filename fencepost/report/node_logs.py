@@ -3,7 +3,8 @@
 The lines come from `timed.log`. A run of an earlier release has only `node.log`, without times, so its last lines are
 shown instead. A stack trace counts as one entry. A node that is cut off or whose peer was killed logs connection errors
 by the hundred, and they would crowd out the lines that matter, so those that occur during a fault are set aside.
-Of the rest, a kind of line that is rare in the node's whole log says most, such as an election among requests.
+Of the rest, a kind of line that is rare in the node's log says most, such as an election among requests. Of a long log,
+only a sample and the period's rarest lines are parsed.
 """
 
 from __future__ import annotations
@@ -18,8 +19,9 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
+from cluster.places.processes import log_limits
 from cluster.plurals import counted
-from fencepost.report import log_lines
+from fencepost.report import log_lines, timed_log
 from fencepost.run_folder import RunFolder
 from fencepost.terminal_escaping import escape_controls
 
@@ -33,10 +35,11 @@ RARE_MAX = 3
 MARGIN_NS = 2_000_000_000
 #: A finding keeps a longer log only for the explained period.
 KEPT_BYTES_MAX = 5_000_000
-#: The time of a line from before the history began.
-START_UP = -1
+#: The most lines of the period that are parsed.
+PARSED_LINES_MAX = 2_000
+#: Outside the period, the kinds of line are counted in this many evenly spaced blocks of this size.
+SAMPLE_BLOCKS, BLOCK_BYTES = 32, 16_384
 
-_STAMP = re.compile(r" *(-|\d+\.\d{3}) ")
 _COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 #: How Python's socketserver frames a traceback, and how Python joins two.
 _FRAME = re.compile(r"-{20,}$|Exception (occurred during|in thread)|During handling of|The above exception was")
@@ -136,8 +139,8 @@ def copy(run: RunFolder, target: RunFolder, moments: Sequence[int]) -> None:
         if file.stat().st_size <= KEPT_BYTES_MAX:
             shutil.copyfile(file, kept)
         elif file == run.timed_log(node) and moments:
-            lines = _between(_timed(file), moments)
-            kept.write_bytes(b"".join(stamped(text.encode(), time) for time, text in lines))
+            lines = timed_log.lines_in(file, _parts_around(file, moments))
+            kept.write_bytes(b"".join(stamped(text.rstrip(b"\n"), time) for time, text in lines))
         else:
             kept.write_text("".join(f"{text}\n" for _, text in _last_lines(file)), "utf-8")
 
@@ -175,19 +178,41 @@ class _Ranking:
     def __init__(self, moments: Sequence[int]) -> None:
         self._moments = moments
         self._counts: Counter[str] = Counter()
+        #: How many lines of the period were too repetitive to be parsed.
+        self.skipped = 0
 
     def read(self, file: Path) -> list[_Line]:
-        """Count the kinds of line in a whole timed log, and return its lines around the moments."""
+        """Count the kinds of line in a timed log, and return its lines around the moments."""
+        period = list(timed_log.lines_in(file, _parts_around(file, self._moments)))
+        lines: list[_Line] = [(time, _readable(text)) for time, text in self._rarest(period)]
+        self.skipped = len(period) - len(lines)
+        self._counts.update(log_lines.kind(text) for _, text in lines)
         first, last = _period(self._moments)
-        lines: list[_Line] = []
-        for time, text in _timed(file, log_lines.readable):
-            self._counts[log_lines.kind(text)] += 1
-            if time != START_UP and first <= (time or 0) <= last:
-                lines.append((time, text))
+        size = file.stat().st_size
+        starts = range(0, size, max(BLOCK_BYTES, size // SAMPLE_BLOCKS))
+        for time, text in timed_log.lines_in(file, [range(start, start + BLOCK_BYTES) for start in starts]):
+            if time == timed_log.START_UP or not first <= time <= last:
+                self._counts[log_lines.kind(_readable(text))] += 1
         return lines
+
+    def _rarest(self, lines: list[tuple[int, bytes]]) -> list[tuple[int, bytes]]:
+        """Return `PARSED_LINES_MAX` lines in their order. The messages take turns, each with its nearest line first."""
+        if len(lines) <= PARSED_LINES_MAX:
+            return lines
+        distances = {time: min(abs(time - moment) for moment in self._moments) for time in dict(lines)}
+        turns: Counter[bytes] = Counter()
+        layouts = Counter(log_limits.layout_of(text) for _, text in lines)
+        ranks = {}
+        for place in sorted(range(len(lines)), key=lambda place: distances[lines[place][0]]):
+            text = lines[place][1]
+            turns[message := log_limits.message_of(text)] += 1
+            ranks[place] = turns[message], layouts[log_limits.layout_of(text)]
+        return [lines[place] for place in sorted(sorted(ranks, key=ranks.__getitem__)[:PARSED_LINES_MAX])]
 
     def is_notable(self, entry: Entry) -> bool:
         if entry.text.endswith(_TRACEBACK):  # the period ends before its exception
+            return False
+        if entry.text.startswith(log_limits.NOTICE):
             return False
         unusual = bool(entry.trace) or log_lines.weight(entry.text) > 0 or self._count(entry) <= RARE_MAX
         return unusual and not _CONNECTION_ERROR.search(entry.text)
@@ -218,7 +243,7 @@ def _read(file: Path, offset: int = 0) -> Iterator[str]:
         whole = True
         for piece in iter(partial(log.readline, 16 * CHARACTERS_MAX), b""):
             if whole:
-                yield _COLOUR.sub("", piece.decode(errors="replace").rstrip("\r\n")).expandtabs(4)
+                yield _decoded(piece)
             whole = piece.endswith(b"\n")
 
 
@@ -226,24 +251,20 @@ def _cut(text: str) -> str:
     return text if len(text) <= CHARACTERS_MAX else text[:CHARACTERS_MAX] + " ..."
 
 
-def _timed(file: Path, shown: Callable[[str], str] = str) -> Iterator[_Line]:
-    for line in _read(file):
-        if stamp := _STAMP.match(line):
-            time = START_UP if stamp[1] == "-" else int(stamp[1].replace(".", "")) * 1_000_000
-            yield time, _cut(shown(line[stamp.end() :]))
+def _decoded(line: bytes) -> str:
+    return _COLOUR.sub("", line[: 16 * CHARACTERS_MAX].decode(errors="replace").rstrip("\r\n")).expandtabs(4)
+
+
+def _readable(line: bytes) -> str:
+    return _cut(log_lines.readable(_decoded(line)))
 
 
 def _period(moments: Sequence[int]) -> tuple[int, int]:
     return min(moments) - MARGIN_NS, max(moments) + MARGIN_NS
 
 
-def _between(lines: Iterable[_Line], moments: Sequence[int]) -> Iterator[_Line]:
-    first, last = _period(moments)
-    for time, text in lines:
-        if (time or 0) > last:
-            return
-        if (time or 0) >= first:
-            yield time, text
+def _parts_around(file: Path, moments: Sequence[int]) -> list[range]:
+    return timed_log.nearest(file, moments, _period(moments), log_limits.FILE_BYTES_MAX - log_limits.EDGE_BYTES)
 
 
 def _last_lines(file: Path, shown: Callable[[str], str] = str) -> Sequence[_Line]:
@@ -286,5 +307,5 @@ def _selected(
         else:
             others.append(entry)
     shown = ranking.best(others) if excerpt.timed else others[-ENTRIES_MAX:]
-    omitted = len(others) - len(shown)
+    omitted = len(others) - len(shown) + ranking.skipped
     return replace(excerpt, entries=tuple(shown), omitted=omitted, errors=errors, examples=tuple(examples.values()))

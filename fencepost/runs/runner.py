@@ -29,6 +29,7 @@ from fencepost.atomic_files import DISK_FULL_ERRORS, unwritable, write_json, wri
 from fencepost.console.progress import Progress, shown
 from fencepost.diagnosis import client_traces
 from fencepost.exits import UserError
+from fencepost.report import timed_log
 from fencepost.run_folder import RunFolder
 from fencepost.runs import (
     event_loop,
@@ -181,6 +182,8 @@ def _run_here(scenario: Scenario, store_folder: Path, console: Console, how: _Ho
         except KeyboardInterrupt as signal:
             outcome = Outcome(scenario, folder, None, interrupted=str(signal) or "SIGINT")
         client_traces.discard(folder)
+        if outcome.results is None:
+            timed_log.limit(folder, None, None)
         if not _needs_server_data(outcome):
             server_data.discard(folder.path)
         try:
@@ -237,6 +240,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, how: _How) -> 
                 raise
             return replace(outcome, failure=NOT_ANALYSED)
         outcome = replace(outcome, results=results)
+        timed_log.limit(folder, history, results)
         if results.violated and results.below_floor:
             with _best_effort("repro.yaml could not be updated"):
                 write_text(folder.repro, dump_repro(repro.as_regression_test(results)))

@@ -26,6 +26,7 @@ from docker.models.volumes import Volume
 from cluster.errors import PlaceError
 from cluster.places.docker import cli_context
 from cluster.places.ownership_markers import Harness
+from cluster.places.processes import log_limits
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -199,6 +200,7 @@ def collect_log(container: Container, path: Path) -> None:
         with path.open("wb") as file:
             file.write(first)
             file.writelines(pieces)
+        log_limits.cut(path)
 
 
 def remove(client: docker.DockerClient, run: str) -> None:

@@ -5,10 +5,10 @@ from __future__ import annotations
 import contextlib
 import threading
 from collections.abc import Iterable
-from pathlib import Path
 
 from docker.models.containers import Container
 
+from cluster.places.processes.node_log import NodeLog
 from cluster.redaction import StreamRedactor
 
 #: The stream ends a moment after the container does.
@@ -16,12 +16,12 @@ DRAIN_BUDGET_S = 5.0
 
 
 class LogFollower:
-    """Copies a container's output to `path` until it exits. Create it before each start; any log driver works."""
+    """Copies a container's output to `log` until it exits. Create it before each start; any log driver works."""
 
-    def __init__(self, container: Container, path: Path) -> None:
-        path.parent.mkdir(parents=True, exist_ok=True)
+    def __init__(self, container: Container, log: NodeLog) -> None:
+        log.path.parent.mkdir(parents=True, exist_ok=True)
         stream = container.attach(stream=True)
-        self._thread = threading.Thread(target=_copy, args=(stream, path), name="container log", daemon=True)
+        self._thread = threading.Thread(target=_copy, args=(stream, log), name="container log", daemon=True)
         self._thread.start()
 
     def drain(self) -> None:
@@ -29,9 +29,10 @@ class LogFollower:
         self._thread.join(DRAIN_BUDGET_S)
 
 
-def _copy(stream: Iterable[bytes], path: Path) -> None:
+def _copy(stream: Iterable[bytes], log: NodeLog) -> None:
     redactor = StreamRedactor()
-    with contextlib.suppress(OSError), path.open("ab", buffering=0) as log:
+    with contextlib.suppress(OSError):
+        log.path.touch()
         for chunk in stream:
-            log.write(redactor.feed(chunk))
-        log.write(redactor.finish())
+            log.append(redactor.feed(chunk))
+        log.finish(redactor.finish())

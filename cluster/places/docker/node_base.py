@@ -74,7 +74,7 @@ class ContainerNode:
         await self.drain_log()
         self.log.begin()
         failure = f"the output of {self._name} could not be read"
-        self._follower = await self._containers.engine.call(failure, LogFollower, self._container, self.log.path)
+        self._follower = await self._containers.engine.call(failure, LogFollower, self._container, self.log)
 
     async def drain_log(self) -> None:
         if self._follower is not None:

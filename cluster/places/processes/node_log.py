@@ -1,4 +1,4 @@
-"""A node's log file in the run directory, which collects its output across restarts."""
+"""A node's log file in the run directory, which collects its output across restarts within `log_limits`."""
 
 from __future__ import annotations
 
@@ -6,10 +6,12 @@ import asyncio
 import contextlib
 import os
 import re
+import threading
 from pathlib import Path
 from typing import BinaryIO
 
 from cluster import redaction
+from cluster.places.processes import log_limits
 
 #: Enough for a traceback, and still readable in an error message.
 TAIL_LINES = 15
@@ -22,31 +24,52 @@ _PANIC = re.compile(r'(?:\b(?:panic|fatal error): |\bpanicked at (?:\S+:\n)?|Exc
 PIPE_BYTES_MAX = 1024 * 1024
 
 
+class _Lines:
+    """Passes a stream on in whole lines, as a `StreamRedactor` does, but unmasked."""
+
+    def __init__(self) -> None:
+        self._pending = b""
+
+    def feed(self, chunk: bytes) -> bytes:
+        data = self._pending + chunk
+        end = len(data) if len(self._pending) > PIPE_BYTES_MAX else data.rfind(b"\n") + 1
+        self._pending = data[end:]
+        return data[:end]
+
+    def unfinished(self) -> bytes:
+        return self._pending
+
+    finish = unfinished
+
+
 class NodeLog:
-    """A log is `masked` unless it stays on a remote host, from which the harness masks its copy."""
+    """A log is `masked` unless it stays on a remote host, from which the harness masks its copy.
+
+    Offsets count the bytes that were ever stored, so they stay valid when the file is cut.
+    """
 
     def __init__(self, path: Path, *, masked: bool = True) -> None:
         self.path = path
         self._masked = masked
         self._start = 0
-        self._pipes: dict[int, redaction.StreamRedactor] = {}
+        self._pipes: dict[int, redaction.StreamRedactor | _Lines] = {}
+        self._throttle = log_limits.Throttle()
+        self._removed = 0
+        self._lock = threading.Lock()  # a thread appends a container's output
 
     def begin(self) -> None:
         """Mark the start of a new process's output."""
-        self._start = self._size()
+        _, self._start = self.read(-1)
 
     def open(self) -> BinaryIO:
         """Return the output file for a new process. The caller closes it once the process has started.
 
-        For a masked log this is a pipe that the event loop masks and copies, so that the file never holds a secret.
+        It is a pipe that the event loop copies, so that the file never holds a secret or a flood.
         """
-        log = self.path.open("ab")
-        if not self._masked:
-            return log
-        log.close()
+        self.path.touch()
         ours, theirs = os.pipe()
         os.set_blocking(ours, False)
-        self._pipes[ours] = redaction.StreamRedactor()
+        self._pipes[ours] = redaction.StreamRedactor() if self._masked else _Lines()
         asyncio.get_running_loop().add_reader(ours, self._copy, ours)
         return os.fdopen(theirs, "wb")
 
@@ -66,20 +89,30 @@ class NodeLog:
             return
         asyncio.get_running_loop().remove_reader(pipe)
         os.close(pipe)
-        self.append(self._pipes.pop(pipe).finish())
+        self.finish(self._pipes.pop(pipe).finish())
 
     def append(self, masked: bytes) -> None:
-        if masked:
-            with contextlib.suppress(OSError), self.path.open("ab") as log:  # a full disk loses only log lines
-                log.write(masked)
+        """Store whole lines, unless they exceed the limits."""
+        self._write(self._throttle.admit(masked))
+
+    def finish(self, masked: bytes) -> None:
+        """Store the unfinished line with which a stream has ended."""
+        self._write(self._throttle.notice() + masked)
+
+    def _write(self, output: bytes) -> None:
+        if output:
+            with self._lock, contextlib.suppress(OSError):  # a full disk loses only log lines
+                with self.path.open("ab") as log:
+                    log.write(output)
+                self._removed += log_limits.cut(self.path)
 
     def tail(self) -> str:
         """Return the current process's last lines, formatted for an error message."""
         self.drain()
         try:
-            with self.path.open("rb") as log:
+            with self._lock, self.path.open("rb") as log:
                 size = log.seek(0, os.SEEK_END)
-                log.seek(max(self._start, size - PANIC_BYTES))
+                log.seek(max(0, self._start - self._removed, size - PANIC_BYTES))
                 output = log.read() + b"".join(redactor.unfinished() for redactor in self._pipes.values())
         except OSError:
             output = b""
@@ -96,13 +129,14 @@ class NodeLog:
 
         If `offset` is -1, return no bytes and the offset of the log's end.
         """
-        end = self._size()
-        if offset < 0 or end <= offset:
-            return b"", end
-        with self.path.open("rb") as log:
-            log.seek(offset)
-            piece = log.read(end - offset if bytes_max is None else min(end - offset, bytes_max))
-            return piece, offset + len(piece)
+        with self._lock:
+            end = self._size() + self._removed
+            if offset < 0 or end <= offset:
+                return b"", end
+            with self.path.open("rb") as log:
+                # A reader whose offset was removed continues after the file's start, which it must not get twice.
+                log.seek(max(offset - self._removed, min(offset, log_limits.EDGE_BYTES)))
+                return log.read(bytes_max), log.tell() + self._removed
 
     def _size(self) -> int:
         try:

@@ -33,6 +33,7 @@ from cluster.places.base import (
     Shaping,
     Usage,
 )
+from cluster.places.processes import log_limits
 from cluster.places.sim.coverage import Coverage
 from cluster.places.sim.election_quorum_check import Elections
 from cluster.places.sim.lock_table_check import differences
@@ -201,6 +202,7 @@ class SimPlace:
             home = self._folder / "nodes" / name
             home.mkdir(parents=True, exist_ok=True)
             (home / "node.log").write_text("".join(f"{line}\n" for line in node.log), encoding="utf-8")
+            log_limits.cut(home / "node.log")
             node.stop()
 
     # ---- links

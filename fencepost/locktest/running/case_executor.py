@@ -28,6 +28,7 @@ from fencepost.locktest.results.coverage import FileCoverage
 from fencepost.locktest.running import case_directories, fixed_addresses
 from fencepost.locktest.running.load import Load
 from fencepost.locktest.running.servers_used import ServersUsed
+from fencepost.report import timed_log
 from fencepost.run_folder import RunFolder
 from fencepost.runs import phases
 from fencepost.runs.early_end import EarlyEnd, StoppedEarly
@@ -130,6 +131,7 @@ class Executor:
         except Exception as problem:
             history = None
             outcome = replace(outcome, failure=outcome.failure or logged(problem, case.name))
+        timed_log.limit(folder, history, outcome.results)
         write_json(folder.results, outcome.to_dict())
         logger.info("case %s: %s after %.1f s", folder.path.name, outcome.failure or outcome.status, seconds)
         return Attempt(case, outcome, history, seconds)
@@ -147,6 +149,7 @@ class Executor:
                 claims = (claim for claim in stored.planned_rules.claims if proves_itself(claim) or not only_proof)
                 options = stored.planned_rules.options
                 results = stored.judge(history, Rules(tuple(claims), options))
+                timed_log.limit(folder, history, results)
                 if history.events:
                     outcome = Outcome(scenario, folder, results, enough="the test ended")
                     write_json(folder.results, outcome.to_dict())

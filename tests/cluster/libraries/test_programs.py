@@ -9,11 +9,11 @@ import psutil
 import pytest
 
 from cluster.errors import PlaceError
-from cluster.libraries import client_process, program_adapter
+from cluster.libraries import program_adapter
 from cluster.libraries.clients import LibraryClients
 from cluster.libraries.message_formats import LineProtocol, ProtocolError
 from cluster.places.base import ClockSetting
-from cluster.places.processes import vdso_clock
+from cluster.places.processes import log_limits, vdso_clock
 from cluster.registry import UnknownNameError
 from cluster.venvs import InstallError
 from fencepost.scenario import program_adapter_file
@@ -123,7 +123,7 @@ async def test_a_flood_loses_no_answer_and_leaves_a_bounded_log(start, tmp_path)
     one, client = await start(EVAL)
     assert (await client.acquire("yes | head -c 30M; yes | head -c 30M >&2; echo @fencepost yes", 1000, 0)).type == "ok"
     await one.kill()
-    assert (tmp_path / "clients" / "client-0.log").stat().st_size <= client_process.LOG_BYTES_MAX
+    assert (tmp_path / "clients" / "client-0.log").stat().st_size <= log_limits.FILE_BYTES_MAX
 
 
 @needs(vdso_clock.refusal())

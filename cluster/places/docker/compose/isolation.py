@@ -22,6 +22,7 @@ from cluster.errors import PlaceError
 from cluster.places.agents import name_server
 from cluster.places.docker.compose import mounts
 from cluster.places.docker.compose.compose_cli import Document
+from cluster.places.docker.container_settings import LOG_SIZE_MAX
 from cluster.places.docker.engine import NODE_LABEL, NODE_ROLE, ROLE_LABEL
 from cluster.places.docker.networks import Endpoint
 
@@ -155,6 +156,8 @@ def derive(
             service.pop(key, None)
         # The user's labels would make a running proxy, such as Traefik, send real traffic to the run.
         service["labels"] = dict(labels)
+        # By default, the engine's own copy of the output has no limit.
+        service["logging"] = {"driver": "json-file", "options": {"max-size": LOG_SIZE_MAX}}
         mode = service.pop("network_mode", "bridge")
         if name in nodes:
             _make_node(service, nodes[name][0])
