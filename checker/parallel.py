@@ -7,6 +7,7 @@ Without fork, or with a single job, the tasks run in the calling process.
 from __future__ import annotations
 
 import gc
+import math
 import multiprocessing
 import os
 import signal
@@ -18,13 +19,16 @@ from multiprocessing.connection import Connection, wait
 from multiprocessing.process import BaseProcess
 from typing import TypeVar
 
+from checker import cgroups
+
 T = TypeVar("T")
 Task = TypeVar("Task")
 
 
 def usable_cpus() -> int:
-    """Return the number of CPUs available to this process."""
-    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    """Return the number of CPUs available to this process. A fractional quota is rounded up."""
+    cpus = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    return min([cpus, *(math.ceil(quota.cores) for quota in cgroups.cpu_quotas().values())])
 
 
 def in_processes(

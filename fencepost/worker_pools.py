@@ -14,7 +14,6 @@ from __future__ import annotations
 import contextlib
 import importlib
 import logging
-import os
 import signal
 import time
 from collections.abc import Callable
@@ -23,7 +22,7 @@ from dataclasses import dataclass
 from multiprocessing import active_children, get_context
 from typing import Any, Protocol
 
-from checker.parallel import end_with_parent
+from checker.parallel import end_with_parent, usable_cpus
 from cluster import own_version
 from cluster.optional_dependencies import install_command
 
@@ -61,7 +60,7 @@ def named(text: str | None, jobs: int | None = None) -> Engine:
     Raises EngineError.
     """
     if text is None:
-        return Processes(jobs or os.cpu_count() or 1)
+        return Processes(jobs or usable_cpus())
     host, colon, port = text.removeprefix(DASK).rpartition(":")
     if not text.startswith(DASK) or not host or not colon or not port.isdigit():
         raise EngineError(f"found {text!r}; expected the address of a Dask scheduler, such as dask://10.0.0.7:8786")

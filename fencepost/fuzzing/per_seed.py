@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import math
-import os
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from checker.parallel import usable_cpus
 from checker.severity import proves_itself
 from checker.verdict import COVERAGE, Verdict
 from cluster.plurals import counted
@@ -40,7 +40,7 @@ class Search:
     ) -> None:
         self.tally = Tally()
         self._number = 0
-        cores = os.cpu_count() or 1
+        cores = usable_cpus()
         #: The default number of parallel runs. A cluster's nodes miss their timeouts on a busy machine.
         self.jobs = max(1, cores // 2) if any(map(seeded_runs.has_cluster, scenarios)) else WAITING_PER_CORE * cores
         self._plans = ((scenario, seed) for seed in seeds for scenario in scenarios)

@@ -20,7 +20,8 @@ from typing import Protocol
 
 from rich.console import Console
 
-from checker.parallel import end_with_parent
+from checker import cgroups
+from checker.parallel import end_with_parent, usable_cpus
 from fencepost import run_or_test
 from fencepost.job_dispatch import Dispatcher
 from fencepost.runs.results.outcome import Status
@@ -34,6 +35,8 @@ Ended = Callable[[Job, Entry], None]
 
 #: Library runs mostly wait, so several can share a core.
 WAITING_PER_CORE = 4
+#: The memory allowed for such a run, with its clients and its server.
+RUN_BYTES = 256 << 20
 
 
 class JobSource(Protocol):
@@ -51,7 +54,8 @@ def default_width(entries: Sequence[SuiteEntry]) -> int:
         with contextlib.suppress(ScenarioError):
             if (scenario := one.load()).library is None or scenario.test is not None:
                 return 1
-    return max(1, min(len(entries), WAITING_PER_CORE * (os.cpu_count() or 1)))
+    fitting = (free // RUN_BYTES for free in cgroups.free_bytes())
+    return max(1, min(len(entries), WAITING_PER_CORE * usable_cpus(), *fitting))
 
 
 def run(plan: JobSource, width: int, store: Path, spent_s: Callable[[], float], ended: Ended) -> bool:

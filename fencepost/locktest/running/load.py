@@ -1,7 +1,7 @@
 """Decides whether the machine has room for another case or cluster, so that a test or a search does not starve itself.
 
 The measure is the idle time of the cores. It counts containers, health checks and other programs, which no count of our
-own processes would.
+own processes would. Under a CPU quota, no more is idle than the quota leaves.
 
 1. Clusters come first. `ClusterRoom` raises their number while the idle cores would carry another one, and lowers it
    when no core is idle.
@@ -17,12 +17,13 @@ import contextlib
 import math
 import os
 from collections.abc import AsyncIterator, Callable, Collection, Iterator
-from pathlib import Path
 from time import process_time
 
 import psutil
 
+from checker import cgroups
 from checker.events import NEMESIS, Event
+from checker.parallel import usable_cpus
 from checker.timeline import BUSY, NANOSECONDS
 from fencepost.worker_pools import DaskPool
 
@@ -35,8 +36,8 @@ OWN_CORES = 0.5
 CASES_PER_CORE, UNFORKED_CASES_PER_CORE, CASES_MAX = 32, 8, 96
 #: Restarting nodes need far more CPU than the average, and each cluster takes a Docker network.
 CLUSTERS_PER_CORE, CLUSTERS_MAX = 3, 12
-#: The memory that must be free for another cluster.
-CLUSTER_BYTES = 2 << 30
+#: The memory that must be free for another cluster, and for each case that starts.
+CLUSTER_BYTES, CASE_BYTES = 2 << 30, 64 << 20
 #: The cores that a cluster is taken to need until that is measured, and at most: other programs may use the rest.
 CLUSTER_CORES_MAX = 2
 #: The share of the cores that must stay idle for work to be added, since elections and restarts come in bursts.
@@ -47,8 +48,6 @@ SATURATED = 0.05
 CASE_WINDOW_S, CLUSTER_WINDOW_S = 1, 15
 #: After a saturation no cluster is added for this long, since each wrong guess costs a start.
 BACKOFF_S = 120
-#: The files with a control group's memory limit and its use, in version 2 and version 1.
-_CGROUP_MEMORY = (("memory.max", "memory.current"), ("memory/memory.limit_in_bytes", "memory/memory.usage_in_bytes"))
 
 
 class IdleMeter:
@@ -58,6 +57,7 @@ class IdleMeter:
         self._window_s = window_s
         #: When the current window began, and the cores' total idle seconds then.
         self._start: tuple[float, float] | None = None
+        self._quotas: dict[str, cgroups.Quota] = {}
 
     def restart(self) -> None:
         self._start = None
@@ -68,7 +68,15 @@ class IdleMeter:
         if start is not None and now_s - start[0] < self._window_s:
             return None
         self._start = now_s, _idle_s()
-        return None if start is None else (self._start[1] - start[1]) / (now_s - start[0])
+        before, self._quotas = self._quotas, cgroups.cpu_quotas()
+        if start is None:
+            return None
+        window_s = now_s - start[0]
+        idle = (self._start[1] - start[1]) / window_s
+        for group, quota in self._quotas.items():
+            used_s = (quota.used_s or 0) - (before.get(group, quota).used_s or 0)
+            idle = min(idle, quota.cores - used_s / window_s)
+        return max(0, idle)
 
 
 class ClusterRoom:
@@ -114,7 +122,7 @@ class Load:
     def __init__(
         self, jobs: int | None = None, *, forks: bool = True, light: bool = False, clusters_min: int = 1
     ) -> None:
-        self._cores = cores = len(os.sched_getaffinity(0))
+        self._cores = cores = usable_cpus()
         usual = min(CASES_MAX, cores * (CASES_PER_CORE if forks else UNFORKED_CASES_PER_CORE))
         self._cases_max = jobs or usual
         self._share = usual // 4
@@ -130,6 +138,8 @@ class Load:
         self._rested = True
         self._meter = IdleMeter(CASE_WINDOW_S)
         self._idle_cores = 0.0
+        #: The free memory at the last measurement, less `CASE_BYTES` for each case that has begun since.
+        self._spare_bytes = _free_bytes()
         #: When the machine was last measured, on the event loop's clock.
         self._now_s = 0.0
         #: The names of the cases whose clients have not started yet.
@@ -151,6 +161,7 @@ class Load:
         self._now_s = time()
         if (idle := self._meter.read(self._now_s)) is not None:
             self._idle_cores = idle
+            self._spare_bytes = _free_bytes()
 
     def has_room(self, cases: int, clusters: int) -> bool:
         """Return whether a case without a cluster of its own may join the `cases` and `clusters` that run."""
@@ -158,6 +169,8 @@ class Load:
             clusters = 0  # they run on other machines
         has_idle_cpu = self._idle_cores >= HEADROOM * self._cores
         if len(self.starting) >= self._starts_max(has_idle_cpu=has_idle_cpu) or cases >= self._cases_max:
+            return False
+        if cases and self._spare_bytes < (1 + len(self.starting)) * CASE_BYTES:
             return False
         # The events of the cases show a lack of CPU only in their own clients and in a shipped server.
         sees_all = self._light and not clusters
@@ -211,6 +224,7 @@ class Load:
         """
         invoked: dict[int | str, int] = {}
         faulted = overwhelmed = False
+        self._spare_bytes -= CASE_BYTES
 
         def overwhelm() -> None:
             nonlocal overwhelmed
@@ -259,9 +273,4 @@ def _idle_s() -> float:
 
 
 def _free_bytes() -> int:
-    free = [psutil.virtual_memory().available]
-    for files in _CGROUP_MEMORY:
-        with contextlib.suppress(OSError, ValueError):  # there is no such group, or its limit is "max"
-            limit, used = (int(Path("/sys/fs/cgroup", name).read_text()) for name in files)
-            free.append(limit - used)
-    return min(free)
+    return min([psutil.virtual_memory().available, *cgroups.free_bytes()])

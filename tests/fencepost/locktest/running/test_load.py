@@ -6,6 +6,7 @@ import os
 
 import pytest
 
+from checker import cgroups
 from checker.events import NEMESIS, Event
 from checker.timeline import BUSY
 from cluster import places
@@ -14,6 +15,11 @@ from fencepost.locktest.running import load
 STARVED = Event(0, 0, NEMESIS, "info", BUSY)
 FAULT = Event(0, 0, NEMESIS, "info", "drop-reply", value={"action": "inject"})
 TIMEOUT = Event(1, 0, 0, "invoke", "acquire"), Event(2, 3 * 10**9, 0, "info", "acquire")
+
+
+@pytest.fixture(autouse=True)
+def no_quota(monkeypatch):
+    monkeypatch.setattr(cgroups, "cpu_quotas", dict)
 
 
 @pytest.fixture
@@ -48,6 +54,21 @@ def test_a_busy_machine_runs_fewer_cases_and_gives_clusters_their_share_first(me
     calm, busy = measured().has_room, measured(STARVED).has_room
     assert most(measured(idle=1).has_room, 3) == most(calm, 0) > most(calm, 3)
     assert most(calm, 0) > most(busy, 0) > most(busy, 2) > 0
+
+
+def test_without_free_memory_cases_run_one_at_a_time(measured):
+    assert most(measured(idle=2, free_gb=0).has_room, 0) == 1
+
+
+def test_a_quota_that_is_used_up_leaves_no_room_on_an_idle_host(monkeypatch):
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _: set(range(64)))
+    meter, idle = load.IdleMeter(10), []
+    for now_s, used_s in ((0, 0), (10, 5), (20, 25)):
+        monkeypatch.setattr(load, "_idle_s", lambda now_s=now_s: 60 * now_s)
+        monkeypatch.setattr(cgroups, "cpu_quotas", {"/job": cgroups.Quota(2, used_s)}.copy)
+        idle.append(meter.read(now_s))
+    assert idle == [None, 1.5, 0]
+    assert load.Load().clusters_max == 2 * load.CLUSTERS_PER_CORE
 
 
 def test_a_harness_that_is_busy_relaying_adds_no_cases_beyond_the_minimum(measured):
