@@ -29,6 +29,7 @@ class Subject:
     `sha256` is the hex digest of the artefact: a file, a directory's files, or an image ID. `code_sha256` covers the
     installed files of a Python distribution, so it is equal for a folder and the wheel built from it. `modified` means
     that tracked files differed from `commit`. `repo_digests` are an image's names in registries, as NAME@sha256:SUM.
+    `layers_sha256` covers an image's layers and settings: the containerd store gives even a cached build a new ID.
     """
 
     kind: Kind
@@ -39,6 +40,7 @@ class Subject:
     modified: bool = False
     code_sha256: str | None = None
     repo_digests: tuple[str, ...] = ()
+    layers_sha256: str | None = None
 
     @staticmethod
     def of_path(kind: Kind, path: Path, name: str | None = None, version: str | None = None) -> Subject:
@@ -77,6 +79,8 @@ class Subject:
 
     def same_code(self, other: Subject) -> bool:
         """Return whether `other` is the same code. Compare digests if both have one, or else names and versions."""
+        if self.layers_sha256 and self.layers_sha256 == other.layers_sha256:
+            return True
         if self.code_sha256 and other.code_sha256:
             return self.code_sha256 == other.code_sha256
         if self.sha256 and other.sha256:
@@ -90,6 +94,20 @@ class SupportsSubjects(Protocol):
 
     def subjects(self) -> Sequence[Subject]:
         """Identify the code under test, most important first. Called before the start and again after the run."""
+
+
+def build_digests(components: Sequence[Subject]) -> tuple[str, str]:
+    """Return two digests of all the code of a run: the one to store, and the one that earlier releases stored.
+
+    The code is unchanged if a stored digest equals either. The second takes an image's ID for its identity.
+    """
+    by_id = [str(part.code_sha256 or part.sha256 or part.version) for part in components]
+    by_layers = [part.layers_sha256 or name for part, name in zip(components, by_id, strict=True)]
+
+    def short(names: list[str]) -> str:
+        return hashlib.sha256(" ".join(sorted(set(names))).encode()).hexdigest()[:12]
+
+    return short(by_layers), short(by_id)
 
 
 def digest(path: Path) -> str:

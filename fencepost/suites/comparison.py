@@ -15,8 +15,10 @@ from enum import StrEnum
 from math import comb, sqrt
 from typing import Any
 
+from cluster.code_identity import build_digests
 from cluster.plurals import counted
 from fencepost.exits import Exit
+from fencepost.run_folder import RunFolder
 from fencepost.store.index import Run
 from fencepost.suites import run_bugs
 from fencepost.suites.run_bugs import Bug
@@ -134,7 +136,16 @@ def _unreplaced(runs: Sequence[Run]) -> set[str]:
 
 def newest_builds(runs: Iterable[Run]) -> list[Run]:
     """Return the runs of the build that each scenario tested last under each version, newest first."""
-    return [run for group in _by_version(runs) for run in group if run.build == group[0].build]
+    return [run for group in _by_version(runs) for run in group if _same_build(run, group[0])]
+
+
+def _same_build(run: Run, other: Run) -> bool:
+    """Return whether two runs tested the same code. The index knows an image only by its ID, which can change."""
+    if run.build == other.build:
+        return True
+    if run.path is None or other.path is None:
+        return False
+    return build_digests(RunFolder(run.path).components())[0] == build_digests(RunFolder(other.path).components())[0]
 
 
 def ambiguities(runs: Iterable[Run]) -> list[str]:
@@ -143,8 +154,8 @@ def ambiguities(runs: Iterable[Run]) -> list[str]:
     notes = []
     for group in groups:
         newest = group[0]
-        if older := [run for run in group if run.build != newest.build]:
-            builds = len({run.build for run in group})
+        if older := [run for run in group if not _same_build(run, newest)]:
+            builds = 1 + len({run.build for run in older})
             others = [label for label in labels(older) if label != newest.label] or ["other code"]
             notes.append(
                 f"{newest.version} names {builds} builds in {newest.scenario}. The newest is compared,"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import re
 from collections.abc import Callable
@@ -60,10 +61,24 @@ def pull_if_missing(client: docker.DockerClient, reference: str, say: Callable[[
 
 
 def subject(reference: str, found: Image) -> Subject:
-    """Identify an image by its ID, and by its commit if it has the standard label."""
+    """Identify an image by its ID and its content, and by its commit if it has the standard label."""
     commit = found.labels.get("org.opencontainers.image.revision")
     image_id, published = str(found.id).removeprefix("sha256:"), tuple(found.attrs.get("RepoDigests") or ())
-    return Subject("image", *split_reference(reference), image_id, commit, repo_digests=published)
+    name, tag = split_reference(reference)
+    return Subject("image", name, tag, image_id, commit, repo_digests=published, layers_sha256=_content_digest(found))
+
+
+def _content_digest(found: Image) -> str | None:
+    """Return a digest of all that decides how an image's containers behave; None if the engine lists no layers."""
+    if not (layers := (found.attrs.get("RootFS") or {}).get("Layers")):
+        return None
+    # Some engines list empty settings, and others omit them. These three only describe the build.
+    settings = {
+        name: value
+        for name, value in (found.attrs.get("Config") or {}).items()
+        if value and name not in ("Labels", "Image", "Hostname")
+    }
+    return hashlib.sha256(json.dumps([layers, settings], sort_keys=True).encode()).hexdigest()
 
 
 def subjects(client: docker.DockerClient, system: System) -> list[Subject]:

@@ -7,6 +7,7 @@ relative to the project's directory, and each service has its image's ID and the
 from __future__ import annotations
 
 import contextlib
+import itertools
 import os
 import re
 from collections.abc import Iterator, Mapping
@@ -106,7 +107,7 @@ def differences(scenario: Scenario, earlier: RunFolder, now: RunFolder) -> Itera
         yield f"this run used the recorded {', '.join(unset)}; set a variable in the environment to override it"
     if scenario.deployment.files == (os.path.abspath(stored_compose_file(earlier)),):
         yield f"this run used the configuration stored in {stored_compose_file(earlier)}, not a working copy"
-    old, new = _settings(earlier), _settings(now)
+    old, new = _settings(earlier), _settings(now, _rebuilt(earlier, now))
     if not old or not new:
         return
     changes = _changes(old, new)
@@ -124,11 +125,20 @@ def fingerprint(run: RunFolder) -> Iterator[tuple[str, str]]:
             yield from ((f"{name}.{key}", value) for key, value in _flattened(settings))
 
 
-def _settings(run: RunFolder) -> dict[str, dict[str, str]]:
-    """Return the COMPARED settings of each service, flattened; {} if the run stored none that can be read."""
+def _rebuilt(earlier: RunFolder, now: RunFolder) -> dict[str, str]:
+    """Return the earlier ID of each image that has the same content now, by its present ID."""
+    pairs = itertools.product(earlier.components(), now.components())
+    return {f"sha256:{new.sha256}": f"sha256:{old.sha256}" for old, new in pairs if old.same_code(new)}
+
+
+def _settings(run: RunFolder, image_ids: Mapping[str, str] | None = None) -> dict[str, dict[str, str]]:
+    """Return each service's COMPARED settings, flattened and with `image_ids` replaced; {} if none can be read."""
     try:
         yaml_parsing.require_limits(content := stored_compose_file(run).read_bytes())
         services = yaml.safe_load(content)["services"]
+        for service in services.values():
+            if image_ids and service.get(IMAGE_ID) in image_ids:
+                service[IMAGE_ID] = image_ids[service[IMAGE_ID]]
         return {name: dict(_flattened(service)) for name, service in services.items()}
     except (OSError, yaml.YAMLError, yaml_parsing.LimitError, TypeError, KeyError, AttributeError):
         return {}

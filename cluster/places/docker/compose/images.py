@@ -11,6 +11,7 @@ import contextlib
 import graphlib
 import hashlib
 import json
+import os
 import re
 import shutil
 import tempfile
@@ -28,6 +29,8 @@ from cluster.places.docker.compose.compose_cli import Document
 REPOSITORY = "fencepost/compose"
 #: Python 3 for starter projects, which must also run where no registry is reachable.
 PYTHON = "localhost/fencepost-python"
+#: An attestation gives each build a new ID, and the engine drops the last one, which a parallel run may be starting.
+_NO_ATTESTATIONS = {"BUILDX_NO_DEFAULT_ATTESTATIONS": "1"}
 #: What precedes an image's name in a Dockerfile, and the name. An argument's default may be used in a later `FROM`.
 _IMAGE_USE = re.compile(r"""(?im)(^\s*FROM\s+(?:--\S+\s+)*|[-,]from=|^\s*ARG\s+\w+=["']?)([^\s,"']+)""")
 
@@ -92,7 +95,7 @@ def ensure(client: docker.DockerClient, project: Document, say: Callable[[str], 
             say(f"building the image of {names[image]}")
             service = {"image": image, "build": builds[image]}
             document = {"services": {"image": service}, "secrets": project.get("secrets", {})}
-            compose_cli.run(["-p", "fencepost", "-f", "-", "build"], document)
+            compose_cli.run(["-p", "fencepost", "-f", "-", "build"], document, os.environ | _NO_ATTESTATIONS)
 
 
 def _builders(project: Document) -> dict[str, Document]:
@@ -106,7 +109,7 @@ def _builders(project: Document) -> dict[str, Document]:
 
 
 def _without_outputs(build: Document) -> Document:
-    return {key: value for key, value in build.items() if key not in ("tags", "cache_to")}
+    return {key: value for key, value in build.items() if key not in ("tags", "cache_to", "provenance", "sbom")}
 
 
 def _full_name(image: str) -> str:

@@ -1,0 +1,68 @@
+"""An unchanged build is the same code, although the containerd image store gives it a new ID."""
+
+import hashlib
+import json
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+from docker.models.images import Image
+
+from cluster.code_identity import build_digests
+from cluster.places.docker import node_image
+from cluster.places.docker.compose import compose_cli, images
+from fencepost.run_folder import RunFolder
+from fencepost.runs.provenance import containers
+from fencepost.scenario.replay_code_lookup import stored_compose_file
+from fencepost.store import index
+from fencepost.suites import comparison
+
+
+def built(image_id, layers=("a", "b"), **settings):
+    attributes = {"Id": f"sha256:{image_id}", "RootFS": {"Layers": layers}, "Config": {"Cmd": ["serve"], **settings}}
+    return node_image.subject("lock:dev", Image(attributes))
+
+
+def stored(path, image):
+    run = RunFolder(path)
+    stored_compose_file(run).parent.mkdir(parents=True)
+    services = {"lock": {containers.IMAGE_ID: f"sha256:{image.sha256}"}}
+    stored_compose_file(run).write_text(json.dumps({"services": services}))
+    run.versions.write_text(json.dumps({"subject": image.to_dict(), "components": [image.to_dict()]}))
+    run.scenario.write_text("time_limit: 1s\n")
+    run.results.write_text(json.dumps({"verdict": "valid"}))
+    return run
+
+
+@pytest.mark.parametrize(
+    ("before", "same"),
+    [
+        (built("1"), True),
+        (built("1", Labels={"built": "yesterday"}, Image="sha256:0", User="", Tty=False), True),
+        (replace(built("2"), layers_sha256=None), True),
+        (replace(built("1"), layers_sha256=None), False),
+        (built("1", ("b", "a")), False),
+        (built("1", Env=["FSYNC=0"]), False),
+    ],
+)
+def test_findings_replays_and_diff_agree_on_whether_an_image_has_changed(tmp_path, before, same):
+    now = built("2")
+    assert now.same_code(before) == same
+    assert (build_digests([before])[0] in build_digests([now])) == same
+    runs = stored(tmp_path / "s/1", before), stored(tmp_path / "s/2", now)
+    scenario = SimpleNamespace(deployment=SimpleNamespace(variables=(), files=()))
+    assert any(containers.differences(scenario, *runs)) != same
+    assert len(comparison.newest_builds(index.runs(tmp_path, keep=False))) == 1 + same
+
+
+def test_the_digest_that_earlier_releases_stored_still_matches():
+    assert hashlib.sha256(b"2").hexdigest()[:12] in build_digests([built("2")])
+
+
+def test_a_project_is_built_without_attestations(tmp_path, monkeypatch):
+    calls = []
+    monkeypatch.setattr(compose_cli, "run", lambda *arguments: calls.append(arguments))
+    build = {"context": str(tmp_path)}
+    images.ensure(None, {"services": {"lock": {"build": build | {"provenance": "true", "sbom": "true"}}}}, print)
+    [(_, document, environment)] = calls
+    assert (document["services"]["image"]["build"], environment["BUILDX_NO_DEFAULT_ATTESTATIONS"]) == (build, "1")
