@@ -17,6 +17,7 @@ from fencepost import audit_folder
 
 #: The errors for a full disk or an exceeded quota.
 DISK_FULL_ERRORS = (errno.ENOSPC, errno.EDQUOT)
+UNWRITABLE = "the store cannot be written"
 MASKED_NOTE = "# Secrets were replaced with ***. Put back any that a replay needs.\n"
 
 
@@ -90,7 +91,7 @@ def is_unwritable(path: Path, problem: OSError) -> bool:
 
 def unwritable(path: Path, problem: OSError) -> str:
     """Return the message for a failed write to the store. It adds the path, which the OS error often lacks."""
-    return f"the store cannot be written: {path}: {problem.strerror or problem}"
+    return f"{UNWRITABLE}: {path}: {problem.strerror or problem}"
 
 
 def has_earlier_output(path: Path) -> bool:

@@ -10,6 +10,7 @@ from rich.console import Console
 
 from fencepost import changed_calls, replays
 from fencepost.locktest import runner as locktest
+from fencepost.locktest.checkpoints import FileBugs
 from fencepost.replays.terminal import Display
 from fencepost.report.bug_entry import BugEntry
 from fencepost.runs import runner
@@ -18,11 +19,19 @@ from fencepost.scenario import Scenario
 from fencepost.scenario.reproduces import Reproduces
 
 
-def run(scenario: Scenario, store: Path, console: Console, *, find_line: bool = True, **run_options: Any) -> Outcome:
+def run(
+    scenario: Scenario,
+    store: Path,
+    console: Console,
+    *,
+    find_line: bool = True,
+    file_bugs: FileBugs | None = None,
+    **run_options: Any,
+) -> Outcome:
     """Run the scenario, or all its cases if it has a `test` field, and return the outcome. Raises UserError."""
     if scenario.test is None:
         return runner.run(scenario, store, console, find_line=find_line, **run_options)
-    _, outcome = locktest.run(scenario, store, console)
+    _, outcome = locktest.run(scenario, store, console, file_bugs=file_bugs)
     return outcome
 
 

@@ -33,6 +33,7 @@ from fencepost.findings import accepted as accepted_file
 from fencepost.suites import entry_runner as suites
 from fencepost.suites import findings_update, latest_releases, local_workers, runner, tables
 from fencepost.suites.case_ledger import CaseLedger
+from fencepost.suites.early_filing import EarlyFiling
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Plan
 from fencepost.suites.reports import Reports
@@ -143,8 +144,10 @@ def suite(
         ledger=CaseLedger(where),
     )
     progress.print(f"seed        {journal.seed}", markup=False, highlight=False)
+    reports.withdraw(create=True)
+    filing = EarlyFiling(where, journal.name)
     try:
-        entries = runner.run(plan, journal, folder, progress, width, cluster)
+        entries = runner.run(plan, journal, folder, progress, width, cluster, filing=filing)
     except EngineError as problem:
         raise UserError(f"--engine: {problem}") from None
     result, found = findings_update.conclude(
@@ -158,13 +161,19 @@ def suite(
         only_safety=SAFETY in conditions,
         interrupted=journal.interrupted,
     )
+    result = replace(result, shortage=journal.shortage)
     if not journal.interrupted:
         found = replace(found, notes=(*found.notes, *plan.notes()))
     journal.end(result.exit)
     tables.show(result, found, console)
     _warn(filter(None, (found.problem, *found.notes)), console)
     for path, write in reports.writers(result, found):
-        write_file(path, write)
+        try:
+            write_file(path, write)
+        except UserError as problem:
+            if not journal.shortage:  # otherwise the exit code must still say what was found
+                raise
+            _warn([str(problem)], console)
     if on_new is not None:
         _warn(findings_update.announce(on_new, found, where), console)
     console.print(tables.last_line(result, found.news(result), journal.spent_s()), soft_wrap=True)

@@ -29,7 +29,7 @@ class Filing:
     """`known` has the stored and the new findings, and `news` the bug IDs that make each stored one new again."""
 
     def __init__(self, stored: Mapping[str, Finding]) -> None:
-        self._stored = stored
+        self._stored = {name: finding for name, finding in stored.items() if finding.nights}
         self._of_entry: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
         self.known = dict(stored)
         self.news: defaultdict[str, set[str]] = defaultdict(set)

@@ -58,6 +58,12 @@ class SuiteRunCounts:
     build: str = ""
     commit: str = ""
     fixed: bool = False
+    #: Whether the suite run has yet to report these counts: it is still running, or was killed.
+    provisional: bool = False
+
+    @property
+    def suite_name(self) -> str:
+        return self.suite.partition("/")[0]
 
     @property
     def label(self) -> str:

@@ -6,11 +6,16 @@ findings/f7c1e02a/finding.json    bug IDs, entry, counts per suite run, state
                   history.jsonl   the part of its history that shows the violation
                   issue.md        the text for an issue tracker
                   repro.yaml, versions.json, requirements.txt, code/, nodes/*/*.log    copied from its run
+
+A suite run files each bug at once, with *provisional* counts, and all of them again at its end. Provisional counts that
+the final filing does not replace come from a run that was killed or met a full disk. They are reported as they are.
 """
 
 from __future__ import annotations
 
 import contextlib
+import os
+import shutil
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
@@ -32,6 +37,8 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.result_entry import Entry
 from nemesis.kinds import RANDOM
+
+TIME_FORMAT = "%Y-%m-%dT%H:%M:%SZ"
 
 
 class Shown(NamedTuple):
@@ -57,6 +64,8 @@ class Update:
     news: dict[str, set[str]] = field(default_factory=dict)
     #: By bug ID: the IDs under which earlier releases would have counted its violations.
     once_part_of: dict[str, set[str]] = field(default_factory=dict)
+    #: The IDs of the findings that only an unfinished run has shown.
+    recovered: list[str] = field(default_factory=list)
 
     @contextlib.contextmanager
     def writing(self, folder: Path) -> Iterator[None]:
@@ -81,31 +90,118 @@ def save(folder: Path, finding: Finding) -> None:
     write_text(folder / finding.id / "finding.md", page(finding))
 
 
-def update(folder: Path, entries: Sequence[Entry], time: str, suite: str = "", *, announce: bool = False) -> Update:
+def update(
+    folder: Path,
+    entries: Sequence[Entry],
+    time: str,
+    suite: str = "",
+    *,
+    announce: bool = False,
+    provisional: bool = False,
+) -> Update:
     """Update the stored findings with a suite run's results: those that occurred, and those that did not recur.
 
     If the suite run `suite` was resumed, its earlier counts are replaced. `announce` marks new findings for `--on-new`.
+    A `provisional` update has only some of the suite run's entries, so it records only what they show.
     """
-    sightings = [Sighting(place, one, RunFolder(one.folder)) for place, one in enumerate(entries) if one.folder]
-    result = Update({one.id: _migrated(one, folder, sightings) for one in load(folder)})
-    filed = _file(result, [(sighting, one) for sighting in sightings for one in sighting.violations()])
-    _keep_examples(result, folder, filed)
-    for finding in result.known.values():
-        seen = filed.get(finding.id, [])
-        others = [sighting for sighting in sightings if sighting.ran_scenario_of(finding)]
+    sightings = [Sighting(place, entry, RunFolder(entry.folder)) for place, entry in enumerate(entries) if entry.folder]
+    seen = [(sighting, violation) for sighting in sightings for violation in sighting.violations()]
+    with _locked(folder, create=bool(seen)):
+        night = _Night(folder, sightings, SuiteRunCounts(time, 0, 0, suite=suite, provisional=provisional))
+        return night.update(seen, announce=announce)
+
+
+@contextlib.contextmanager
+def _locked(folder: Path, *, create: bool) -> Iterator[None]:
+    """Exclude the parallel runs of a suite from the findings directory, where the platform allows it."""
+    with contextlib.ExitStack() as stack:
+        with contextlib.suppress(OSError, ImportError):  # the writes report an unusable directory
+            import fcntl  # POSIX only
+
+            if create:
+                folder.mkdir(parents=True, exist_ok=True)
+            handle = os.open(folder, os.O_RDONLY)
+            stack.callback(os.close, handle)
+            fcntl.flock(handle, fcntl.LOCK_EX)
+            stack.callback(fcntl.flock, handle, fcntl.LOCK_UN)  # a forked process may share the handle
+        yield
+
+
+class _Night:
+    """One update of the findings. `stamp` has the fields that the counts of all findings share."""
+
+    def __init__(self, folder: Path, sightings: Sequence[Sighting], stamp: SuiteRunCounts) -> None:
+        self._folder = folder
+        self._sightings = sightings
+        self._stamp = stamp
+        self._stored = {finding.id: _migrated(finding, folder, sightings) for finding in load(folder)}
+
+    def update(self, seen: Sequence[Seen], *, announce: bool) -> Update:
+        before = {name: self._before(finding) for name, finding in self._stored.items()}
+        drafts = {name for name, finding in before.items() if self._is_filed_again(finding, seen)}
+        result = Update({name: finding for name, finding in before.items() if name not in drafts})
+        filed = _file(result, seen)
+        for name in filed:
+            for night in self._replaced(name):
+                if night.news:
+                    result.news.setdefault(name, set()).update(night.news)
+        _keep_examples(result, self._folder, filed, provisional=self._stamp.provisional)
+        for name, finding in result.known.items():
+            changed, causes = _with_causes(finding, [violation for _, violation in filed.get(name, ())])
+            if (counts := self._counts(changed, filed.get(name, []), result)) is None:
+                result.known[name] = self._stored[name]
+                continue
+            counts = replace(counts, causes=causes or counts.causes)
+            result.known[name] = self._with_night(changed, counts, filed.get(name, ()), announce=announce)
+            result.counted.append(name)
+            with result.writing(self._folder):
+                save(self._folder, result.known[name])
+        if result.problem is None:
+            for name in drafts - result.known.keys():  # the whole test has made them part of another finding
+                shutil.rmtree(self._folder / name, ignore_errors=True)
+        return result
+
+    def _replaced(self, name: str) -> list[SuiteRunCounts]:
+        """Return a finding's counts that are provisional, or from before this suite run was resumed."""
+        suite = self._stamp.suite
+        nights = self._stored[name].nights if name in self._stored else ()
+        return [night for night in nights if night.provisional or (suite and night.suite == suite)]
+
+    def _before(self, finding: Finding) -> Finding:
+        replaced = self._replaced(finding.id)
+        return replace(finding, nights=tuple(night for night in finding.nights if night not in replaced))
+
+    def _is_filed_again(self, finding: Finding, seen: Sequence[Seen]) -> bool:
+        """Return whether a finding is only this suite run's draft. A whole test groups and names its bugs better."""
+        stamp = self._stamp
+        is_draft = all(night.provisional and night.suite == stamp.suite for night in self._stored[finding.id].nights)
+        shown = (violation.signature for _, violation in seen if not violation.repeat)
+        return is_draft and not stamp.provisional and any(map(finding.id_of, shown))
+
+    def _counts(self, finding: Finding, seen: Sequence[Seen], result: Update) -> SuiteRunCounts | None:
+        """Return the finding's counts in this suite run; None if the suite run says nothing about it."""
+        stamp = self._stamp
+        if stamp.provisional and not seen:
+            return None
+        others = [sighting for sighting in self._sightings if sighting.ran_scenario_of(finding)]
+        earlier = next((night for night in self._replaced(finding.id) if night.seen), None)
+        if not seen and earlier is not None and (others or earlier.suite_name == stamp.suite_name):
+            result.recovered.append(finding.id)
+            return replace(earlier, provisional=False)
         if not seen and not others:
-            continue
-        changed, causes = _with_causes(finding, [violation for _, violation in seen])
-        counts = replace(_counts(changed, seen, others, RunFolder(folder / finding.id)), causes=causes)
-        counts = replace(counts, time=time, suite=suite, news=tuple(result.news.get(finding.id, ())))
-        changed = _with_night(changed, counts, seen, announce=announce)
-        if not any(night.seen for night in changed.nights):
-            continue  # the run that showed it was deleted before the suite was resumed
-        result.known[finding.id] = changed
-        result.counted.append(finding.id)
-        with result.writing(folder):
-            save(folder, changed)
-    return result
+            return None
+        counts = _counts(finding, seen, others, RunFolder(self._folder / finding.id))
+        news = tuple(sorted(result.news.get(finding.id, ())))
+        return replace(counts, time=stamp.time, suite=stamp.suite, provisional=stamp.provisional, news=news)
+
+    def _with_night(self, finding: Finding, counts: SuiteRunCounts, seen: Sequence[Seen], *, announce: bool) -> Finding:
+        names = {*finding.scenarios, *(sighting.entry.name for sighting, _ in seen)}
+        was_reported = any(night.seen and not night.provisional for night in self._replaced(finding.id))
+        counts = replace(counts, provisional=counts.provisional and not was_reported)
+        finding = replace(finding, nights=(*finding.nights, counts), scenarios=tuple(sorted(names)))
+        if announce and finding.state is State.NEW and not was_reported:
+            return replace(finding, unannounced=True)
+        return finding
 
 
 def _counts(finding: Finding, seen: Sequence[Seen], others: Sequence[Sighting], example: RunFolder) -> SuiteRunCounts:
@@ -129,20 +225,6 @@ def _counts(finding: Finding, seen: Sequence[Seen], others: Sequence[Sighting], 
         commit=commit_of(witnesses[0].run) or "",
         fixed=passed and finding.always_shows and build != finding.last_seen.build,
     )
-
-
-def _with_night(finding: Finding, counts: SuiteRunCounts, seen: Sequence[Seen], *, announce: bool) -> Finding:
-    """Return the finding with the counts of a suite run. They replace those from before that run was resumed."""
-    replaced = [night for night in finding.nights if counts.suite and night.suite == counts.suite]
-    earlier = (night for night in finding.nights if night not in replaced)
-    news = {*counts.news, *(name for night in replaced for name in night.news)}
-    names = {*finding.scenarios, *(sighting.entry.name for sighting, _ in seen)}
-    nights = (*earlier, replace(counts, news=tuple(sorted(news))))
-    finding = replace(finding, nights=nights, scenarios=tuple(sorted(names)))
-    announced_before = any(night.seen for night in replaced)
-    if announce and counts.seen and finding.state is State.NEW and not announced_before:
-        return replace(finding, unannounced=True)
-    return finding
 
 
 def has_example_of(violation: Violation, known: Iterable[Finding]) -> bool:
@@ -237,7 +319,7 @@ def _offers(result: Update, filed: dict[str, list[Seen]]) -> dict[tuple[int, str
     return offers
 
 
-def _keep_examples(result: Update, folder: Path, filed: dict[str, list[Seen]]) -> None:
+def _keep_examples(result: Update, folder: Path, filed: dict[str, list[Seen]], *, provisional: bool) -> None:
     """Give each finding the best of the examples that it has and is offered. Each history is read once."""
     offers = _offers(result, filed)
     current: set[str] = set()
@@ -246,6 +328,8 @@ def _keep_examples(result: Update, folder: Path, filed: dict[str, list[Seen]]) -
         for key in keys:
             sighting, violation = offers[key]
             finding = result.known[key[1]]
+            if provisional and finding.entry is not None and finding.id not in result.news:
+                continue
             events = sighting.events() if events is None else events
             repeatable = sighting.failure is not None and sighting.failure.repeatable
             example = Example(violation, sighting.run, events, repeatable=repeatable)
@@ -256,6 +340,8 @@ def _keep_examples(result: Update, folder: Path, filed: dict[str, list[Seen]]) -
             with result.writing(folder):
                 if outdated or example.beats(finding, current=finding.id in current) or not target.versions.exists():
                     result.known[finding.id] = example.describing(finding)
+                    if provisional:  # a running test's example has no run directory in the store yet
+                        result.known[finding.id] = replace(result.known[finding.id], run=None)
                     current.add(finding.id)
                     example.write(target)
 

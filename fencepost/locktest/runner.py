@@ -27,6 +27,7 @@ from fencepost.diagnosis import client_traces
 from fencepost.exits import Exit, UserError
 from fencepost.locktest import strategies
 from fencepost.locktest.cases.case_scenario import Cause
+from fencepost.locktest.checkpoints import Checkpoints, FileBugs
 from fencepost.locktest.clusters import dask_batches, worker
 from fencepost.locktest.judging import confirmation
 from fencepost.locktest.judging.run_log import RunLog
@@ -48,7 +49,7 @@ from fencepost.runs.results import record, tables
 from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario, adapters, container_fields, dump
 from fencepost.scenario.writer import dump_repro
-from fencepost.store import layout
+from fencepost.store import disk_space, layout
 from fencepost.terminal_escaping import indented
 from fencepost.worker_pools import DaskPool
 
@@ -68,11 +69,12 @@ def run(
     exit_first: bool = False,
     verbose: bool = False,
     dask: DaskPool | None = None,
+    file_bugs: FileBugs | None = None,
 ) -> tuple[LockTestResult, Outcome]:
     """Run the cases of a scenario with a `test` field, `jobs` at a time, and print the result. Raises UserError.
 
     With `exit_first`, the test ends at the first confirmed failure that is not tolerated. With `dask`, its workers run
-    the cluster cases.
+    the cluster cases. A suite passes `file_bugs`, and then prints the bugs itself.
     """
     subject = subject_of(scenario)
     if dask is not None and userns_fork.is_needed(subject.base):  # a user namespace has no route to the scheduler
@@ -89,7 +91,9 @@ def run(
         except (venvs.InstallError, layout.StoreError) as problem:
             raise UserError(str(problem)) from problem
         context = Context(folder, time.monotonic(), jobs, dask)
-        test = _Test(strategy_type(subject, context), context, tolerance or Tolerance(), exit_first=exit_first)
+        checkpoints = Checkpoints(scenario, folder, file_bugs)
+        strategy = strategy_type(subject, context)
+        test = _Test(strategy, context, tolerance or Tolerance(), checkpoints, exit_first=exit_first)
         test.interrupts.first = interrupted
         with layout.logging_to(folder.log), test.interrupts.deferred(folder.path), event_loop.responsive():
             end_with_caller()
@@ -98,7 +102,8 @@ def run(
                     record.write(folder, scenario)
                     write_text(folder.scenario, dump(scenario))
                     if test.interrupts.first is None:
-                        event_loop.run(test.run(console))
+                        with disk_space.reserved(folder.path):
+                            event_loop.run(test.run(console))
                     done, outcome = test.write(scenario)
                     if outcome.signal != test.interrupts.first:  # it came during the writing, and must not exit with 0
                         done, outcome = test.write(scenario)
@@ -107,10 +112,10 @@ def run(
             except OSError as problem:
                 if not is_unwritable(folder.path, problem):
                     raise
-                raise UserError(unwritable(folder.path, problem)) from problem
+                done, outcome = test.unwritten(scenario, unwritable(folder.path, problem))
             if (files := code_copy.left_out(folder, "secrets", "others")) is not None:
                 console.print(tables.row("not stored", files), soft_wrap=True)
-            terminal.show(done, console, verbose=verbose)
+            terminal.show(done, console, verbose=verbose, with_bugs=file_bugs is None)
         return done, outcome
 
     return userns_fork.run(work) if userns_fork.is_needed(subject.base) else work()
@@ -138,7 +143,10 @@ def _prepare(base: Scenario, console: Console) -> str | None:
 class _Test:
     """Drives a strategy, shows its bugs as they are confirmed, and writes its result."""
 
-    def __init__(self, strategy: Strategy, context: Context, tolerance: Tolerance, *, exit_first: bool) -> None:
+    def __init__(
+        self, strategy: Strategy, context: Context, tolerance: Tolerance, checkpoints: Checkpoints, *, exit_first: bool
+    ) -> None:
+        self.checkpoints = checkpoints
         self.interrupts = Interrupts()
         self.progress = strategy.progress
         self._strategy = strategy
@@ -148,6 +156,8 @@ class _Test:
         self._exit_first = exit_first or strategy.stops_at_first_bug
         #: The reasons why the test ended early or is incomplete.
         self._ended: list[tuple[Exit, str]] = []
+        #: The message about a full disk, if that ended the test.
+        self.shortage: str | None = None
 
     async def run(self, console: Console) -> None:
         interrupts = self.interrupts
@@ -158,21 +168,27 @@ class _Test:
         try:
             await interrupts.over(asyncio.wait_for(work, None))
         except* asyncio.CancelledError:
-            if not interrupts.first:
+            if not (interrupts.first or self.shortage):
                 self._ended.append((Exit.UNKNOWN, self._strategy.stop_reason))
         except* Exception as problems:
-            self._ended.append((Exit.HARNESS, f"Fencepost failed: {logged(problems, 'the test')}"))
+            failure = logged(problems, "the test")
+            self.shortage = self.shortage or disk_space.shortage_in(problems, self._context.folder.path)
+            if not self.shortage:
+                self._ended.append((Exit.HARNESS, f"Fencepost failed: {failure}"))
         finally:
             for task in (failures, stop):
                 task.cancel()
         self.progress.doing = "writing the reports"
+        if self.shortage:
+            self._ended.append((Exit.HARNESS, self.shortage))
         ended_for_a_reason = self._ended or interrupts.first or self._state.omissions.unusable
         if not self._state.agenda.complete and not ended_for_a_reason:
             self._ended.append((Exit.COVERAGE, "the time was up before the lock's requests had been recorded"))
-        self._ended += self._strategy.conclude(hurried=interrupts.hurried)
+        # The runs that met a full disk have incomplete histories, and their nodes may have failed because of it.
+        self._ended += self._strategy.conclude(hurried=interrupts.hurried or bool(self.shortage))
 
     async def _show_failures(self, console: Console, work: asyncio.Task[None]) -> None:
-        """Print forecasts and each new bug. With `exit_first`, cancel `work` at one that is not tolerated."""
+        """Print forecasts, and store and print each new bug. Cancel `work` on a full disk, or for `exit_first`."""
         log = self._state.log
         printed = set[str | None]()
         known: object = set(), []
@@ -181,6 +197,9 @@ class _Test:
             await asyncio.sleep(terminal.LIVE_INTERVAL_S)
             if work.cancelling():
                 self.progress.doing = "stopping the clients and servers"
+            elif shortage := await asyncio.to_thread(disk_space.shortage, self._context.folder.path):
+                self.shortage = shortage
+                work.cancel()
             elif forecast := self.progress.forecast():
                 console.print(Text(forecast))
             causes = confirmation.confirmed_causes(log)
@@ -191,6 +210,10 @@ class _Test:
                 continue
             known = confirmed
             so_far = await self._result_with_only(causes)
+            if self.checkpoints.is_due(so_far):
+                with contextlib.suppress(OSError):  # the next round notices a full disk
+                    replayable = self._strategy.replayable(so_far, self.checkpoints.scenario)
+                    await asyncio.to_thread(self.checkpoints.store, replayable)
             for failure in so_far.failures:
                 ids = {part.id for part in failure.parts}
                 if printed.isdisjoint(ids):
@@ -230,6 +253,7 @@ class _Test:
         return state.summarize(subject, self._context.folder.path, server, seconds, self._ended, self._tolerance)
 
     def write(self, scenario: Scenario) -> tuple[LockTestResult, Outcome]:
+        self.checkpoints.close()
         log = self._state.log
         folder = self._context.folder
         signal = self.interrupts.first
@@ -252,6 +276,15 @@ class _Test:
         write_json(folder.results, outcome.to_dict())
         write_text(folder.repro, dump_repro(scenario))
         return done, outcome
+
+    def unwritten(self, scenario: Scenario, problem: str) -> tuple[LockTestResult, Outcome]:
+        """Return the result of a test whose reports cannot be written. Raises UserError unless it has found a bug."""
+        if not self.shortage:
+            self._ended.append((Exit.HARNESS, problem))
+        done = self._summarize(self._state)
+        if not done.failures:
+            raise UserError(problem)
+        return done, Outcome(scenario, self._context.folder, merged(done, []), interrupted=self.interrupts.first)
 
 
 def _show_unconfirmed(log: RunLog, announced: set[str], console: Console) -> None:

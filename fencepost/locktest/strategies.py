@@ -78,6 +78,9 @@ class Strategy(Protocol):
     def conclude(self, *, hurried: bool) -> list[tuple[Exit, str]]:
         """Judge the cancelled runs unless `hurried`, and return the reasons why the test is incomplete."""
 
+    def replayable(self, result: LockTestResult, scenario: Scenario) -> LockTestResult:
+        """Return the result so far, after giving each of its failures a repro.yaml. Raises OSError."""
+
     def completed(self, result: LockTestResult, scenario: Scenario) -> LockTestResult:
         """Return the result with the details that only this strategy knows."""
 
@@ -125,6 +128,9 @@ class ScriptedCases:
                 self.state.log.add_cut_short(attempt)
         shrinking.conclude(self.state.log)
         return []
+
+    def replayable(self, result: LockTestResult, scenario: Scenario) -> LockTestResult:
+        return result
 
     def completed(self, result: LockTestResult, scenario: Scenario) -> LockTestResult:
         if self._executor is not None:
@@ -189,4 +195,7 @@ class ClusterSearch:
         if self._executor is not None:
             result.coverage.extend(self._executor.coverage())
             self._executor.store_activity()
+        return self.replayable(result, scenario)
+
+    def replayable(self, result: LockTestResult, scenario: Scenario) -> LockTestResult:
         return bug_details.detailed(result, self._searcher, scenario) if self._searcher else result

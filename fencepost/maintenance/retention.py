@@ -64,7 +64,10 @@ def select(store: Path, runs: Sequence[Run], findings: Path, keep: int, age: tim
     for run in runs:
         folder = RunFolder(store / run.folder)
         if run.exit_code is None and _began(run.time) < now - age and _was_killed(folder, now):
-            (selection.unhealed if _has_leftovers(folder) else selection.runs).append(run)
+            if _has_leftovers(folder):
+                selection.unhealed.append(run)
+            elif not _had_found_a_bug(folder) or is_filed(run):
+                selection.runs.append(run)
     for run in selection.unfiled:
         cases = StoredRun(RunFolder(store / run.folder)).cases
         selection.others += [case.folder.path for case in cases if not case.violated]
@@ -116,6 +119,11 @@ def _is_filed(folder: RunFolder, known: Sequence[Finding]) -> bool:
     except (UserError, AttributeError, KeyError, TypeError):  # damaged results
         return False
     return bool(violations) and all(storage.has_example_of(one, known) for one in violations)
+
+
+def _had_found_a_bug(killed: RunFolder) -> bool:
+    """Return whether a killed test has a checkpoint, or a case with a violation that it had yet to confirm."""
+    return (killed.path / lock_test.FILE).is_file() or any(case.violated for case in StoredRun(killed).cases)
 
 
 def _was_killed(folder: RunFolder, now: datetime) -> bool:

@@ -31,6 +31,7 @@ from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.store import layout
+from fencepost.store.disk_space import DiskFullError
 from fencepost.suites.entry_runner import run_entry
 from fencepost.suites.planning import Job, Plan
 from fencepost.terminal_escaping import quoted
@@ -54,7 +55,7 @@ def run(
     try:
         for job, future in dispatcher.results(lambda: plan.next(spent_s())):
             ended(job, _receive(job, future, store))
-    except (KeyboardInterrupt, EngineError) as problem:  # the finished runs still count
+    except (KeyboardInterrupt, EngineError, DiskFullError) as problem:  # the finished runs still count
         lost = isinstance(problem, EngineError)
         status, message = (Status.HARNESS, f"the run was lost: {problem}") if lost else (Status.NOT_RUN, "interrupted")
         for job, _ in dispatcher.running.values():

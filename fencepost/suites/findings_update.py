@@ -137,7 +137,8 @@ def conclude(
     with `only_safety`, nor do those about availability.
     """
     now = datetime.now(UTC)
-    update = storage.update(findings, entries, now.strftime("%Y-%m-%dT%H:%M:%SZ"), journal, announce=announce)
+    update = storage.update(findings, entries, now.strftime(storage.TIME_FORMAT), journal, announce=announce)
+    entries = _with_recovered(entries, update, findings)
     known = [update.known[one] for one in sorted(update.counted)]
     tolerated = frozenset(accepted.of(update.known.values(), decided, now.date()))
     found = SuiteFindings(known, tolerated, update.problem, _notes_on_ids(update, known, decided))
@@ -161,6 +162,20 @@ def conclude(
     found = _with_leads(found, update, entries, findings, failing)
     distrust = (*sanity_checks.problems(entries), *tolerance.doubts(marked))
     return Summary(name, tuple(marked), distrust, _problems(update, entries), interrupted), found
+
+
+def _with_recovered(entries: Sequence[Entry], update: storage.Update, findings: Path) -> list[Entry]:
+    """Return the entries with one for each finding whose own run did not finish, and add those to `update.shown`."""
+    entries = list(entries)
+    for finding in (update.known[name] for name in update.recovered):
+        claims = {signature.id: signature.claim for signature in finding.signatures}
+        update.shown[len(entries)] = [
+            storage.Shown(finding.id, claims.get(bug_id, finding.signature.claim), bug_id)
+            for bug_id in finding.latest_ids
+        ]
+        repro = RunFolder(findings / finding.id).repro
+        entries.append(Entry(repro, finding.scenarios[0], Status.VIOLATION, finding.headline, variant="unfinished run"))
+    return entries
 
 
 def _with_leads(

@@ -55,6 +55,8 @@ class Journal:
         #: Identifies the suite run, also after it is resumed.
         self.name = "" if path is None else "/".join(path.parent.parts[-2:])
         self.interrupted = False
+        #: The message about the full disk that interrupted the suite run, if one did.
+        self.shortage: str | None = None
         self._began_s = time.monotonic() - (done[-1].at_s if done else 0.0)
 
     def spent_s(self) -> float:

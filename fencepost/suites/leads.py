@@ -35,8 +35,9 @@ class Lead:
     @staticmethod
     def of(finding: Finding, findings: Path, runs: Sequence[RunFolder], *, urgent: bool) -> Lead:
         """`findings` is the directory of all findings, and `runs` showed this one in this suite run."""
-        run = next((one for one in runs if finding.run and one.path.match(glob.escape(finding.run))), runs[0])
         stored = RunFolder(findings / finding.id)
+        examples = (run for run in runs if finding.run and run.path.match(glob.escape(finding.run)))
+        run = next(examples, runs[0] if runs else stored)
         report = _nearby(run.report) if run.report.exists() else None
         repro = _nearby(stored.repro if stored.repro.exists() else run.repro)
         return Lead(finding, urgent, _since(finding, run), report, repro, _nearby(run.path.parent.parent))

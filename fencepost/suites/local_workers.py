@@ -24,10 +24,12 @@ from checker import cgroups
 from checker.parallel import end_with_parent, usable_cpus
 from fencepost import run_or_test
 from fencepost.job_dispatch import Dispatcher
+from fencepost.locktest.checkpoints import FileBugs
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
+from fencepost.store.disk_space import DiskFullError
 from fencepost.suites.entry_runner import run_entry
 from fencepost.suites.planning import Job
 
@@ -58,8 +60,15 @@ def default_width(entries: Sequence[SuiteEntry]) -> int:
     return max(1, min(len(entries), WAITING_PER_CORE * usable_cpus(), *fitting))
 
 
-def run(plan: JobSource, width: int, store: Path, spent_s: Callable[[], float], ended: Ended) -> bool:
-    """Run the plan's jobs, up to `width` at a time. Return whether an interrupt ended the suite early."""
+def run(
+    plan: JobSource,
+    width: int,
+    store: Path,
+    spent_s: Callable[[], float],
+    ended: Ended,
+    file_bugs: FileBugs | None = None,
+) -> bool:
+    """Run the plan's jobs, up to `width` at a time. Return whether an interrupt or a full disk ended them."""
     context = multiprocessing.get_context("forkserver")
     context.set_forkserver_preload(["cluster.places.local", "fencepost.runs.runner", "fencepost.suites.local_workers"])
     processes: dict[int, tuple[BaseProcess, float]] = {}
@@ -68,7 +77,7 @@ def run(plan: JobSource, width: int, store: Path, spent_s: Callable[[], float], 
     def submit(pool: Executor, job: Job) -> Future[Entry | None]:
         ours, theirs = context.Pipe(duplex=False)
         with theirs:
-            process = context.Process(target=_work, args=(theirs, job, store))
+            process = context.Process(target=_work, args=(theirs, job, store, file_bugs))
             process.start()
         processes[id(job)] = process, time.monotonic()
         return pool.submit(_receive, ours)
@@ -85,7 +94,7 @@ def run(plan: JobSource, width: int, store: Path, spent_s: Callable[[], float], 
                     process.join()
                     ended(job, future.result() or _crashed(job, process, time.monotonic() - began))
                 return interrupted
-            except KeyboardInterrupt:
+            except (KeyboardInterrupt, DiskFullError):
                 interrupted = True
                 for process, _ in processes.values():
                     process.terminate()
@@ -103,7 +112,7 @@ def _crashed(job: Job, process: BaseProcess, seconds: float) -> Entry:
     return Entry(job.entry.file, job.entry.file.stem, Status.HARNESS, message, seconds=seconds)
 
 
-def _work(pipe: Connection, job: Job, store: Path) -> None:
+def _work(pipe: Connection, job: Job, store: Path, file_bugs: FileBugs | None) -> None:
     """Run one job in its own process and send back the entry. Output goes only to the run's log."""
     # Linux divides CPU time by session, and each node and client has its own. If all runs shared one session, together
     # they would get one client's share and miss their steps.
@@ -112,5 +121,8 @@ def _work(pipe: Connection, job: Job, store: Path) -> None:
     nowhere = os.open(os.devnull, os.O_RDWR)
     for stream in (0, 1, 2):
         os.dup2(nowhere, stream)
-    entry, _ = run_entry(job.entry, lambda one: run_or_test.run(one.load(), store, Console(quiet=True)), job.left_s)
+    quiet = Console(quiet=True)
+    entry, _ = run_entry(
+        job.entry, lambda planned: run_or_test.run(planned.load(), store, quiet, file_bugs=file_bugs), job.left_s
+    )
     pipe.send(entry)

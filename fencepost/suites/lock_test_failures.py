@@ -22,6 +22,7 @@ from fencepost.findings.sightings import BASIC_CHECKS
 from fencepost.locktest.results import bug_entries, result
 from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
 from fencepost.locktest.results.verdict import decide
+from fencepost.locktest.running.case_directories import link_or_copy
 from fencepost.report import bug_entry
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.caveats import caveats
@@ -37,7 +38,9 @@ def split(entry: Entry, store: Path) -> list[Entry]:
     rest = Entry(entry.file, entry.name, Status.VIOLATION)
     entries = []
     for failure in test.parts:
-        described = replace(rest, message=f"{failure.headline}: {failure.title}: {failure.message}")
+        described = replace(
+            rest, results=entry.results, message=f"{failure.headline}: {failure.title}: {failure.message}"
+        )
         try:
             entries.append(_with_run(described, failure, test, RunFolder(entry.folder), store))
         except (OSError, layout.StoreError):  # a full store must not cost the suite this violation
@@ -180,7 +183,8 @@ def _with_run(entry: Entry, failure: Failure, test: LockTestResult, folder: RunF
     """
     run = layout.create(store, entry.name, link=False)
     if failure.folder is not None:
-        shutil.copytree(folder.path / failure.folder, run.path, ignore=_server_data, dirs_exist_ok=True)
+        case = folder.path / failure.folder
+        shutil.copytree(case, run.path, ignore=_server_data, copy_function=link_or_copy, dirs_exist_ok=True)
         results = document(run.results)
     else:
         for file in filter(Path.is_file, (folder.scenario, folder.repro, folder.versions, folder.requirements)):
@@ -193,7 +197,7 @@ def _with_run(entry: Entry, failure: Failure, test: LockTestResult, folder: RunF
             scenario["test"].pop("for", None)
             scenario["test"].pop("explore", None)
             write_text(run.repro, yaml.safe_dump(scenario, sort_keys=False, allow_unicode=True))
-        results = document(folder.results) | {"claims": _claims(failure)}
+        results = {**(entry.results or {}), "claims": _claims(failure), "run": dict(entry.run)}
     violation = test.identify(failure, folder)
     record = FailureRecord(violation.signature, violation.former, "/".join(folder.path.parts[-2:]), not gaps(test))
     bug = next(first for first in test.failures if failure in first.parts)

@@ -34,14 +34,15 @@ class Reports:
         ]
         yield from ((path, write) for path, write in writers if path is not None)
 
-    def withdraw(self) -> None:
+    def withdraw(self, *, create: bool = False) -> None:
         """Replace the reports of an earlier suite with ones that say that this one has not finished.
 
         If this one is killed or refused, a CI server would otherwise publish the earlier result as its own. Metrics
-        stay, because they are scraped while the suite runs.
+        stay, because they are scraped while the suite runs. With `create`, missing reports are written too.
         """
         unfinished = Summary("suite", distrust=(_UNFINISHED,))
         for path, write in replace(self, metrics=None).writers(unfinished, SuiteFindings((), frozenset())):
             with contextlib.suppress(OSError):  # the caller checks that the paths are writable
-                if has_earlier_output(path):
+                if has_earlier_output(path) or (create and not path.exists()):
+                    path.parent.mkdir(parents=True, exist_ok=True)
                     write(path)

@@ -4,15 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from rich.console import Console
 
 from cluster.plurals import counted
 from fencepost import run_or_test
-from fencepost.runs.results.outcome import Status
+from fencepost.runs.results import tables
+from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
+from fencepost.scenario.suite_file import SuiteEntry
+from fencepost.store import disk_space
 from fencepost.suites import dask_workers, local_workers, lock_test_failures
+from fencepost.suites.early_filing import EarlyFiling
 from fencepost.suites.entry_runner import run_entry
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Job, Plan
@@ -28,11 +33,13 @@ def run(
     engine: Engine | None = None,
     *,
     split_tests: bool = True,
+    filing: EarlyFiling | None = None,
 ) -> list[Entry]:
     """Run the suite's plan, and return one result entry per planned run. Raises EngineError.
 
     The entries include runs that finished before a resume and runs that never started. `jobs` is the number of parallel
-    local runs. With an `engine`, each of its workers executes one run at a time.
+    local runs. With an `engine`, each of its workers executes one run at a time. A full disk ends the suite as
+    an interrupt does, and is recorded in `journal.shortage`.
     """
     entries = [replace(done.entry, variant=plan.variant(done.place)) for done in journal.done]
     for done in journal.done:
@@ -47,22 +54,31 @@ def run(
             plan.tested(job.place, test)
         parts = lock_test_failures.split(entry, store) if split_tests else [entry]
         entries.extend(replace(part, variant=plan.variant(job.place)) for part in parts)
-        cut_short = entry.run.get("interrupted") and entry.status in (Status.UNKNOWN, Status.HARNESS)
+        if filing is not None:
+            filing.file(parts)
+        reasons = [entry.message, entry.run.get("failure") or "", *(test.problems if test else ())]
+        shortage = next(filter(disk_space.is_shortage, reasons), None) or disk_space.shortage(store)
+        cut_short = (entry.run.get("interrupted") or shortage) and entry.status in (Status.UNKNOWN, Status.HARNESS)
         if entry.status is not Status.NOT_RUN and not cut_short:  # --resume repeats the others
             for part in parts:
                 journal.add(job, spent_s(), part)
+        if shortage and not journal.shortage:
+            journal.shortage = shortage
+            raise disk_space.DiskFullError(shortage)
 
     def report(job: Job, entry: Entry) -> None:
-        ended(job, entry)
-        words = f"{job.number:>4}  {entry.status:<10} {entry.seconds:6.1f} s  {entry.name}"
-        console.print(words, markup=False, highlight=False)
+        try:
+            ended(job, entry)
+        finally:
+            words = f"{job.number:>4}  {entry.status:<10} {entry.seconds:6.1f} s  {entry.name}"
+            console.print(words, markup=False, highlight=False)
 
     if engine is not None:
         interrupted = dask_workers.run(plan, engine, store, spent_s, report)
     elif jobs > 1:
-        interrupted = local_workers.run(plan, jobs, store, spent_s, report)
+        interrupted = local_workers.run(plan, jobs, store, spent_s, report, filing)
     else:
-        interrupted = _run_sequentially(plan, store, console, spent_s, ended)
+        interrupted = _run_sequentially(plan, partial(_run_aloud, store, console, filing), console, spent_s, ended)
     journal.interrupted = interrupted
     return [*entries, *_not_run(plan, interrupted=interrupted)]
 
@@ -75,17 +91,35 @@ def _not_run(plan: Plan, *, interrupted: bool) -> Iterator[Entry]:
         yield Entry(one.file, one.file.stem, Status.NOT_RUN, why, variant=variant)
 
 
+def _run_aloud(store: Path, console: Console, filing: EarlyFiling | None, planned: SuiteEntry) -> Outcome:
+    """Run an entry with its output. Bugs that are filed are left to the suite's summary, which prints each once."""
+    scenario = planned.load()
+    outcome = run_or_test.run(scenario, store, console, file_bugs=filing, summary=False)
+    if scenario.test is None:
+        is_filed = filing is not None and outcome.status is Status.VIOLATION and outcome.failure is None
+        brief = tables.row("violated", ", ".join(outcome.results.violated if outcome.results else ()))
+        console.print(brief if is_filed else tables.outcome_table(outcome), soft_wrap=True)
+    return outcome
+
+
 def _run_sequentially(
-    plan: Plan, store: Path, console: Console, spent_s: Callable[[], float], ended: Callable[[Job, Entry], None]
+    plan: Plan,
+    run_one: Callable[[SuiteEntry], Outcome],
+    console: Console,
+    spent_s: Callable[[], float],
+    ended: Callable[[Job, Entry], None],
 ) -> bool:
-    """Run the jobs one at a time with their full output. Return whether an interrupt ended the suite early."""
+    """Run the jobs one at a time with their full output. Return whether the suite ended early."""
     while (job := plan.next(spent_s())) is not None:
         rest = (
             f", {_minutes(spent_s() / (job.number - 1) * len(plan.left))} to go" if job.number > 1 and plan.left else ""
         )
         console.rule(f"{job.number} of {max(plan.size, job.number)}: {job.entry.file.stem}{rest}", style="dim")
-        entry, interrupted = run_entry(job.entry, lambda one: run_or_test.run(one.load(), store, console))
-        ended(job, entry)
+        entry, interrupted = run_entry(job.entry, run_one)
+        try:
+            ended(job, entry)
+        except disk_space.DiskFullError:
+            return True
         if interrupted:
             return True
     return False

@@ -43,6 +43,8 @@ class Summary:
     distrust: tuple[str, ...] = ()
     problems: tuple[str, ...] = ()
     interrupted: bool = False
+    #: The message about the full disk that interrupted the suite, if one did.
+    shortage: str | None = None
 
     @property
     def exit(self) -> Exit:
@@ -51,7 +53,7 @@ class Summary:
         From worst to best: a violation, a harness failure, a bad file, no verdict, too little coverage.
         """
         doubt = Exit.UNKNOWN if self.distrust or self.interrupted else Exit.VALID
-        return worst([doubt, *(entry.exit for entry in self.entries)])
+        return worst([Exit.HARNESS if self.shortage else doubt, *(entry.exit for entry in self.entries)])
 
     @property
     def verdict(self) -> Verdict:
@@ -64,7 +66,10 @@ class Summary:
     def gaps(self) -> list[str]:
         """Why the suite may have missed a violation. It is complete if there is no such reason."""
         runs = (f"{counted(self.count(status), 'run')} {what}" for status, what in _GAPS.items() if self.count(status))
-        return [*([INTERRUPTED] if self.interrupted else []), *runs, *self.distrust]
+        stopped = (
+            f"the disk is full ({self.shortage}); free some space, then use --resume" if self.shortage else INTERRUPTED
+        )
+        return [*([stopped] if self.interrupted else []), *runs, *self.distrust]
 
     @property
     def headline(self) -> str:

@@ -98,7 +98,8 @@ def headline(summary: Summary, news: str | None = None) -> Text:
 
 def last_line(summary: Summary, news: str | None, seconds: float) -> Text:
     """Return the verdict, the counts and the time in one terminal line. The lines above have the caveats."""
-    state = ", ".join(filter(None, (news, "incomplete" if summary.gaps else None)))
+    incomplete = "stopped by a full disk" if summary.shortage else "incomplete"
+    state = ", ".join(filter(None, (news, incomplete if summary.gaps else None)))
     time = f"{seconds:.0f} s" if seconds < MINUTES_FROM_S else f"{seconds / 60:.0f} min"
     counts = list(_counts(summary))
     while True:

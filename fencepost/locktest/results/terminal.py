@@ -32,7 +32,7 @@ LISTED_MAX = 4
 _UNDER_HEADINGS = ("known limit", "not tested", "incomplete")
 
 
-def show(result: LockTestResult, console: Console, *, verbose: bool = False) -> None:
+def show(result: LockTestResult, console: Console, *, verbose: bool = False, with_bugs: bool = True) -> None:
     if verbose:
         for situation, requests in result.protocol.items():
             console.print(Text(indented(f"{situation}: {', '.join(requests) or 'no requests'}")), soft_wrap=True)
@@ -42,7 +42,7 @@ def show(result: LockTestResult, console: Console, *, verbose: bool = False) -> 
             table.add_row(Text(fault), *map(vocabulary.state, states.values()))
         console.print(table)
     console.print()
-    bug_entry.show(details(result, verbose=verbose), console)
+    bug_entry.show(details(result, verbose=verbose, with_bugs=with_bugs), console)
 
 
 def show_confirmed(failure: Failure, console: Console) -> None:
@@ -53,10 +53,11 @@ def show_confirmed(failure: Failure, console: Console) -> None:
     console.print(Text.assemble(("FAIL ", "bold red"), indented(what + place)), soft_wrap=True)
 
 
-def details(result: LockTestResult, *, verbose: bool = False) -> Iterator[str]:
-    """Yield the lines of the summary, with control characters escaped."""
+def details(result: LockTestResult, *, verbose: bool = False, with_bugs: bool = True) -> Iterator[str]:
+    """Yield the lines of the summary, with control characters escaped. A suite prints the confirmed bugs itself."""
     yield from (indented(f"{result.library} on {result.server}"), "")
-    for number, (entry, _) in enumerate(bug_entries.listed(result), 1):
+    entries = (entry for entry, failure in bug_entries.listed(result) if with_bugs or failure in result.unconfirmed)
+    for number, entry in enumerate(entries, 1):
         yield from entry.lines(f"{number}. ", verbose=verbose)
         yield ""
     if result.search is not None and not result.failures:

@@ -39,10 +39,10 @@ def prepare_case(scenario: Scenario, rules: record.Rules, title: str, folder: Ru
     text = scenarios.dump(scenario)
     write_text(folder.scenario, f"# {title}\n{text}")
     write_text(folder.repro, f"# {title}\n{text if scenario.deployment is None else dump_repro(scenario)}")
-    shutil.copytree(test.code, folder.code, copy_function=_link)
+    shutil.copytree(test.code, folder.code, copy_function=link_or_copy)
     for file in (test.versions, test.requirements):
         if file.exists():
-            _link(file, folder.path / file.name)
+            link_or_copy(file, folder.path / file.name)
 
 
 def replace_repro(scenario: Scenario, title: str, folder: RunFolder) -> None:
@@ -61,7 +61,7 @@ def write_reports(outcome: Outcome) -> None:
         logger.warning("%s has no report: %s", outcome.folder.path, problem)
 
 
-def _link(source: str | Path, target: str | Path) -> None:
+def link_or_copy(source: str | Path, target: str | Path) -> None:
     try:
         os.link(source, target)
     except OSError:  # a file system without hard links

@@ -87,7 +87,7 @@ def test_a_search_does_not_wait_for_another_lock_or_skip_the_cases_of_another_le
 def test_a_resumed_suite_knows_the_cases_of_its_test(tmp_path, monkeypatch):
     skipped = []
 
-    def run(scenario, store, _):
+    def run(scenario, store, _, **__):
         if scenario.test.explore is None:
             return stored(result("ab"), store, scenario)
         skipped.append(scenario.test.done)
@@ -146,7 +146,7 @@ def test_a_search_runs_only_the_traces_again_and_then_draws(tmp_path, monkeypatc
 def test_the_findings_directory_is_all_that_a_job_has_to_keep(tmp_path, monkeypatch):
     cases = "abcde"
 
-    def run(scenario, store, _):
+    def run(scenario, store, _, **__):
         order = sorted(cases, key=scenario.test.recency)
         ran.append("".join(order[:2]))
         return stored(result(order[:2], order[2:]), store, scenario)

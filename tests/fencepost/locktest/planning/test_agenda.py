@@ -56,7 +56,8 @@ def whole_test(tmp_path, monkeypatch):
         monkeypatch.setattr(runner.terminal, "LIVE_INTERVAL_S", 0.001)
         context = strategies.Context(RunFolder(tmp_path), time.monotonic(), jobs=500)
         strategy = strategies.ScriptedCases(subject(("release.", "combined.")), context)
-        test = runner._Test(strategy, context, tolerance or Tolerance(), exit_first=exit_first)
+        checkpoints = runner.Checkpoints(strategy.subject.base, context.folder)
+        test = runner._Test(strategy, context, tolerance or Tolerance(), checkpoints, exit_first=exit_first)
         monkeypatch.setattr(asyncio, "timeout", lambda delay: limits.append(timeout(delay)) or limits[-1])
         await test.run(console)
         return test._summarize(strategy.state), console.file.getvalue(), lines

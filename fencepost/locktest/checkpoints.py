@@ -1,0 +1,76 @@
+"""Stores a test's bugs as they are confirmed, so that a kill or a full disk does not lose them.
+
+A checkpoint is the `test.json` of the test so far, marked as incomplete, with the entries of its bugs. `results.json`
+is left to the end, because it tells a finished test from a running or killed one.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+from collections.abc import Callable, Collection, Hashable
+
+import msgspec
+from msgspec.structs import replace
+
+from fencepost.atomic_files import write_json, write_text
+from fencepost.locktest.results import bug_entries, result
+from fencepost.locktest.results.merged_outcome import merged
+from fencepost.locktest.results.result import LockTestResult
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.outcome import Outcome
+from fencepost.scenario import Scenario
+from fencepost.scenario.writer import dump_repro
+
+logger = logging.getLogger(__name__)
+
+UNFINISHED = "the test has not finished: it is still running, or was killed"
+#: Files the bugs of a checkpoint as findings. It returns the bug IDs of those whose findings need no new example.
+FileBugs = Callable[[Outcome], Collection[str]]
+
+
+class Checkpoints:
+    def __init__(self, scenario: Scenario, folder: RunFolder, file_bugs: FileBugs | None = None) -> None:
+        self.scenario = scenario
+        self._folder = folder
+        self._file_bugs = file_bugs
+        self._stored = set[Hashable]()
+        self._writing = threading.Lock()
+        self._is_closed = False
+        #: The bug IDs for which a suite already has a story.
+        self.known: Collection[str] = ()
+
+    def is_due(self, so_far: LockTestResult) -> bool:
+        return not _symptoms(so_far) <= self._stored
+
+    def store(self, so_far: LockTestResult) -> None:
+        """Write and file a checkpoint. A failure is only logged, since the end of the test tries again."""
+        with self._writing:
+            if self._is_closed or not self.is_due(so_far):
+                return
+            try:
+                self._write(replace(so_far, problems=[UNFINISHED], summary=""))
+            except OSError as problem:
+                logger.warning("the bugs found so far could not be stored: %s", problem)
+            else:
+                self._stored |= _symptoms(so_far)
+
+    def close(self) -> None:
+        """Wait for a thread that is storing a checkpoint, which would otherwise overwrite the final result."""
+        with self._writing:
+            self._is_closed = True
+
+    def _write(self, so_far: LockTestResult) -> None:
+        folder = self._folder
+        write_text(folder.repro, dump_repro(self.scenario))
+        bug_entries.store(so_far, folder.path)
+        write_json(folder.path / result.FILE, msgspec.to_builtins(so_far))
+        if self._file_bugs is not None:
+            self.known = self._file_bugs(Outcome(self.scenario, folder, merged(so_far, [])))
+
+
+def _symptoms(test: LockTestResult) -> set[Hashable]:
+    """Return what can make a finding. Many cases show one bug, and a checkpoint for each would slow the test down."""
+    return {
+        (bug.id, part.violated, part.diagnosis and part.diagnosis.name) for bug in test.failures for part in bug.parts
+    }
