@@ -92,6 +92,8 @@ class Deployment:
     replica: Probe | None = None
     #: The system that can ask the nodes for their leader, if the scenario names none. Derived like `tiers`.
     known_server: str | None = field(default=None, compare=False)
+    #: Whether the one file is the copy that a run stored, which has no sources. Derived like `tiers`.
+    is_recorded: bool = field(default=False, compare=False)
 
     def other_services(self) -> tuple[str, ...]:
         """Return the services other than nodes that can be killed, paused and partitioned."""

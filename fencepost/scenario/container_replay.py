@@ -26,24 +26,31 @@ _VARIABLE = re.compile(r"""(?m)\$\{?([A-Za-z_]\w*)|^\s*(?:- *["']?([A-Z_][A-Z0-9
 _OF_THE_MACHINE = ("HOME", "PWD", "PATH", "USER", "UID", "GID", "HOSTNAME", "TMPDIR")
 
 
+def set_variables(deployment: Deployment) -> set[str]:
+    """Return the names of the environment's variables that the deployment uses."""
+    from cluster.places.docker.compose import project  # the Docker SDK is slow to import
+
+    texts = [deployment.image or "", *deployment.command, *(value for _, value in deployment.environment)]
+    for file in project.with_override(deployment.files) if deployment.files else ():
+        texts.append(Path(file).read_text(errors="replace"))
+    found = _VARIABLE.findall("\n".join(texts).replace("$$", ""))
+    return {"COMPOSE_PROFILES", *map("".join, found)}.intersection(os.environ).difference(_OF_THE_MACHINE)
+
+
 def with_variables(deployment: Deployment, resolved: dict[str, Any] | None = None) -> Deployment:
     """Return the deployment with the current values of the variables that it uses, except for secrets.
 
     `resolved` is the Compose project, if the deployment has files.
     """
-    from cluster.places.docker.compose import masking, project  # the Docker SDK is slow to import
+    from cluster.places.docker.compose import masking  # the Docker SDK is slow to import
 
     if resolved is None:
         environment = {name: os.path.expandvars(value) for name, value in deployment.environment}
         service = {"command": [*map(os.path.expandvars, deployment.command)], "environment": environment}
         resolved = {"services": {"image": service}}
     secrets = set(masking.secrets(resolved))
-    texts = [deployment.image or "", *deployment.command, *(value for _, value in deployment.environment)]
-    for file in project.with_override(deployment.files) if deployment.files else ():
-        texts.append(Path(file).read_text(errors="replace"))
-    found = _VARIABLE.findall("\n".join(texts).replace("$$", ""))
     variables = dict(deployment.variables)
-    for name in {"COMPOSE_PROFILES", *map("".join, found)}.intersection(os.environ).difference(_OF_THE_MACHINE):
+    for name in set_variables(deployment):
         value = variables[name] = os.environ[name]
         in_secret = value and any(value in one for one in secrets)
         if in_secret or any(secret_forms.in_variable(name, value)) or redaction.redact(value) != value:
@@ -66,15 +73,20 @@ def relocated(scenario: Scenario, run: RunFolder) -> Scenario:
     for root in (*replay_code_lookup.source_folders(run, COMPOSE), *original, old, Path.cwd()):
         files = tuple(_moved(file, old, root) for file in deployment.files)
         if all(map(os.path.isfile, files)):
-            return _with_keys(replace(scenario, deployment=replace(deployment, files=files)), old, root)
+            return _with_keys(
+                replace(scenario, deployment=replace(deployment, files=files, is_recorded=_is_stored(files))), old, root
+            )
     if _is_complete(stored := stored_compose_file(run)):
-        return replace(scenario, deployment=replace(deployment, files=(os.path.abspath(stored),)))
+        return replace(scenario, deployment=replace(deployment, files=(os.path.abspath(stored),), is_recorded=True))
     return scenario
 
 
 def uses_stored_project(scenario: Scenario) -> bool:
     """Return whether the scenario's Compose file is the copy that an earlier run stored."""
-    files = () if scenario.deployment is None else scenario.deployment.files
+    return scenario.deployment is not None and _is_stored(scenario.deployment.files)
+
+
+def _is_stored(files: tuple[str, ...]) -> bool:
     return any(replay_code_lookup.run_containing(Path(file).parent) for file in files)
 
 
@@ -120,9 +132,15 @@ def _with_keys(scenario: Scenario, old: Path, new: Path) -> Scenario:
 
 
 def _is_complete(stored: Path) -> bool:
-    """Return whether a stored configuration can run alone: it needs no secret, and no file of the project."""
-    with contextlib.suppress(OSError, UnicodeError, yaml.YAMLError, yaml_parsing.LimitError):
+    """Return whether a stored configuration can run alone: it needs no secret, and no file that was not stored."""
+    with contextlib.suppress(OSError, yaml.YAMLError, yaml_parsing.LimitError, TypeError, KeyError, AttributeError):
         yaml_parsing.require_limits(stored.read_bytes())
-        text = yaml.safe_dump(yaml.safe_load(stored.read_text("utf-8")))
-        return redaction.MASK not in text and not re.search(r"(?m)\b(source|context|file): ['\"]?\./", text)
+        project = yaml.safe_load(stored.read_bytes())
+        mounts = []
+        for service in project["services"].values():
+            service.pop("build", None)  # its image stands for it
+            mounts += [stored.parent / mount["source"] for mount in service["volumes"] if mount["type"] == "bind"]
+        has_mounts = all(file.is_file() and file.resolve().is_relative_to(stored.parent.resolve()) for file in mounts)
+        text = yaml.safe_dump(project)
+        return has_mounts and redaction.MASK not in text and not re.search(r"\bfile: ['\"]?\./", text)
     return False

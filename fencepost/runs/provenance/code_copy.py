@@ -69,7 +69,7 @@ class CodeCopy:
         """
         # What an earlier run stored was selected then, when Git could still be asked.
         declared = declared or replay_code_lookup.run_containing(root) is not None
-        project = _Project(root, main, files if len(files) > 1 and not declared else ())
+        project = _Project(root, main, [main, *files] if set(files) - {main} and not declared else ())
         kept = []
         for file in files:
             name = _name(part, root, file)

@@ -20,7 +20,8 @@ from cluster import code_identity
 from fencepost import secret_files
 from fencepost.atomic_files import write_text
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import Scenario, replay_code_lookup
+from fencepost.runs.provenance.code_copy import CodeCopy
+from fencepost.scenario import Scenario, container_replay, replay_code_lookup
 from fencepost.scenario.replay_code_lookup import stored_compose_file
 from fencepost.scenario.syntax import yaml_parsing
 
@@ -28,7 +29,8 @@ IMAGE_ID, MOUNTED = "x-image-id", "x-mounted-files"
 #: The settings of a service that are compared. Versions of Compose print the others differently.
 COMPARED = ("image", IMAGE_ID, "command", "entrypoint", "environment", "user", "build.args", "build.target", MOUNTED)
 MOUNTED_BYTES_MAX = 1_000_000
-DIFFERENCES_MAX = 8
+#: The names of the variables that were set, but are secrets.
+WITHHELD = "x-withheld-variables"
 
 
 class _Dumper(yaml.SafeDumper):
@@ -54,9 +56,27 @@ def store(scenario: Scenario, place: object, folder: RunFolder) -> dict[str, Any
         if digests := dict(_mounted_files(service)):
             service[MOUNTED] = digests
     root = Path(scenario.deployment.files[0]).parent if scenario.deployment.files else None
+    if withheld := container_replay.set_variables(scenario.deployment) - dict(scenario.deployment.variables).keys():
+        project[WITHHELD] = sorted(withheld)
+    if root is not None:
+        _copy_mounted_files(scenario, project, Path(scenario.deployment.files[0]), folder)
     stored_compose_file(folder).parent.mkdir(parents=True, exist_ok=True)
     write_text(stored_compose_file(folder), yaml.dump(_relative(project, root), Dumper=_Dumper, allow_unicode=True))
     return None if root is None else {"path": str(root), **replay_code_lookup.location(root)}
+
+
+def _copy_mounted_files(scenario: Scenario, project: Mapping[str, Any], compose_file: Path, folder: RunFolder) -> None:
+    """Store the project's mounted files as far as the rules for code allow, so that it can run elsewhere."""
+    mounted = {
+        Path(mount["source"].replace("$$", "$"))
+        for service in project["services"].values()
+        for mount in service["volumes"]
+        if mount.get("target") in service.get(MOUNTED, ())
+    }
+    root = compose_file.parent
+    if files := sorted(file for file in mounted if file.is_relative_to(root) and file != compose_file):
+        passwords = [Path(scenario.auth.password_file)] if scenario.auth.password_file else []
+        CodeCopy(folder, passwords).add(replay_code_lookup.COMPOSE, root, compose_file, files)
 
 
 def _mounted_files(service: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
@@ -110,11 +130,17 @@ def differences(scenario: Scenario, earlier: RunFolder, now: RunFolder) -> Itera
     old, new = _settings(earlier), _settings(now, _rebuilt(earlier, now))
     if not old or not new:
         return
-    changes = _changes(old, new)
-    for change, services in list(changes.items())[:DIFFERENCES_MAX]:
+    for change, services in _changes(old, new).items():
         yield f"the containers differ from what was recorded: {', '.join(services)}: {change}"
-    if len(changes) > DIFFERENCES_MAX:
-        yield f"for more differences, compare {stored_compose_file(earlier)} and {stored_compose_file(now)}"
+    for name in _withheld(earlier):
+        if name not in os.environ:
+            yield f"{name} is not set, but it was in the recorded run, which withheld its value as a secret"
+
+
+def _withheld(run: RunFolder) -> list[str]:
+    """Return the names of a run's withheld variables. Its stored configuration must be readable."""
+    names = yaml.safe_load(stored_compose_file(run).read_bytes()).get(WITHHELD)
+    return list(map(str, names)) if isinstance(names, list) else []
 
 
 def fingerprint(run: RunFolder) -> Iterator[tuple[str, str]]:

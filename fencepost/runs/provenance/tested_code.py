@@ -209,6 +209,7 @@ def differences(scenario: Scenario, folder: RunFolder) -> Iterator[str]:
         return
     yield from containers.differences(scenario, earlier, folder)
     yield from _other_versions(earlier, folder)
+    yield from _other_settings(earlier, folder)
     yield from lacking(scenario)
     if adapters.uses_stored_code(scenario) and not Path.cwd().is_relative_to(earlier.path.resolve()):
         yield f"this run tested the code stored in {earlier.code}, not a working copy"
@@ -225,6 +226,23 @@ def _other_versions(earlier: RunFolder, folder: RunFolder) -> Iterator[str]:
     for name in sorted(old.keys() & new.keys()):
         if old[name] != new[name] and (False, name) not in recorded:
             yield f"the environment differs from what was recorded: {name} {new[name]} ran instead of {old[name]}"
+
+
+def _other_settings(earlier: RunFolder, folder: RunFolder) -> Iterator[str]:
+    old, new = (_settings(run) for run in (earlier, folder))
+    for name in sorted(old.keys() & new.keys()):
+        if old[name] != new[name]:
+            yield f"a setting differs from what was recorded: {name} is {new[name]} instead of {old[name]}"
+
+
+def _settings(run: RunFolder) -> dict[str, object]:
+    """Return the settings that can change although the scenario file does not."""
+    recorded = run.recorded()
+    promises = (run.section(LIBRARY) or run.section(SYSTEM)).get("promises")
+    settings = {name: recorded[name] for name in ("place", "network") if recorded.get(name)}
+    if isinstance(promises, dict):
+        settings |= {f"the promise {name}": value for name, value in promises.items()}
+    return settings
 
 
 def fingerprint(folder: RunFolder) -> set[tuple[str, str]]:

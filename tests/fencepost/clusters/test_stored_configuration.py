@@ -7,13 +7,16 @@ import shutil
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 import yaml
 
 from cluster import redaction
 from cluster.container_spec import Deployment
-from cluster.places.docker.compose import masking
+from cluster.errors import DeploymentError
+from cluster.places.docker import engine, node_image
+from cluster.places.docker.compose import images, masking, project
 from fencepost.run_folder import RunFolder
 from fencepost.runs.provenance import containers
 from fencepost.scenario import Scenario, container_replay
@@ -120,7 +123,7 @@ def test_a_colleagues_checkout_comes_before_the_old_path(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize(
     ("service", "complete"),
-    [({}, True), ({"environment": {"PASSWORD": SECRET}}, False), ({"build": {"context": "/somewhere"}}, False)],
+    [({}, True), ({"environment": {"PASSWORD": SECRET}}, False), ({"build": {"context": "/somewhere"}}, True)],
 )
 def test_without_the_project_a_complete_stored_configuration_runs(tmp_path, service, complete):
     scenario, run = stored(tmp_path / "run", **service)
@@ -128,3 +131,39 @@ def test_without_the_project_a_complete_stored_configuration_runs(tmp_path, serv
     (file,) = container_replay.relocated(scenario, run).deployment.files
     assert (Path(file) == stored_compose_file(run)) == complete
     assert yaml.safe_load(stored_compose_file(run).read_text())["services"]["lock"][containers.IMAGE_ID] == "sha256:1"
+
+
+def test_a_replay_names_a_withheld_variable_that_is_not_set(tmp_path, monkeypatch):
+    Path("deploy/compose.yaml").write_text("a: ${DB_PASSWORD:-} ${OTHER_PASSWORD:-}")
+    monkeypatch.setenv("DB_PASSWORD", SECRET)
+    scenario, first = stored(tmp_path / "first")
+    assert list(containers.differences(scenario, first, first)) == []
+    monkeypatch.delenv("DB_PASSWORD")
+    (warning,) = containers.differences(scenario, first, stored(tmp_path / "second")[1])
+    assert "DB_PASSWORD" in warning
+
+
+@pytest.mark.parametrize(("name", "is_stored"), [("server.py", True), ("untracked.conf", False), ("../up.py", False)])
+def test_mounted_source_code_travels_with_the_report(tmp_path, name, is_stored):
+    (file := Path("deploy", name).resolve()).write_text("print(1)")
+    scenario, run = stored(tmp_path / "run", volumes=[{"type": "bind", "source": str(file), "target": "/mounted"}])
+    shutil.rmtree("deploy")
+    assert bool(list(run.path.rglob(file.name))) == is_stored
+    assert container_replay.uses_stored_project(container_replay.relocated(scenario, run)) == is_stored
+
+
+@pytest.mark.parametrize("present", [["sha256:1", "lock"], ["lock"], []])
+def test_a_stored_build_runs_from_an_existing_image_and_is_never_pulled(tmp_path, monkeypatch, present):
+    scenario, run = stored(tmp_path / "run", build={"context": str(Path("deploy/server").resolve())})
+    shutil.rmtree("deploy")
+    client = mock.Mock()
+    monkeypatch.setattr(engine, "connect", lambda: client)
+    monkeypatch.setattr(node_image, "has_image", lambda _, image: image in present)
+    monkeypatch.setattr(project.compose_cli, "resolve", lambda _, document, __: document)
+    loaded = project.load(container_replay.relocated(scenario, run).deployment)
+    if present:
+        images.ensure(client, loaded, pytest.fail)
+        assert images.reference(loaded["services"]["lock"]) == present[0]
+    else:
+        with pytest.raises(DeploymentError):
+            images.ensure(client, loaded, pytest.fail)

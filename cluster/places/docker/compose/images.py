@@ -21,7 +21,7 @@ from pathlib import Path
 import docker
 
 from cluster.container_spec import split_reference
-from cluster.errors import PlaceError
+from cluster.errors import DeploymentError, PlaceError
 from cluster.places.docker import engine, image_build, node_image
 from cluster.places.docker.compose import compose_cli
 from cluster.places.docker.compose.compose_cli import Document
@@ -31,6 +31,8 @@ REPOSITORY = "fencepost/compose"
 PYTHON = "localhost/fencepost-python"
 #: An attestation gives each build a new ID, and the engine drops the last one, which a parallel run may be starting.
 _NO_ATTESTATIONS = {"BUILDX_NO_DEFAULT_ATTESTATIONS": "1"}
+#: The image that stands for a service's `build`, in a project that has no sources.
+PREBUILT = "x-prebuilt-image"
 #: What precedes an image's name in a Dockerfile, and the name. An argument's default may be used in a later `FROM`.
 _IMAGE_USE = re.compile(r"""(?im)(^\s*FROM\s+(?:--\S+\s+)*|[-,]from=|^\s*ARG\s+\w+=["']?)([^\s,"']+)""")
 
@@ -39,6 +41,8 @@ def reference(service: Document) -> str:
     """Return the image that the service runs from."""
     if "build" not in service:
         return str(service["image"])
+    if PREBUILT in service:
+        return str(service[PREBUILT])
     build = json.dumps(_without_outputs(service["build"]), sort_keys=True)
     return f"{REPOSITORY}:{hashlib.sha256(build.encode()).hexdigest()[:12]}"
 
@@ -78,7 +82,9 @@ def ensure(client: docker.DockerClient, project: Document, say: Callable[[str], 
     with tempfile.TemporaryDirectory() as scratch:
         for image, name in names.items():
             order.add(image)
-            if (build := project["services"][name].get("build")) is not None:
+            if project["services"][name].get(PREBUILT) == image:
+                _require(client, image, project["services"][name]["image"])
+            elif (build := project["services"][name].get("build")) is not None:
                 others = {tag: built for tag, built in private.items() if built != image}
                 builds[image], bases = _redirected(build, others, Path(scratch, f"{name}.Dockerfile"))
                 order.add(image, *bases)
@@ -96,6 +102,15 @@ def ensure(client: docker.DockerClient, project: Document, say: Callable[[str], 
             service = {"image": image, "build": builds[image]}
             document = {"services": {"image": service}, "secrets": project.get("secrets", {})}
             compose_cli.run(["-p", "fencepost", "-f", "-", "build"], document, os.environ | _NO_ATTESTATIONS)
+
+
+def _require(client: docker.DockerClient, image: str, tag: str) -> None:
+    """Raise DeploymentError if a built image is missing. A registry's image of that name may be someone else's."""
+    if not node_image.has_image(client, image):
+        raise DeploymentError(
+            f"the report has no sources for the image {tag}. Replay it in the project's checkout, build that image, or"
+            f" `docker load` what its author gets from `docker save {image.removeprefix('sha256:')[:12]}`"
+        )
 
 
 def _builders(project: Document) -> dict[str, Document]:

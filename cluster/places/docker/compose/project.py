@@ -10,7 +10,17 @@ from pathlib import Path
 
 from cluster.container_spec import Deployment, Role, split_reference
 from cluster.errors import DeploymentError, PlaceError
-from cluster.places.docker.compose import compose_cli, images, isolation, known_servers, masking, ports, profiles, tiers
+from cluster.places.docker.compose import (
+    compose_cli,
+    images,
+    isolation,
+    known_servers,
+    masking,
+    ports,
+    profiles,
+    recorded_project,
+    tiers,
+)
 from cluster.places.docker.compose.compose_cli import Document
 
 #: Each replica is a container on this machine.
@@ -60,6 +70,8 @@ def _resolve(deployment: Deployment, nodes: Sequence[str], variables: Mapping[st
     if deployment.image is not None:
         document = {"services": {node: _service(deployment, node) for node in nodes}}
         return compose_cli.resolve([], document, environment), ""
+    if deployment.is_recorded:
+        return recorded_project.resolve(Path(deployment.files[0]), environment), ""
     files = with_override(deployment.files)
     project = compose_cli.resolve(files, None, environment)
     services = project.get("services") or {}
