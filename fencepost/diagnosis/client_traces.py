@@ -52,7 +52,8 @@ class Traces:
         return {client: sorted(entries, key=lambda one: one.time) for client, entries in found.items()}
 
     def between(self, client: str, start: int, end: int) -> list[Entry]:
-        return [one for one in self.by_client.get(client, ()) if start <= one.time <= end]
+        entries = self.by_client.get(client, ())
+        return [entry for entry in entries if start <= entry.time <= end and entry.kind != line_trace.IDLE]
 
     def sender(self, request: Record, wire: Sequence[Record], call: Operation | None = None) -> Entry | None:
         """Return the entry of the request's write to its socket, or else of the last line of `call` before it."""

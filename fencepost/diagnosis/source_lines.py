@@ -225,7 +225,8 @@ def _ending(blame: Blame, call: Operation, during: Sequence[Entry], traces: Trac
     if "cancel_ms" in call.value and (cancelled := [one for one in raised if one.detail == "CancelledError"]):
         return cancelled[0], f"was cancelled in {whose}"
     request = blame.last_request(call)
-    if request and not request.file and (sender := traces.sender(request, blame.wire, call)) in during:
+    sender = traces.sender(request, blame.wire, call) if request and not request.file else None
+    if request and sender and (sender in during or sender.kind == line_trace.IDLE):
         return sender, f"sent {traces.label(request)}, the last request of {whose}"
     if marked := [one for one in during if one.kind in line_trace.INPUT_OUTPUT]:
         return marked[-1], f"did the last I/O of {whose}"

@@ -10,7 +10,9 @@ connection is marked with its command. A failure is marked at each line that lea
 returns False.
 
 Each entry names the thread of the call that it belongs to. That includes the tasks and the pool threads that work for
-the call, until it returns. Anything else is the background.
+the call, until it returns. Anything else is the background. The last line before a request may be that of any of
+those workers. So a worker without lines of its own writes on behalf of the line at which its parent waits, and one that
+ends or sleeps points back to that line.
 
 Tracing slows a client down, so only the run that confirms a violation uses it.
 """
@@ -46,6 +48,8 @@ SUFFIX = ".lines"
 LINE, SEND, FILE, REMOVAL = "line", "send", "file", "removal"
 #: A file operation that is also in the wire log.
 REQUEST = "request"
+#: A task or a pool thread has ended or sleeps. The frames are those of its parent.
+IDLE = "idle"
 BACKGROUND = ""
 INPUT_OUTPUT = (SEND, FILE, REMOVAL)
 #: An exception at the first line that it reaches, and at a later one; and a return of False, with its function.
@@ -69,6 +73,34 @@ _WITH_TARGET = ("os.rename", "os.link", "os.symlink")
 _COMMAND = re.compile(rb"([A-Z]{3,7}) /|\*\d+\r\n\$\d+\r\n([A-Za-z]{3,16})\r\n")
 #: A list, so that the end of a call also reaches the copies of its context.
 _thread: contextvars.ContextVar[list[str]] = contextvars.ContextVar("thread")
+_worker: contextvars.ContextVar[_Worker | None] = contextvars.ContextVar("worker", default=None)
+#: The modules and functions in which a task waits without any I/O.
+_SLEEPS = (("asyncio.tasks", "sleep"), ("asyncio.queues", "get"), ("asyncio.locks", "wait"))
+_EVENT_LOOP = ("asyncio.events", "_run")
+
+
+class _Worker:
+    """A task or thread that has run the lock's code for a call, with its latest line. Its children inherit it."""
+
+    def __init__(self, parent: _Worker | None) -> None:
+        self.parent = parent
+        self.runner = _runner()
+        self.call = _thread.get([BACKGROUND])
+        self.frames: list[tuple[str, int, str]] = []
+
+
+def _runner() -> int:
+    """Return the ID of the running task, or else thread. A reference would keep a lock object from being collected."""
+    try:
+        return id(sys.modules["asyncio"].current_task())
+    except (KeyError, AttributeError, RuntimeError):
+        return threading.get_ident()
+
+
+def _current_worker() -> _Worker | None:
+    """Return the running worker or its nearest ancestor; None if its call is over."""
+    worker = _worker.get()
+    return worker if worker is not None and worker.call[0] != BACKGROUND else None
 
 
 def thread_of(call: Mapping[str, Any]) -> str:
@@ -79,6 +111,7 @@ def thread_of(call: Mapping[str, Any]) -> str:
 @contextlib.contextmanager
 def during(call: Mapping[str, Any]) -> Iterator[None]:
     _thread.set(name := [thread_of(call)])
+    _worker.set(None)
     try:
         yield
     finally:
@@ -88,9 +121,11 @@ def during(call: Mapping[str, Any]) -> Iterator[None]:
 def _delegating(submit: Callable[..., Any]) -> Callable[..., Any]:
     def delegated(pool: Any, function: Callable[..., Any], /, *arguments: Any, **options: Any) -> Any:
         name = _thread.get([BACKGROUND])
+        parent = _current_worker()
 
         def work() -> Any:
             _thread.set(name)
+            _worker.set(parent)
             return function(*arguments, **options)
 
         return submit(pool, work)
@@ -136,6 +171,10 @@ def _checksum(path: object) -> str:
     return f"{zlib.crc32(os.fsencode(path)):x}" if isinstance(path, (str, bytes, os.PathLike)) else ""
 
 
+def _name(frame: FrameType) -> tuple[object, str]:
+    return frame.f_globals.get("__name__"), frame.f_code.co_name
+
+
 def _has_ended(frame: FrameType) -> bool:
     """Return whether a frame that reports a `return` is over, rather than suspended at an `await` or a `yield`."""
     code = frame.f_code
@@ -173,7 +212,8 @@ class LineTrace:
 
     def _marking(self, send: Callable[..., Any]) -> Callable[..., Any]:
         def marked(*arguments: Any) -> Any:
-            self._note(inspect.currentframe(), SEND)
+            if arguments[1:2] != (b"\0",):  # with this, a thread only wakes an event loop
+                self._note(inspect.currentframe(), SEND)
             return send(*arguments)
 
         return marked
@@ -201,6 +241,8 @@ class LineTrace:
 
     def _call(self, frame: FrameType, *_: object) -> Any:
         code = frame.f_code
+        if _name(frame) in _SLEEPS and frame.f_back and self._own(frame.f_back.f_code):
+            self._note_idle()
         imported = not code.co_flags & inspect.CO_OPTIMIZED and INSTALLED.match(code.co_filename)
         return self._step if self._entries < ENTRIES_MAX and not imported and self._own(code) else None
 
@@ -218,10 +260,29 @@ class LineTrace:
 
     def _note(self, frame: FrameType | None, kind: str = LINE, detail: str = "") -> None:
         frames: list[tuple[str, int, str]] = []
+        beyond_task = False  # the line that runs an event loop is no line of its tasks
         while frame is not None and len(frames) < FRAMES_MAX:
             if self._own(frame.f_code):
                 frames.append((frame.f_code.co_filename, frame.f_lineno, frame.f_code.co_name))
+            elif not frames and _name(frame) == _EVENT_LOOP:
+                beyond_task = True
             frame = frame.f_back
+        worker = _current_worker()
+        if frames and not beyond_task:
+            if worker is None or worker.runner != _runner():
+                _worker.set(worker := _Worker(worker))
+            worker.frames = frames
+        elif kind == SEND and worker is not None and worker.runner != _runner():
+            frames = worker.frames
+        self._append(kind, frames, detail)
+        if kind in (LINE, REFUSAL) and (beyond_task or not frames):  # the worker's outermost function has returned
+            self._note_idle()
+
+    def _note_idle(self) -> None:
+        if (worker := _current_worker()) is not None and worker.parent is not None:
+            self._append(IDLE, worker.parent.frames)
+
+    def _append(self, kind: str, frames: list[tuple[str, int, str]], detail: str = "") -> None:
         if frames and self._entries < ENTRIES_MAX:
             self._entries += 1
             thread = _thread.get([BACKGROUND])[0] if self._threads and self._entries < ENTRIES_MAX else None

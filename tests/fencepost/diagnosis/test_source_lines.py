@@ -29,7 +29,16 @@ def threaded(): ThreadPoolExecutor().submit(native).result()
 async def awaited():
     asyncio.get_running_loop().call_soon(native)
     await asyncio.sleep(0.01)
+async def write(): post(); native()
+async def in_a_task(): await asyncio.ensure_future(write())
 """
+BESIDE_A_TASK = """
+async def count():
+    {}
+async def take():
+    task = driver.asyncio.ensure_future(count())
+    await driver.{}()  # here
+driver.asyncio.run(take())"""
 LIBRARY = "import driver\nclass Lock:\n    def take(self):\n        driver.native()  # here\n"
 #: The library under test, in which every request passes `send`.
 JOBS = "import driver\ndef send():\n    driver.native()\ndef beat():\n    send()\n    send()  # here\n"
@@ -45,6 +54,15 @@ async def check():
 async def take():
     await check() or await driver.awaited()  # here
     return 1
+driver.asyncio.run(take())""",
+    "a write from a task, beside another": BESIDE_A_TASK.format("await driver.asyncio.Future()", "in_a_task"),
+    "beside a task that has ended": BESIDE_A_TASK.format("x = 1", "awaited"),
+    "beside a task that sleeps": BESIDE_A_TASK.format("await driver.asyncio.sleep(9)", "awaited"),
+    "in a task of its own": """
+async def send():
+    await driver.awaited()  # here
+async def take():
+    await driver.asyncio.ensure_future(send())
 driver.asyncio.run(take())""",
     "a library's lock": "import mylib\nmylib.Lock().take()",
     "an exception": """
