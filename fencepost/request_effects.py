@@ -44,6 +44,9 @@ _STORE = re.compile(
     r"(P?SET(NX|EX)?|GETSET|HM?SET(NX)?|[SZ]ADD|EXEC|EVAL(SHA)?|FCALL|INSERT|UPDATE|REPLACE|PUT|PATCH|POST"
     r"|insert|update|findAndModify|create|setData)\b.*"
 )
+#: Requests that take and free a lock which belongs to its connection.
+_SESSION_LOCK = re.compile(r"\w+ (pg_(try_)?advisory_lock(_shared)?|get_lock)")
+_SESSION_UNLOCK = re.compile(r"\w+ (pg_advisory_unlock(_shared|_all)?|release_lock|release_all_locks)")
 #: The author of a script chooses what its replies mean.
 _SCRIPT = re.compile(r"(EVAL|FCALL)\w*\b.*")
 
@@ -72,6 +75,14 @@ def may_write(request: Record) -> bool:
 
 def is_script(request: Record) -> bool:
     return bool(_SCRIPT.fullmatch(request.label))
+
+
+def takes_session_lock(request: Record) -> bool:
+    return not request.file and bool(_SESSION_LOCK.fullmatch(request.label))
+
+
+def frees_session_lock(request: Record) -> bool:
+    return not request.file and bool(_SESSION_UNLOCK.fullmatch(request.label))
 
 
 def frees_kernel_lock(request: Record) -> bool:

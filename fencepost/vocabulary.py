@@ -56,6 +56,7 @@ FIXES = {
     "a deleted lock file": "keep the file; or delete it only while locked, and compare inodes after locking",
     "an empty lock file": "write the owner to a temporary file and link() it into place, so that it is never empty",
     "a grant without a write": "a read only shows that the lock was free: acquire it again after the wait",
+    "an unlock on another connection": "keep one connection out of the pool from the lock to the unlock",
     "blind retry": "turn the client's retries off, or make a retry recognize its own first attempt",
     "failing open": "let the error propagate, and report success only after an explicit yes",
     "an election that ends silently": "call the stop callback in a `finally` block around the renewal loop",

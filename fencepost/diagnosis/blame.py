@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import cached_property
+from itertools import takewhile
 
 from msgspec.structs import replace
 
@@ -230,6 +231,26 @@ class Blame(Exchanges):
         return request if self.failed(request, release) else None
 
     @cached_property
+    def stray_unlock(self) -> Record | None:
+        """The unlock that left a session's lock held, because it was sent on another connection."""
+        if self.finding.claim not in (availability.CLAIM, release_answers.CLAIM) or not self.cited:
+            return None
+        last = self.cited[-1]
+        calls = [call for call in self.history.by_key[last.key] if start_of(call) <= end_of(last)]
+        grants = [call for call in calls if (call.f, call.outcome) == ("acquire", "ok") and call is not last]
+        # A session can take its own lock again, so each of the last holder's grants may be the one that remains.
+        for grant in takewhile(lambda call: self.client(call) == self.client(grants[-1]), reversed(grants)):
+            own = (call for call in calls if grant.end < call.index and self.client(call) == self.client(grant))
+            release = next((call for call in own if call.f == "release"), None)
+            if release is None or any(
+                traits(fault.kind).closes for fault in self.timeline.active(grant.end, release.index)
+            ):
+                continue  # a client that has lost its connection can only use another
+            if (unlock := self.unlock_elsewhere(grant, release)) is not None:
+                return unlock
+        return None
+
+    @cached_property
     def late_clean_up(self) -> Record | None:
         """A write with which an acquire reacted to a failed request, if it arrived during another client's grant."""
         failed = self.targeted
@@ -386,7 +407,7 @@ class Blame(Exchanges):
             return self.stale_removal or self.targeted
         renewal = self.late_renewal and self.last_request(self.late_renewal)
         foreign = self.foreign_write or self.foreign_release or self.late_clean_up
-        return foreign or renewal or self.failed_release or self.targeted
+        return foreign or renewal or self.stray_unlock or self.failed_release or self.targeted
 
     @cached_property
     def call(self) -> Operation | None:

@@ -170,6 +170,20 @@ class Exchanges:
                 return writes[-1]
         return None
 
+    def unlock_elsewhere(self, grant: Operation, release: Operation) -> Record | None:
+        """Return the request with which a release unlocked on another connection than the one that has the lock."""
+        lock = next(filter(effects.takes_session_lock, reversed(self.requests(grant))), None)
+        unlocks = list(filter(effects.frees_session_lock, self.requests(release)))
+        if lock is None or not unlocks or self.reply(unlocks[-1]) == "true":
+            return None
+        route = lock.client, lock.node, lock.connection
+        for record in self.wire:
+            since = lock.index < record.index and record.time <= end_of(release)
+            may_free = record in unlocks or record.label == "quit" or record.kind == "dropped"
+            if since and may_free and (record.client, record.node, record.connection) == route:
+                return None
+        return unlocks[-1]
+
     def files_left_by(self, grant: Operation) -> set[str]:
         """Return the files that an acquire wrote and kept, except those on which it took one of the kernel's locks."""
         writes = [request for request in self.writes(grant) if not self.is_harmless(request)]

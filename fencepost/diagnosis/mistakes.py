@@ -294,9 +294,18 @@ def _unchecked_renewal(blame: Blame) -> str | None:
     return f"client {blame.client(renewal)} renewed the lock after losing it to client {blame.client(blame.grants[-1])}"
 
 
+def _stray_unlock(blame: Blame) -> str | None:
+    if (unlock := blame.stray_unlock) is None:
+        return None
+    return (
+        f"{unlock.client.replace('-', ' ')} sent {unlock.label} on another connection than the one that held the lock"
+    )
+
+
 #: By the heading of the manual's section. The first match wins, so the more specific rules come first.
 RULES: dict[str, Callable[[Blame], str | None]] = {
     SPENT_WAIT: _spent_wait,
+    "an unlock on another connection": _stray_unlock,
     "client clocks": _client_clocks,
     UNREPLICATED: _unreplicated_grant,
     "an election that ends silently": _silent_election,

@@ -189,3 +189,24 @@ def test_another_grant_of_a_semaphore_shows_a_race_only_after_a_read(first, mist
     text = f"{grant(2)}; 0 acquire k; > 0 {first}; held 0 ZADD; {grant(1)}; delivered 0 ZADD; 0 ok"
     found = mistakes.recognize(blame("permits", text, permits=2))
     assert (found and found.name) == mistake
+
+
+@pytest.mark.parametrize(
+    ("lock", "release", "blamed"),
+    [
+        ("pg_advisory_lock", "> 0 COMMIT; > 0 SELECT+pg_advisory_unlock@2 false; > 0 ROLLBACK@2", True),
+        ("get_lock", "> 0 DO+release_lock@2 ok", True),
+        ("pg_advisory_lock", "> 0 SELECT+pg_advisory_unlock false", False),
+        ("pg_advisory_lock", "> 0 quit; > 0 SELECT+pg_advisory_unlock@2 false", False),
+        ("pg_advisory_lock", "> 0 SELECT+pg_advisory_unlock@2 true", False),
+        ("pg_advisory_xact_lock", "> 0 SELECT+pg_advisory_unlock@2 false", False),
+    ],
+)
+def test_an_unlock_is_blamed_if_another_connection_kept_the_lock(lock, release, blamed):
+    found = blame(
+        "available", f"0 acquire k lease_ms=100; > 0 SELECT+{lock}; 0 ok; 0 release k; {release}; 0 ok; {STUCK}"
+    )
+    assert (seen(found)[-1] == "an unlock on another connection") is blamed
+    if blamed:
+        assert culprit.find(found).request.label.endswith("lock")
+        assert culprit.find(found).call.f == "release"

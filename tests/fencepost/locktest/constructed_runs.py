@@ -12,12 +12,15 @@ from tests.checker import script
 
 def blame(claim, text, *, on_files=False, **promises):
     """Return the evidence of a violation. Beside history events, `text` has lines `> CLIENT REQUEST [REPLY]` for an
-    exchange, and the same with `held`, `delivered`, `lost` or `unanswered`. A `+` in a label stands for a blank."""
+    exchange, and the same with `held`, `delivered`, `lost` or `unanswered`. A `+` in a label stands for a blank, and
+    `@2` after a request for a second connection."""
     events, wire = [], []
 
     def add(kind, of=None):
         name = label.replace("+", " ")
-        wire.append(Record(len(wire) + 1, number * 10**8, kind, f"client-{client}", "n1", 1, name, of, file=on_files))
+        wire.append(
+            Record(len(wire) + 1, number * 10**8, kind, f"client-{client}", "n1", connection, name, of, file=on_files)
+        )
         return len(wire)
 
     for number, line in enumerate(text.split(";"), 1):
@@ -25,6 +28,7 @@ def blame(claim, text, *, on_files=False, **promises):
             events.append(f"@ {number / 10}\n{line}")
             continue
         verb, client, label, answer = found.groups()
+        label, connection = label.removesuffix("@2"), 1 + label.endswith("@2")
         request = next(one.of for one in wire if one.kind == "held") if verb == "delivered" else add("request")
         if fate := {"held": "held", "delivered": "delivered", "lost": "dropped"}.get(verb):
             add(fate, request)
