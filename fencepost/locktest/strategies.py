@@ -17,6 +17,7 @@ from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.periods import bug_details
 from fencepost.locktest.periods.progress import SearchProgress
 from fencepost.locktest.periods.searcher import Searcher, searched_cluster
+from fencepost.locktest.planning import time_needed
 from fencepost.locktest.planning.agenda import Agenda
 from fencepost.locktest.planning.progress import CaseProgress
 from fencepost.locktest.planning.scheduler import Scheduler
@@ -195,7 +196,7 @@ class ClusterSearch:
         if self._executor is not None:
             result.coverage.extend(self._executor.coverage())
             self._executor.store_activity()
-        return self.replayable(result, scenario)
+        return time_needed.noted_in_search(self.replayable(result, scenario))
 
     def replayable(self, result: LockTestResult, scenario: Scenario) -> LockTestResult:
         return bug_details.detailed(result, self._searcher, scenario) if self._searcher else result

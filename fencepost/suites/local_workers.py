@@ -25,6 +25,7 @@ from checker.parallel import end_with_parent, usable_cpus
 from fencepost import run_or_test
 from fencepost.job_dispatch import Dispatcher
 from fencepost.locktest.checkpoints import FileBugs
+from fencepost.locktest.planning import time_needed
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import ScenarioError
@@ -34,6 +35,8 @@ from fencepost.suites.entry_runner import run_entry
 from fencepost.suites.planning import Job
 
 Ended = Callable[[Job, Entry], None]
+#: Receives the seconds that a running test needs, if it expects not to have them.
+LacksTime = Callable[[Job, float], None]
 
 #: Library runs mostly wait, so several can share a core.
 WAITING_PER_CORE = 4
@@ -67,6 +70,7 @@ def run(
     spent_s: Callable[[], float],
     ended: Ended,
     file_bugs: FileBugs | None = None,
+    lacks_time: LacksTime = lambda *_: None,
 ) -> bool:
     """Run the plan's jobs, up to `width` at a time. Return whether an interrupt or a full disk ended them."""
     context = multiprocessing.get_context("forkserver")
@@ -80,7 +84,7 @@ def run(
             process = context.Process(target=_work, args=(theirs, job, store, file_bugs))
             process.start()
         processes[id(job)] = process, time.monotonic()
-        return pool.submit(_receive, ours)
+        return pool.submit(_receive, ours, job, lacks_time)
 
     def next_job() -> Job | None:
         return None if interrupted else plan.next(spent_s())
@@ -100,11 +104,12 @@ def run(
                     process.terminate()
 
 
-def _receive(pipe: Connection) -> Entry | None:
-    entry: Entry | None = None
+def _receive(pipe: Connection, job: Job, lacks_time: LacksTime) -> Entry | None:
     with contextlib.suppress(EOFError), pipe:
-        entry = pipe.recv()
-    return entry
+        while not isinstance(message := pipe.recv(), Entry):
+            lacks_time(job, message)
+        return message
+    return None
 
 
 def _crashed(job: Job, process: BaseProcess, seconds: float) -> Entry:
@@ -122,7 +127,8 @@ def _work(pipe: Connection, job: Job, store: Path, file_bugs: FileBugs | None) -
     for stream in (0, 1, 2):
         os.dup2(nowhere, stream)
     quiet = Console(quiet=True)
-    entry, _ = run_entry(
-        job.entry, lambda planned: run_or_test.run(planned.load(), store, quiet, file_bugs=file_bugs), job.left_s
-    )
+    with time_needed.reported_to(pipe.send):
+        entry, _ = run_entry(
+            job.entry, lambda planned: run_or_test.run(planned.load(), store, quiet, file_bugs=file_bugs), job.left_s
+        )
     pipe.send(entry)

@@ -84,6 +84,7 @@ class _Outline(NamedTuple):
     #: The settings besides the library on which the result of a case depends.
     conditions: Hashable = None
     searches_cluster: bool = False
+    is_simulated: bool = False
 
 
 class Plan:
@@ -127,6 +128,8 @@ class Plan:
         #: The cases that the suite has run, by library and conditions.
         self._done: defaultdict[Hashable, frozenset[str]] = defaultdict(frozenset)
         self._count = 0
+        #: The budget that a verdict needs, once a test has ended without one for lack of time.
+        self.needs_minutes = 0
         self._first = list(self._entries)
         self._repeated = self._repeatable()
         if budget_s is not None:
@@ -149,6 +152,24 @@ class Plan:
         """The entries that have not run yet."""
         return tuple(self._entries[place] for place in self._first)
 
+    @property
+    def budget_s(self) -> float | None:
+        return self._budget_s
+
+    def least_s(self) -> float:
+        """Return the seconds without which the entries that a verdict needs cannot all start."""
+        return self._total_s(self._least_s)
+
+    def usual_s(self) -> float:
+        """Return the seconds that those entries usually take."""
+        return max(self.least_s(), self._total_s(self._needs_s))
+
+    def _total_s(self, seconds_of: Callable[[int], float]) -> float:
+        needed = [place for place in self._first if not (self._tests and place in self._searches)]
+        # A simulation takes far less than its time limit.
+        real_s = sum(seconds_of(place) for place in needed if not self._outlines[place].is_simulated)
+        return max([real_s / self._width, *map(seconds_of, needed)])
+
     def variant(self, place: int) -> str:
         """Return the overrides that tell an entry from the others of its file."""
         return self._variants.get(place, "")
@@ -161,7 +182,9 @@ class Plan:
                 yield place, self._entries[place], self._least_s(place)
 
     def notes(self) -> list[str]:
-        """Return a note for each search that the tests left no time for."""
+        """Return a note if the time was too short for a verdict, or else for each search that it left out."""
+        if self.needs_minutes:
+            return [f"the time was too short for a verdict; use --for {self.needs_minutes}m"]
         missed = {place for place, *_ in self.missed()}
         return [
             f"no time was left to search {test[0]}; one run needs about {self._needs_s(place):.0f} s more"
@@ -320,4 +343,13 @@ def _outline(one: SuiteEntry) -> _Outline:
     servers = scenario.system, scenario.server_version, scenario.place, scenario.nodes, repr(scenario.deployment)
     conditions = scenario.version, scenario.python, lease_ms, servers
     searches_cluster = is_continuous and seeded_runs.searches_cluster(scenario)
-    return _Outline(scenario.name, usual_s, scenario.library, is_test, is_continuous, conditions, searches_cluster)
+    return _Outline(
+        scenario.name,
+        usual_s,
+        scenario.library,
+        is_test,
+        is_continuous,
+        conditions,
+        searches_cluster,
+        scenario.place == "sim",
+    )

@@ -11,6 +11,7 @@ from rich.console import Console
 
 from cluster.plurals import counted
 from fencepost import run_or_test
+from fencepost.locktest.planning import time_needed
 from fencepost.runs.results import tables
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
@@ -21,6 +22,7 @@ from fencepost.suites.early_filing import EarlyFiling
 from fencepost.suites.entry_runner import run_entry
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Job, Plan
+from fencepost.suites.short_budget import ShortBudget
 from fencepost.worker_pools import Engine
 
 
@@ -47,11 +49,14 @@ def run(
         if (test := lock_test_failures.whole_test(done.entry)) is not None:
             plan.tested(done.place, test, resumed=True)
     spent_s = journal.spent_s
+    budget = ShortBudget(plan, lambda text: console.print(f"warning     {text}", style="yellow", highlight=False))
+    budget.check_plan(spent_s())
 
     def ended(job: Job, entry: Entry) -> None:
         plan.took(job, entry.seconds)
         if (test := lock_test_failures.test_of(entry)) is not None:
             plan.tested(job.place, test)
+            budget.tested(job, test)
         parts = lock_test_failures.split(entry, store) if split_tests else [entry]
         entries.extend(replace(part, variant=plan.variant(job.place)) for part in parts)
         if filing is not None:
@@ -76,9 +81,11 @@ def run(
     if engine is not None:
         interrupted = dask_workers.run(plan, engine, store, spent_s, report)
     elif jobs > 1:
-        interrupted = local_workers.run(plan, jobs, store, spent_s, report, filing)
+        interrupted = local_workers.run(plan, jobs, store, spent_s, report, filing, budget.forecast)
     else:
-        interrupted = _run_sequentially(plan, partial(_run_aloud, store, console, filing), console, spent_s, ended)
+        interrupted = _run_sequentially(
+            plan, partial(_run_aloud, store, console, filing), console, spent_s, ended, budget
+        )
     journal.interrupted = interrupted
     return [*entries, *_not_run(plan, interrupted=interrupted)]
 
@@ -108,6 +115,7 @@ def _run_sequentially(
     console: Console,
     spent_s: Callable[[], float],
     ended: Callable[[Job, Entry], None],
+    budget: ShortBudget,
 ) -> bool:
     """Run the jobs one at a time with their full output. Return whether the suite ended early."""
     while (job := plan.next(spent_s())) is not None:
@@ -115,7 +123,8 @@ def _run_sequentially(
             f", {_minutes(spent_s() / (job.number - 1) * len(plan.left))} to go" if job.number > 1 and plan.left else ""
         )
         console.rule(f"{job.number} of {max(plan.size, job.number)}: {job.entry.file.stem}{rest}", style="dim")
-        entry, interrupted = run_entry(job.entry, run_one)
+        with time_needed.reported_to(partial(budget.forecast, job)):
+            entry, interrupted = run_entry(job.entry, run_one)
         try:
             ended(job, entry)
         except disk_space.DiskFullError:

@@ -29,6 +29,8 @@ class Agenda:
     needed_s: float | None = None
     #: The seconds that the open cases need which come first on a replicated service; 0 if none is open.
     required_s: float = 0
+    #: The seconds of the unfinished runs that a verdict may depend on, in series. It needs no measurement.
+    owed_s: float = 0
     #: The open cases that are not expected to fit into the time limit.
     beyond_limit: list[Case] = field(default_factory=list)
     _listed: set[str] = field(default_factory=set)

@@ -11,7 +11,7 @@ import time
 from collections.abc import Collection, Sequence
 
 from fencepost.locktest.planning.agenda import Agenda
-from fencepost.locktest.planning.next_cases import Job, Value
+from fencepost.locktest.planning.next_cases import STARVED, Job, Value
 
 #: Until the request cases of a replicated service have run for this long, their traces show how many end in a second.
 RATE_KNOWN_S = 30
@@ -40,6 +40,7 @@ class Forecast:
         agenda = self._agenda
         agenda.needed_s = None
         agenda.required_s = 0
+        agenda.owed_s = _owed_s([*waiting, *running])
         agenda.beyond_limit = []
         ends_s = [0.0]
         # The cluster cases come first, because the request cases wait for the required ones.
@@ -104,3 +105,15 @@ class Forecast:
                 agenda.beyond_limit.append(job.case)
             start_s += job.seconds / rate
         return ends
+
+
+def _owed_s(jobs: Sequence[Job]) -> float:
+    if not any(map(_is_owed, jobs)):
+        return 0
+    # The other required faults may run first.
+    return sum(job.seconds for job in jobs if job.required or _is_owed(job))
+
+
+def _is_owed(job: Job) -> bool:
+    is_rerun = job.question not in (None, STARVED)
+    return is_rerun or job.case.essential or job.value is Value.URGENT

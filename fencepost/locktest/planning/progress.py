@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 
 from cluster.plurals import counted
 from fencepost.console.progress import STATUS_EVERY_S, Status, about, bar
+from fencepost.locktest.planning import time_needed
 from fencepost.locktest.planning.state import LockTestState
 
 
@@ -22,6 +23,7 @@ class CaseProgress(Status):
         self._advanced_s = 0.0
         self._explores = explores
         self._announced = (0, 0.0, False)
+        self._warned = False
 
     def line(self) -> str:
         agenda = self._state.agenda
@@ -78,7 +80,8 @@ class CaseProgress(Status):
         whole_s = self.elapsed_s + agenda.needed_s
         cut = {case.name: case.row for case in agenda.beyond_limit}
         alike = math.isclose(total, agenda.total, rel_tol=0.1) and math.isclose(earlier_s, whole_s, rel_tol=0.3)
-        if alike and (limited or not cut):
+        owes_warning = self._lacks_time() and not self._warned
+        if alike and (limited or not cut) and not owes_warning:
             return None
         self._announced = agenda.total, whole_s, bool(cut)
         text = self._required_faults() + f"The whole test {'now takes' if total else 'takes'} {about(whole_s)}."
@@ -96,7 +99,13 @@ class CaseProgress(Status):
         if not agenda.required_s:
             return ""
         text = f"The node faults that a verdict requires take {about(self.elapsed_s + agenda.required_s)} in all"
-        return text + (", which is more than --for allows. " if agenda.required_s > agenda.spare_s else ". ")
+        if not self._lacks_time():
+            return f"{text}. "
+        self._warned = True
+        return f"{text}, which is more than --for allows{time_needed.report(self.elapsed_s + agenda.required_s)}. "
+
+    def _lacks_time(self) -> bool:
+        return self._state.agenda.required_s > max(0, self._state.agenda.spare_s)
 
     def _rows_left_out(self, cut: Mapping[str, str]) -> list[str]:
         """Return the kinds of fault of which no case will run. `cut` has the row of each case that is left out."""

@@ -13,6 +13,7 @@ from fencepost.locktest.judging.omissions import Omissions
 from fencepost.locktest.judging.run_log import RunLog
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import LockUnderTest
+from fencepost.locktest.planning import time_needed
 from fencepost.locktest.planning.agenda import Agenda
 from fencepost.locktest.results.result import LockTestResult
 
@@ -41,4 +42,6 @@ class LockTestState:
     ) -> LockTestResult:
         """Return the result that the test has if it ends now, with its open cases left out."""
         omissions = replace(self.omissions, unfinished=dict(self.agenda.open))
-        return result_aggregation.summarize(subject, self.log, omissions, folder, server, seconds, ended, tolerance)
+        result = result_aggregation.summarize(subject, self.log, omissions, folder, server, seconds, ended, tolerance)
+        was_stopped = any(code is not Exit.COVERAGE for code, _ in ended)
+        return result if was_stopped else time_needed.noted(result, self.agenda)

@@ -246,6 +246,8 @@ class LockTestResult(msgspec.Struct, frozen=True):
     explored: int = 0
     #: Those of the `notes` that ask nothing of the reader.
     asides: tuple[str, ...] = ()
+    #: The time limit that would probably give a verdict, if the test's own was too short for one.
+    needs_s: int | None = None
 
     def __post_init__(self) -> None:
         force_setattr(self, "summary", self.summary or "; ".join([self.news, *self.caveats]))

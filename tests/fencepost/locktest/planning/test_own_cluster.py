@@ -67,6 +67,7 @@ class World:
     sets: list = field(default_factory=lambda: [Span("server", 0)])
     #: The agenda's estimates for the required faults and the whole test, each with when it was seen.
     estimates: list = field(default_factory=list)
+    result: object = None
 
     def beside(self, span, others):
         return [one for one in others if one is not span and one.start_s < span.end_s and span.start_s < one.end_s]
@@ -135,10 +136,11 @@ def tested(lock, tmp_path, monkeypatch):
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(min(limit_s, 10_000)):
                     await schedule(limited, world, world.state, jobs, stop_server=world.stop_server)
+            world.result = world.state.summarize(lock, tmp_path, "", now(), [], Tolerance())
 
         with asyncio.Runner(loop_factory=places.loop_factory("sim")) as runner:
             runner.run(test())
-        return world, world.state.summarize(lock, tmp_path, "", 0, [], Tolerance()).exit_code
+        return world, world.result.exit_code
 
     return run
 
@@ -161,6 +163,19 @@ def test_the_required_faults_come_first_and_are_sized_by_the_first_failover(test
     assert required_s == pytest.approx(last_s - seen_s, rel=0.5)
     assert needed_s == pytest.approx(max(span.end_s for span in world.runs) - seen_s, rel=0.5)
     assert world.state.agenda.needed_s is None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("limit_s", [60, 120])
+def test_the_time_that_a_test_without_a_verdict_asks_for_gives_one(tested, tmp_path, monkeypatch, limit_s):
+    monkeypatch.setattr(FixedLoad, "has_room_for_cluster", lambda _, running, *__, **___: not running)
+    world, code = tested(limit_s)
+    assert code == Exit.COVERAGE
+    needs_s = world.result.needs_s
+    for run in tmp_path.iterdir():
+        shutil.rmtree(run)
+    world, code = tested(needs_s)
+    assert (code, world.result.needs_s) == (Exit.VALID, None)
 
 
 @pytest.mark.slow

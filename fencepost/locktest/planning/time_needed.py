@@ -1,0 +1,65 @@
+"""Says how much time a test needs if its limit is too short for a verdict."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+from collections.abc import Callable, Iterator
+from contextvars import ContextVar
+
+from msgspec.structs import replace
+
+from fencepost.exits import Exit
+from fencepost.locktest.planning.agenda import Agenda
+from fencepost.locktest.results.result import LockTestResult
+
+#: An estimate leaves out the repeats of unclear cases, the confirmation of a bug, and the clusters that those start.
+MARGIN = 2
+#: The time allowed for the first faults, if the end came before they were planned.
+FAULTS_S = 120
+
+_listener: ContextVar[Callable[[float], object]] = ContextVar("listener")
+
+
+@contextlib.contextmanager
+def reported_to(listener: Callable[[float], object]) -> Iterator[None]:
+    """Pass the seconds that a test in the block needs to `listener`, as soon as it expects not to have them."""
+    token = _listener.set(listener)
+    try:
+        yield
+    finally:
+        _listener.reset(token)
+
+
+def report(estimate_s: float) -> str:
+    """Report that a verdict takes `estimate_s`. Return the advice to print, unless a listener gives its own."""
+    if (listener := _listener.get(None)) is None:
+        return f"; use --for {minutes(MARGIN * estimate_s)}m"
+    listener(MARGIN * estimate_s)
+    return ""
+
+
+def noted(result: LockTestResult, agenda: Agenda) -> LockTestResult:
+    """Return the result with the time that the test needs, if its limit has left it without a verdict."""
+    is_cut_short = math.isfinite(agenda.deadline_s) and (agenda.owed_s > 0 or not agenda.complete)
+    if result.exit_code not in (Exit.UNKNOWN, Exit.COVERAGE) or result.unusable or not is_cut_short:
+        return result
+    return _needing(result, agenda.owed_s + (0 if agenda.complete else FAULTS_S))
+
+
+def noted_in_search(result: LockTestResult) -> LockTestResult:
+    """Return a search's result with the time that it needs, if no cluster got beyond its first period."""
+    search = result.search
+    if result.exit_code != Exit.COVERAGE or result.unusable or search is None:
+        return result
+    return result if search.faults or search.periods > search.clusters else _needing(result, FAULTS_S)
+
+
+def _needing(result: LockTestResult, more_s: float) -> LockTestResult:
+    needs_s = round(MARGIN * (result.seconds + more_s))
+    note = f"the time was too short for a verdict; allow this test {minutes(needs_s)} min"
+    return replace(result, needs_s=needs_s, notes=[*result.notes, note])
+
+
+def minutes(seconds: float) -> int:
+    return math.ceil(seconds / 60)
