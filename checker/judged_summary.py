@@ -36,6 +36,7 @@ PHRASES: Mapping[str, tuple[str, ...]] = {
     "told": ("{judged answer} to holders",),
     "answers": ("{judged answer}",),
     "timely": ("{judged acquire}", "the slowest overran its wait by {latest_s} s"),
+    "asserted": ("{judged step}",),
     "errors": ("{judged call}",),
 }
 _FIELD = re.compile(r"\{(\w+)( [^}]+)?\}")

@@ -7,6 +7,7 @@ import textwrap
 from collections import Counter
 from collections.abc import Iterable
 
+from checker import story
 from checker.bounds import HUNG_NS
 from checker.error_reasons import Reason
 from checker.events import NEMESIS, Event
@@ -35,13 +36,17 @@ def skipped_faults(events: Iterable[Event]) -> list[tuple[str, str, str]]:
 def skipped(events: Iterable[Event]) -> tuple[str, ...]:
     """Return a warning for each fault and scripted step that did not take place."""
     recorded = [event for event in events if event.process == NEMESIS]
-    faults = (f"the fault {id} ({kind}) did not take place: {reason}" for id, kind, reason in skipped_faults(recorded))
+    names = {id: name for round in story.rounds(recorded) for id, name in round.names.items() if " " not in name}
+    faults = (
+        f"the fault {names.get(id, id)} ({kind}) did not take place: {reason}"
+        for id, kind, reason in skipped_faults(recorded)
+    )
     steps = (
         f"step {event.value['step'] + 1} was left out: {event.value['missed']}"
         for event in recorded
         if event.value is not None and "missed" in event.value and isinstance(event.value.get("step"), int)
     )
-    return (*faults, *steps)
+    return (*faults, *steps, *story.caveats(recorded))
 
 
 def exceptions(operations: Iterable[Operation]) -> tuple[str, ...]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,6 +18,8 @@ class Trigger:
     counter: str | None = None
     grows: int = 1
     after_ns: int = 0
+    #: The only node to watch. It is not in the repr, which seeds a fault's random choices.
+    node: str | None = field(default=None, repr=False)
 
     def wrong(self) -> tuple[str, str] | None:
         """Return (found, expected) if the trigger is invalid, else None."""

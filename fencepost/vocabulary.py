@@ -44,6 +44,7 @@ _CHECKS = {
     "order": ("waiters take turns", "waiter overtaken"),
     "recovery": ("the service recovers", "no recovery"),
     "progress": ("a majority keeps serving", "stalled service"),
+    "asserted": ("steps end as expected", "unexpected result"),
     "crashes": ("no crashes", "crashed process"),
 }
 

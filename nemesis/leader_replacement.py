@@ -31,7 +31,7 @@ class LeaderReplacement:
         def check() -> None:
             nonlocal before
             before = before or self.leader
-            if self.leader is not None and (self.leader != before or self._spares(fault, self.leader)):
+            if self.leader is not None and (self.leader != before or self.spares(fault, self.leader)):
                 replaced()
 
         self._checks.append(check)
@@ -41,7 +41,7 @@ class LeaderReplacement:
         finally:
             self._checks.remove(check)
 
-    def _spares(self, fault: Fault, node: str) -> bool:
+    def spares(self, fault: Fault, node: str) -> bool:
         """Return whether the node is no target or, in a fault of links, has intact links with a majority."""
         if "cuts" not in fault.detail:
             return node not in fault.targets

@@ -122,6 +122,8 @@ class Nemesis:
         self._healing: asyncio.Task[None] | None = None
         self._moments: dict[str, str] = {}
         self.replacement = LeaderReplacement(place.nodes)
+        #: Called with each fault that `for` ends before any of its `until` events.
+        self.on_outlasted: Callable[[PlannedFault], object] = lambda _: None
 
     @property
     def active(self) -> Sequence[ActiveFault]:
@@ -157,6 +159,19 @@ class Nemesis:
         finally:
             await self.heal_all()
 
+    async def perform(self, planned: PlannedFault, delay_ns: int, on_over: Callable[[], object]) -> None:
+        """Run a driver's fault like one of the plan, but after `delay_ns`. `on_over` is called before its healing."""
+        start_ns = delay_ns if planned.spec.waits_for else self._clock() - self._started_ns + delay_ns
+        try:
+            await self._perform(replace(planned, start_ns=start_ns, end_ns=start_ns + planned.spec.for_ns), on_over)
+        finally:
+            on_over()
+
+    def lookahead_ns(self, planned: PlannedFault) -> int:
+        """Return how long before its start a fault must inspect the cluster."""
+        injector = self._injectors[planned.spec.fault]
+        return injector.lookahead_ns(planned) if isinstance(injector, NeedsLookahead) else 0
+
     async def inject(self, planned: PlannedFault) -> Fault | None:
         """Inject a fault now, whatever its times. Return None if it was skipped."""
         async with self._turn(self._injectors[planned.spec.fault]):
@@ -176,10 +191,10 @@ class Nemesis:
 
     # ---- running one fault
 
-    async def _perform(self, planned: PlannedFault) -> None:
+    async def _perform(self, planned: PlannedFault, on_over: Callable[[], object] = lambda: None) -> None:
         on_applied.set(lambda: self._signal(planned, STARTED))
         if not planned.spec.waits_for or await self._signalled(planned):
-            await self._inject_and_heal(planned)
+            await self._inject_and_heal(planned, on_over)
         self._signal(planned)
         self._signal(planned, REPLACED)
         self._signal(planned, HEALED)
@@ -203,8 +218,9 @@ class Nemesis:
             return False
         return True
 
-    async def _last(self, spec: FaultSpec, fault: Fault) -> None:
+    async def _last(self, planned: PlannedFault, fault: Fault) -> None:
         """Wait until a fault that has just taken effect should end: after its duration, or at an `until` event."""
+        spec = planned.spec
         if spec.fault in FAILURES:
             return
         injector = self._injectors[spec.fault]
@@ -214,12 +230,14 @@ class Nemesis:
             ends.append(injector.client_timeout(fault))
         tasks = [asyncio.create_task(end) for end in ends]
         try:
-            await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         finally:
             for task in tasks:
                 task.cancel()
+        if spec.until and done == {tasks[0]} and self._left_ns() > SOON_NS:
+            self.on_outlasted(planned)
 
-    async def _inject_and_heal(self, planned: PlannedFault) -> None:
+    async def _inject_and_heal(self, planned: PlannedFault, on_over: Callable[[], object]) -> None:
         injector = self._injectors[planned.spec.fault]
         if isinstance(injector, NeedsLookahead):
             await self._sleep_until(planned.start_ns - injector.lookahead_ns(planned))
@@ -237,7 +255,7 @@ class Nemesis:
         self._signal(planned)
         if fault is not None and (planned.spec.uses_signals or fault.kind in MESSAGE_FAULTS):
             with self.replacement.awaited(fault, leader, partial(self._signal, planned, REPLACED)):
-                await self._last(planned.spec, fault)
+                await self._last(planned, fault)
         elif fault is not None:
             # A fault that waited for its trigger keeps its full duration.
             await self._sleep_until(planned.end_ns + late_ns)
@@ -245,6 +263,7 @@ class Nemesis:
             fault = self._active[planned.id].fault  # skipped, and not undone
         else:
             return
+        on_over()
         await self.heal(fault)
 
     def _turn(self, injector: FaultInjector) -> contextlib.AbstractAsyncContextManager[object]:

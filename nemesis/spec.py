@@ -132,6 +132,23 @@ class FaultSpec:
         return bool(self.id or self.waits_for or self.until)
 
     @property
+    def is_open_ended(self) -> bool:
+        """Whether it has `until` without `for`, so that its story depends on that event."""
+        return bool(self.until) and not self.for_ns
+
+    @property
+    def is_recurring(self) -> bool:
+        return self.every_ns is not None or self.fault == RANDOM
+
+    @property
+    def partition_shape(self) -> str | None:
+        """Its shape. A partition that has only a target cuts that node, or that group, off from the others."""
+        if self.shape is not None or self.fault != PARTITION or self.target is None:
+            return self.shape
+        is_group = len(self.target) > 1 if isinstance(self.target, tuple) else self.target == "minority"
+        return "majority-minority" if is_group else "one"
+
+    @property
     def needs_leader(self) -> bool:
         return self.target in LEADER_TARGETS or self.shape == "isolated-leader"
 
@@ -274,13 +291,13 @@ def fits(fault: str, nodes: Sequence[str]) -> bool:
 
 
 def _link_problems(spec: FaultSpec, nodes: Sequence[str], clients: int | None) -> list[Problem]:
-    """Validate a link fault. A partition needs a shape; other kinds may give just a target, meaning all its links."""
+    """Validate a link fault. A target alone means all its links, or for a partition those to the other nodes."""
     if spec.fault != PARTITION and spec.shape is None and spec.cuts is None:
         if len(nodes) < 2:
             remedy = "at least 2 nodes, or the link of a library's client: `cuts: [[client-0, n1]]`"
             return [Problem("fault", f"{spec.fault} with 1 node", remedy)]
         return _node_problems(spec, nodes, clients)
-    return _shape_problems(spec, nodes)
+    return _shape_problems(spec if spec.cuts is not None else replace(spec, shape=spec.partition_shape), nodes)
 
 
 def _shape_problems(spec: FaultSpec, nodes: Sequence[str]) -> list[Problem]:
@@ -474,7 +491,7 @@ def _signal_problems(spec: FaultSpec) -> Iterator[Problem]:
         )
     if spec.until and spec.fault in kinds.FAILURES:
         yield Problem("until", f"`until` on the fault {spec.fault}", "no `until`: a drop has no duration")
-    if spec.uses_signals and (spec.every_ns is not None or spec.fault == RANDOM):
+    if spec.uses_signals and spec.is_recurring:
         yield Problem("fault", "id, after, until or step on a repeated or random fault", "a fault that happens once")
 
 
@@ -505,10 +522,10 @@ def _cut_problems(cuts: Sequence[tuple[str, str]], nodes: Sequence[str]) -> list
 
 def _time_problems(spec: FaultSpec, time_limit_ns: int) -> list[Problem]:
     problems = []
-    if spec.for_ns < FOR_NS_MIN:
+    if spec.for_ns < FOR_NS_MIN and not spec.is_open_ended:
         remedy = f"at least {_seconds(FOR_NS_MIN)}, so that its effect can be verified"
         problems.append(Problem("for", _seconds(spec.for_ns), remedy))
-    if spec.at_ns is None and spec.every_ns is None and not spec.waits_for:
+    if spec.at_ns is None and spec.every_ns is None and not spec.uses_signals:
         problems.append(Problem("at", "neither at nor every", "at: a time of the run, every: a period, or both"))
         return problems
     if spec.at_ns is not None and spec.at_ns < 0:

@@ -40,6 +40,14 @@ class Signals:
             self._events[name].set()
             self._forward(name)
 
+    def announce(self, name: str) -> None:
+        """Pass the workload a signal that may recur, and that no fault waits for."""
+        self._forward(name)
+
+    def clear(self) -> None:
+        """Forget all signals, for a story's next round."""
+        self._events.clear()
+
     def given(self, name: str) -> bool:
         return self._events[name].is_set()
 

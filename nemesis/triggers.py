@@ -25,15 +25,28 @@ async def await_trigger(place: Place, nodes: Sequence[str], wanted: Trigger) -> 
     """Wait for the trigger and describe what fired it. Raises Skipped on timeout."""
     try:
         async with asyncio.timeout(TRIGGER_BUDGET_S):
-            if wanted.log is not None:
-                return await _line(place, nodes, re.compile(wanted.log.encode()))
-            return await _growth(place, nodes, wanted.counter or "", wanted.grows)
+            _, seen = await fired(place, nodes, wanted)
     except TimeoutError:
-        what = f"no log line matched {wanted.log!r}" if wanted.log is not None else f"{wanted.counter} did not increase"
-        raise Skipped(f"{what} within {TRIGGER_BUDGET_S:g} s") from None
+        raise Skipped(f"{absence(wanted)} within {TRIGGER_BUDGET_S:g} s") from None
+    return seen
 
 
-async def _line(place: Place, nodes: Sequence[str], pattern: re.Pattern[bytes]) -> str:
+async def fired(place: Place, nodes: Sequence[str], wanted: Trigger) -> tuple[str, str]:
+    """Wait for the trigger without a limit. Return the node that fired it, and a description. Raises Skipped."""
+    if wanted.log is not None:
+        return await _line(place, nodes, re.compile(wanted.log.encode()))
+    return await _growth(place, nodes, wanted.counter or "", wanted.grows)
+
+
+def absence(wanted: Trigger) -> str:
+    """Return what did not happen, for a trigger that has not fired."""
+    whose = "" if wanted.node is None else f" of {wanted.node}"
+    if wanted.log is None:
+        return f"{wanted.counter}{whose} did not increase"
+    return f"no log line{whose} matched {wanted.log!r}"
+
+
+async def _line(place: Place, nodes: Sequence[str], pattern: re.Pattern[bytes]) -> tuple[str, str]:
     if not isinstance(place, ReadsLogs):
         raise Skipped("a log trigger needs the logs of running nodes, which this place cannot read")
     offsets = dict.fromkeys(nodes, -1)
@@ -44,11 +57,11 @@ async def _line(place: Place, nodes: Sequence[str], pattern: re.Pattern[bytes]) 
             *lines, rests[node] = (rests[node] + data).split(b"\n")
             for line in lines:
                 if pattern.search(line):
-                    return f"{node} logged {line.decode(errors='replace')}"
+                    return node, f"{node} logged {line.decode(errors='replace')}"
         await asyncio.sleep(POLL_S)
 
 
-async def _growth(place: Place, nodes: Sequence[str], counter: str, grows: int) -> str:
+async def _growth(place: Place, nodes: Sequence[str], counter: str, grows: int) -> tuple[str, str]:
     first: dict[tuple[str, int], int] = {}
     while True:
         for status in await ask_all(place, nodes):
@@ -57,5 +70,5 @@ async def _growth(place: Place, nodes: Sequence[str], counter: str, grows: int) 
                 raise Skipped(f"{status.id} has no counter {counter}; its counters are: {known}")
             count = status.counters[counter]
             if count - first.setdefault((status.id, status.incarnation), count) >= grows:
-                return f"{counter} of {status.id} grew to {count}"
+                return status.id, f"{counter} of {status.id} grew to {count}"
         await asyncio.sleep(POLL_S)

@@ -256,6 +256,22 @@ class Interpreter:
         self._disconnect(self._workers[client])
         self._dispatcher.retire(client)
 
+    def node(self, client: int) -> str:
+        return self._dispatcher.node(client)
+
+    def move(self, client: int, node: str) -> None:
+        """Make an idle client connect to this node for its next call."""
+        if node == self.node(client):
+            return
+        self._dispatcher.move(client, node)
+        for thread in self._lanes([client]):
+            self._disconnect(self._workers[thread])
+            self._workers[thread].node = node
+
+    def calling(self) -> Collection[int]:
+        """Return the threads that have an open call."""
+        return self._dispatcher.outstanding.keys()
+
     async def close(self) -> None:
         """Close every connection."""
         for worker in self._workers:

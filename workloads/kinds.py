@@ -27,7 +27,7 @@ from workloads.generators.generator import Generator
 from workloads.generators.seeds import Seed
 from workloads.generators.thread_combinators import each_thread, groups
 from workloads.interpreter import Call
-from workloads.scripted_steps import Notify, scripted
+from workloads.scripted_steps import Notify, StepObserver, scripted
 from workloads.spec import WorkloadSpec
 
 
@@ -123,6 +123,7 @@ def build(
     gives_back: bool = False,
     notify: Notify | None = None,
     has_objects: bool = False,
+    observer: StepObserver | None = None,
 ) -> Workload:
     """Build the workload of `spec` for `spec.clients` threads. Every random choice derives from `seed`.
 
@@ -146,7 +147,7 @@ def build(
         return stagger(own.split("pace"), spec.rate / spec.clients, paced)
 
     if spec.steps is not None:
-        main = scripted(script_thread_mapping.assign(spec, has_objects=has_objects), notify)
+        main = scripted(script_thread_mapping.assign(spec, has_objects=has_objects), notify, observer)
     elif kind.hedges and spec.clients > 1:
         main = groups([_pair(threads[first : first + 2], one, root) for first in range(0, spec.clients, 2)])
     else:

@@ -51,13 +51,13 @@ class Invocation(msgspec.Struct, frozen=True):
 class Dispatcher:
     """Assigns the ops of successive generators to threads.
 
-    Thread i is pinned to node i mod the number of nodes. `now` is always in nanoseconds since the start of the run.
+    Thread i starts at node i mod the number of nodes. `now` is always in nanoseconds since the start of the run.
     """
 
     def __init__(self, threads: int, nodes: Sequence[str], record: Recorder, lanes: int = 1) -> None:
         self._clients = threads
         self._threads = tuple(range(threads * lanes))
-        self._nodes = nodes
+        self._seats = [nodes[client % len(nodes)] for client in range(threads)]
         self._record = record
         self._free = self._threads
         self._processes = self._threads
@@ -72,7 +72,10 @@ class Dispatcher:
         return self._open
 
     def node(self, thread: int) -> str:
-        return self._nodes[thread % self._clients % len(self._nodes)]
+        return self._seats[thread % self._clients]
+
+    def move(self, client: int, node: str) -> None:
+        self._seats[client] = node
 
     @property
     def frozen(self) -> frozenset[int]:

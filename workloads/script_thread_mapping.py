@@ -53,7 +53,9 @@ def assign(spec: WorkloadSpec, *, has_objects: bool = False) -> tuple[Step, ...]
             value = (*value, ("cancel_ms", step.cancel_ms))
         client = step.client + lanes.setdefault((thread, child), len(lanes)) * spec.clients
         do = "release" if step.do == "raise" or drops else step.do
-        assigned.append(replace(step, client=client, do=do, value=value))
+        assigned.append(
+            replace(step, client=client, do=do, value=value, retry_ns=step.retry_ns or step.within_ns, position=place)
+        )
     return tuple(assigned)
 
 

@@ -10,13 +10,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace as replace_fields
-from typing import Any
+from typing import Any, Protocol
 
 import msgspec
 from msgspec.structs import replace
 
 from checker.history import Event
 from checker.operations import GAVE_UP
+from workloads import step_results
 from workloads.generators.client_state_machine import names
 from workloads.generators.generator import PENDING, Answer, CallFault, Context, Generator, Op, Wait, earliest
 from workloads.spec import ANSWER, Step
@@ -35,9 +36,19 @@ LAST_RETRIES_NS = 2_000_000_000
 Notify = Callable[[str], object]
 
 
-def scripted(steps: Sequence[Step], notify: Notify | None = None) -> Generator:
+class StepObserver(Protocol):
+    """Follows the steps by their `position`. Like `Notify`, it must be idempotent."""
+
+    def called(self, position: int, event: Event) -> None:
+        """Take the invocation or completion of one of a step's calls."""
+
+    def ended(self, position: int) -> None:
+        """Take the end of a step, before its signal is given."""
+
+
+def scripted(steps: Sequence[Step], notify: Notify | None = None, observer: StepObserver | None = None) -> Generator:
     """Return a generator that runs the steps. Client i is thread i."""
-    return _Script(tuple(steps), tuple(steps), notify)
+    return _Script(tuple(steps), tuple(steps), notify, observer)
 
 
 class _Script(msgspec.Struct, frozen=True):
@@ -51,6 +62,7 @@ class _Script(msgspec.Struct, frozen=True):
     steps: tuple[Step, ...]
     left: tuple[Step, ...]
     notify: Notify | None = None
+    observer: StepObserver | None = None
     #: When each signal was given.
     signals: Mapping[str, int] = {}
     running: Mapping[int, Step] = {}
@@ -103,6 +115,8 @@ class _Script(msgspec.Struct, frozen=True):
             return self
         running = dict(self.running)
         step = running.pop(thread)
+        if self.observer is not None:
+            self.observer.called(step.position, event)
         if event.type == "invoke":
             return self._signal(step.id and f"{step.id}.started", ctx.time)
         if step.do == "release" and self._is_over(step):
@@ -112,7 +126,7 @@ class _Script(msgspec.Struct, frozen=True):
         if step.turns and (rest := _rest_of_turns(step, event, ctx.time)):
             return replace(self, running=running, left=(*rest, *self.left))
         granted = {step.grant: names(event)} if step.do == "acquire" and step.grant is not None else {}
-        return replace(self, running=running, grants={**self.grants, **granted})._signal(step.id, ctx.time)
+        return replace(self, running=running, grants={**self.grants, **granted})._end(step, ctx.time)
 
     def _is_over(self, step: Step) -> bool:
         return any(name in self.signals for name in step.until)
@@ -121,7 +135,12 @@ class _Script(msgspec.Struct, frozen=True):
         return replace(self, left=tuple([one for one in self.left if one is not step]))
 
     def _skip(self, step: Step, now: int) -> _Script:
-        return self._without(step)._signal(step.id and f"{step.id}.started", now)._signal(step.id, now)
+        return self._without(step)._signal(step.id and f"{step.id}.started", now)._end(step, now)
+
+    def _end(self, step: Step, now: int) -> _Script:
+        if self.observer is not None and all(later.position != step.position for later in self.left):
+            self.observer.ended(step.position)
+        return self._signal(step.id, now)
 
     def _signal(self, name: str | None, now: int) -> _Script:
         if name is None or name in self.signals:
@@ -161,6 +180,12 @@ def _next_attempt(step: Step, outcome: Event, now: int) -> Step | None:
 
 
 def _repeats(step: Step, outcome: Event) -> bool:
+    wanted = step.expect or step.needs
+    # With `retry`, an acquire that is expected to be refused must be so for all that time.
+    insists = step.do == "acquire" and step.expect and not step.within_ns
+    if wanted and not insists and not step.until:
+        is_final = outcome.type == "ok" and step.do in ("acquire", "release", "lost")
+        return not is_final and not step_results.meets(step_results.of(outcome), wanted)
     if step.do == "acquire":
         refused = outcome.error in ("held", *GAVE_UP)
         return outcome.type != "ok" and not (refused and ANSWER in step.until)
@@ -174,7 +199,8 @@ def _rest_of_turns(step: Step, outcome: Event, now: int) -> list[Step]:
     if (grant := names(outcome)) is not None:
         value = (*(field for field in step.value if field[0] in ("thread", "child")), *grant.items())
         id = step.id if step.turns == 1 else None  # the step finishes with its last release
-        rest.append(Step(now + step.hold_ns, step.client, "release", step.key, value, id=id, retry_ns=step.retry_ns))
+        release = Step(now + step.hold_ns, step.client, "release", step.key, value, id=id, retry_ns=step.retry_ns)
+        rest.append(replace_fields(release, position=step.position))
         pause_ns = 2 * step.hold_ns
     if step.turns > 1:
         rest.append(replace_fields(step, at_ns=now + pause_ns, turns=step.turns - 1, after=(), when=None))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from cluster.trigger_spec import Trigger
@@ -10,6 +10,8 @@ from workloads.similar_keys import ALIKE, PLAIN, similar_name
 
 #: In a step's `until`: its acquire was refused, rather than ended by an error.
 ANSWER = "answer"
+#: The steps that no client takes: making a node the leader, and marking a moment for others to wait for.
+LEAD, WAIT = "lead", "wait"
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +58,21 @@ class Step:
     turns: int = 0
     #: How long each turn holds its grant, and then rests.
     hold_ns: int = 0
+    #: The node that the client uses from this step on; see `nemesis.node_references`.
+    node: str | None = None
+    #: The results without which the story did not happen, and those without which it has shown a bug.
+    needs: tuple[str, ...] = ()
+    expect: tuple[str, ...] = ()
+    #: If not 0, the call is repeated for this long, and must have an expected result by then.
+    within_ns: int = 0
+    #: Whether it is an outage if this acquire is retried in vain for the recovery bound.
+    must_serve: bool = False
+    #: Its place in the list, which `script_thread_mapping` fills in.
+    position: int = field(default=0, compare=False, repr=False)
+
+    @property
+    def is_call(self) -> bool:
+        return self.do not in (LEAD, WAIT)
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,6 +123,12 @@ class WorkloadSpec:
     latency_ms: int = 0
     #: Whether each Python client of a file lock sees a host name of its own.
     host_names: bool = False
+    #: How many clients, the last ones, take random turns beside the steps.
+    load: int = 0
+
+    def background(self) -> WorkloadSpec:
+        """Return the workload of the `load` clients. Their keys differ from those of the steps."""
+        return replace(self, clients=self.load, steps=None, load=0, prefix=f"{self.prefix}load-")
 
     def key_name(self, number: int) -> str:
         """Return the name of a key. Numbers 1 to `keys` are the ordinary keys, and higher ones are never released."""

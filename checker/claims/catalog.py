@@ -6,6 +6,7 @@ from functools import partial
 
 from checker.claims import (
     acquire_timeouts,
+    asserted,
     availability,
     believed_overlaps,
     client_exits,
@@ -355,6 +356,16 @@ _RECORDS = (
             "The lock exists to prevent lost updates. Here an update was lost, although its holder behaved correctly.",
         ),
         one_holder=True,
+    ),
+    Claim(
+        name=asserted.CLAIM,
+        check=lambda case: asserted.check(case.history, case.narrator),
+        severity=Severity.SAFETY,
+        family=Family.ANSWERS,
+        rank=UNRANKED,
+        description="Every step with `expect` had the expected result.",
+        harm="a step did not have its expected result",
+        meaning=("The scenario states what a correct lock answers at this step. Here the answer differed.",),
     ),
     Claim(
         name=COVERAGE,

@@ -1,7 +1,7 @@
 """The coverage floor: the least that a run must exercise before `valid` says anything about the lock.
 
 The run granted and released a lock, its clients competed, and every planned kind of fault took effect. An explicit
-coverage minimum replaces the default of the same name.
+coverage minimum replaces the default of the same name. A script's story must also have happened, in one round at least.
 
 Grants and contention of the final phase do not count: it probes a healed cluster, and would let a run pass whose
 workload never got a lock. Its releases count, because a workload may leave every lease to expire. So do its grants
@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from checker import run_warnings
+from checker import run_warnings, story
 from checker.claims.coverage import FAULT_KINDS, FLOOR_KEYS
 from checker.error_reasons import Reason
 from checker.events import NEMESIS, Event
@@ -74,6 +74,11 @@ def shortfalls(
         )
     faults = {cause: kind for kind, cause in _missing_faults(plan, options.coverage, events, timeline)}
     causes += [("fault_kinds", cause) for cause in faults]
+    skipped = {kind for _, kind, _ in run_warnings.skipped_faults(events)}
+    # A story that did not happen explains whatever else is missing, unless a missing kind of fault explains it.
+    if skipped.isdisjoint(faults.values()) and (why := story.not_happened(events)) is not None:
+        data = {"kind": BELOW_FLOOR, "demand": story.DEMAND, "found": 0, "needed": 1, "skipped": bool(skipped)}
+        return [Finding(COVERAGE, Verdict.UNKNOWN, why, data=data)]
     return [
         Finding(
             COVERAGE,

@@ -32,7 +32,7 @@ from checker.operations import CAMPAIGN_RAISED, SETUP_MS, SINGLE_USE, UNCONFIRME
 from cluster import local_modules, pip_requirements, venvs
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
-from cluster.libraries import client_network, fork_launcher, process_tree
+from cluster.libraries import client_network, connections, fork_launcher, process_tree
 from cluster.libraries.adapter_metadata import SECOND_RELEASE, Adapter
 from cluster.libraries.client_process import CHANNEL, ClientGoneError, ClientProcess, Spawn
 from cluster.libraries.file_recorder import FileRecorder
@@ -359,6 +359,20 @@ class LibraryClients:
         self._servers = {name: replace(server, lease_s=lease_s) for name, server in self._servers.items()}
         await self.kill(names)
         await self.restart(names)
+
+    async def move(self, name: str, node: str) -> None:
+        """Restart a client with this node as its own. Raises PlaceError."""
+        self._servers[name] = replace(self._servers[name], node=node)
+        try:
+            await self.kill([name])
+        finally:
+            self._down.discard(name)
+        await self.restart([name])
+
+    def connected_nodes(self, name: str) -> list[str]:
+        """Return the nodes to which the client has a connection now."""
+        peers = connections.peers(self._processes[name].pids())
+        return [node for node, address in self._servers[name].nodes.items() if address in peers]
 
     async def discard(self, name: str) -> None:
         """Replace the client's process. If the new one does not start, `connect` tries again."""

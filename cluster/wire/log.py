@@ -9,6 +9,8 @@ from typing import Any, BinaryIO, Literal
 
 import msgspec
 
+from cluster.wire.incidental_requests import INCIDENTAL
+
 #: About 10 MB. A final `truncated` record marks a log that reached it.
 RECORDS_MAX = 100_000
 
@@ -44,6 +46,8 @@ class WireLog:
         self._file: BinaryIO | None = None
         self._clock: Callable[[], int] = lambda: 0
         self._count = 0
+        #: The node that got each client's latest request about a lock.
+        self.latest_nodes: dict[str, str] = {}
 
     def open(self, path: Path, clock: Callable[[], int]) -> None:
         self._file, self._clock = path.open("wb", buffering=0), clock
@@ -53,6 +57,8 @@ class WireLog:
     ) -> Record:
         """Return a new record, and write it if the log is open. `route` is (client, node, connection number)."""
         self._count += 1
+        if kind == "request" and label not in INCIDENTAL:
+            self.latest_nodes[route[0]] = route[1]
         record = Record(self._count, max(0, self._clock() - age_ns), kind, *route, label, of, **marks)
         if self._file is not None:
             full = self._count > RECORDS_MAX

@@ -11,7 +11,7 @@ import typer
 from fencepost import scenario as scenarios
 from fencepost.commands.app import EPILOG, JsonOption, print_json
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.runs.plan_display import describe_fault
+from fencepost.runs.plan_display import describe_fault, plan_lines
 from fencepost.scenario import Scenario, ScenarioError, fault_plan, hosts_file, shipped, suite_file
 from fencepost.scenario.syntax.yaml_document import open_yaml
 from fencepost.terminal_escaping import escape_controls
@@ -24,7 +24,7 @@ def validate(
     files: Annotated[list[Path], typer.Argument(metavar="FILE...", help="Scenarios, suites or hosts files.")],
     as_json: JsonOption = False,
 ) -> None:
-    """Validate files and show the faults that they plan.
+    """Validate files and show the steps and faults that they plan.
 
     Nothing is run. Exits with 254 if a file is invalid.
     """
@@ -53,7 +53,8 @@ def _found(file: Path) -> dict[str, Any]:
     root = open_yaml(file, "a scenario, a suite or a hosts file")
     if root.has_field("hosts") and not root.has_field("workload"):
         return {"hosts": [host.address for host in hosts_file.load(file)]}
-    return {"faults": _faults(scenarios.load(file))}
+    scenario = scenarios.load(file)
+    return {"faults": _faults(scenario), "plan": plan_lines(scenario)}
 
 
 def _faults(scenario: Scenario) -> list[str]:
@@ -61,6 +62,7 @@ def _faults(scenario: Scenario) -> list[str]:
 
 
 def _lines(document: dict[str, Any]) -> Iterator[str]:
-    for kind in ("faults", "scenarios", "hosts"):
+    yield from (f"  {label:<10}{text}" for label, text in document.get("plan", ()))
+    for kind in ("scenarios", "hosts"):
         for message in document.get(kind, ()):
             yield f"  {kind[:-1]:<10}{message}"

@@ -87,7 +87,8 @@ def _below_floor(results: Results) -> Iterator[str]:
     for finding in results.claims[COVERAGE].findings if results.exit_code == Exit.COVERAGE else ():
         if finding.data.get("kind") == BELOW_FLOOR:
             cause, _, remedy = escape_controls(finding.message).partition("\n")
-            yield from (typer.style(f"not tested  {cause}", fg="yellow", bold=True), row("", dim(remedy)), "")
+            yield typer.style(f"not tested  {cause}", fg="yellow", bold=True)
+            yield from (row("", dim(remedy)), "") if remedy else ("",)
 
 
 def _exemptions(result: ClaimResult, room: int) -> list[str]:

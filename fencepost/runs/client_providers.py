@@ -17,11 +17,12 @@ from cluster.systems.base import Address, LockClient, System, client_nodes
 from cluster.systems.server import access_of
 from fencepost.runs.provenance.tested_code import Provenance
 from fencepost.runs.time_budgets import LIBRARY_BUDGET_S, PhaseError, bounded
-from fencepost.scenario import Scenario, adapters, fault_plan
+from fencepost.scenario import Scenario, adapters, fault_plan, story
 from fencepost.scenario.model import addresses as addresses_of
 from nemesis.cluster_monitor import INTERVAL_S, LONE_INTERVAL_S
 from nemesis.faults.clients import client_name
 from nemesis.kinds import CLIENT_CLOCK
+from nemesis.node_references import SERVES
 from workloads import script_thread_mapping
 from workloads.behaviours import steady
 
@@ -43,6 +44,8 @@ class ClientProvider:
         self._timeout_s = scenario.workload.timeout_ms / 1000
         #: The limit that the caller must enforce on each call; None if the clients enforce it.
         self.call_timeout_s: float | None = self._timeout_s
+        #: By node: a client outside the workload, whose grant shows that the node serves.
+        self.probers: dict[str, str] = {}
 
     def version(self, server_version: str) -> str | None:
         """Return the version of the code under test."""
@@ -104,12 +107,21 @@ class LibraryProvider(ClientProvider):
         servers, lease_s, access = {}, workload.lease_ms / 1000, access_of(self._system)
         labels = () if directory is None else (*directory.nodes, *directory.others)
         ids = dict(zip(self._scenario.node_names(), places.node_names(self._scenario.nodes), strict=True))
-        for thread in range(workload.clients):
+        extra = range(workload.clients, workload.clients + len(nodes)) if self._needs_probers() else ()
+        self.probers = {nodes[thread % len(nodes)]: client_name(thread) for thread in extra}
+        for thread in (*range(workload.clients), *extra):
             addresses = {node: self._route(thread, node) for node in nodes}
             routes = {name: self._route(thread, name) for name in labels}
             servers[client_name(thread)] = Server(nodes[thread % len(nodes)], addresses, lease_s, access, routes, ids)
         starting = self.processes.start(servers, hosts, directory, addresses_of(self._scenario.outside))
         await bounded(starting, LIBRARY_BUDGET_S, "the client processes did not start")
+
+    def _needs_probers(self) -> bool:
+        scenario = self._scenario
+        if scenario.deployment is None or self.processes.adapter.form == "election":
+            return False
+        awaits_recovery = scenario.repeat > 1 or scenario.workload.load > 0
+        return awaits_recovery or any(event.endswith(SERVES) for event in story.events(scenario))
 
     async def connect(self, node: str, thread: int) -> LockClient:
         return await self.processes.connect(client_name(thread), self._timeout_s)

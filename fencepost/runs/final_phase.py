@@ -221,7 +221,7 @@ class FinalPhase:
     def _keys(self) -> list[str]:
         """Return the keys that go from client to client."""
         if self._spec.kind == steady.KIND:
-            return [self._spec.key_name(1)]
+            return [self._spec.key_names()[0]]
         abandoned = set(self._spec.key_names()[self._spec.keys :])
         keys = sorted(self._last_acquire.keys() - abandoned)
         # No fault is aimed at the key with which a client only opened its connection.

@@ -31,13 +31,14 @@ async def await_grants(clients: LibraryClients, names: Sequence[str], lease_ms: 
     if clients.adapter.form == "election":  # a candidate cannot ask without waiting
         return
     try:
-        await within(all_of(_await_grant(clients, name, lease_ms) for name in names), budget_s)
+        await within(all_of(await_grant(clients, name, lease_ms) for name in names), budget_s)
     except DeadlineError:
         logger.warning("not every client was granted a lock within %g s; starting anyway", budget_s)
         await all_of(clients.discard(name) for name in names)  # one may have been stopped in a call
 
 
-async def _await_grant(clients: LibraryClients, name: str, lease_ms: int) -> None:
+async def await_grant(clients: LibraryClients, name: str, lease_ms: int) -> None:
+    """Return once the client has been granted a new key. The caller limits the time."""
     while True:
         key = f"ready-{uuid.uuid4().hex[:12]}"  # an earlier attempt may have left its key locked
         with contextlib.suppress(NodeUnreachable):

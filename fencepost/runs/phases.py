@@ -72,6 +72,8 @@ class Run:
         self.earlier: Sequence[Event] = ()
         #: Whether a key had a secret, which the nodes' own files then have too.
         self.masked_a_key = False
+        #: Whether a plain script's steps are recorded and held to their story. A test judges its own cases.
+        self.narrates = False
 
     async def run(self) -> None:
         """Run all phases. Raises PhaseError.
@@ -115,7 +117,14 @@ class Run:
             if self.service.entries is not None and processes is not None:
                 record = self.service.entries.recording(record, processes, self._scenario.workload.clients)
             recording = RecordedPhases(
-                self._scenario, self.service, self._interrupts, record, clock, ledger, self.earlier
+                self._scenario,
+                self.service,
+                self._interrupts,
+                record,
+                clock,
+                ledger,
+                self.earlier,
+                narrates=self.narrates,
             )
             own = self.service.owns_nodes and not self.service.undisturbed
             stamping = log_stamps.following(self.service.logs, self._folder, clock, own=own)

@@ -9,7 +9,7 @@ from cluster.plurals import counted
 from cluster.quantities import format_duration
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import analysis
-from fencepost.scenario import Scenario, adapters, fault_plan
+from fencepost.scenario import Scenario, adapters, fault_plan, story, story_order
 from fencepost.terminal_escaping import indented
 from nemesis.schedule import PlannedFault
 
@@ -34,8 +34,8 @@ def show(scenario: Scenario, folder: RunFolder, console: Console) -> None:
         ("checks", ", ".join(scenario.checks)),
         *(("adjusted" if scenario.deployment else "shortened", change) for change in scenario.adjusted),
     ]
-    planned = fault_plan.plan(scenario)
-    lines += [("fault", describe_fault(fault)) for fault in planned[:FAULTS_SHOWN_MAX]]
+    planned = plan_lines(scenario)
+    lines += planned[:FAULTS_SHOWN_MAX]
     if len(planned) > FAULTS_SHOWN_MAX:
         lines.append(("", f"and {len(planned) - FAULTS_SHOWN_MAX} more"))
     lines += [("folder", str(folder.path)), ("again", analysis.replay_command(scenario, folder))]
@@ -43,12 +43,23 @@ def show(scenario: Scenario, folder: RunFolder, console: Console) -> None:
         console.print(Text.assemble((f"{name:<12}", "dim"), indented(change)), soft_wrap=True)
 
 
+def plan_lines(scenario: Scenario) -> list[tuple[str, str]]:
+    """Return labelled lines: a script in its order and with its author's IDs, or else each planned fault."""
+    if not scenario.workload.steps and not story.is_story(scenario):
+        return [("fault", describe_fault(fault)) for fault in fault_plan.plan(scenario)]
+    setting = {
+        "roles": ", ".join(f"{role}: {kind}" for role, kind in scenario.roles.items()),
+        "load": f"{counted(scenario.workload.load, 'client')} of {scenario.workload.kind}"
+        * bool(scenario.workload.load),
+        "repeat": f"up to {scenario.repeat} rounds" * (scenario.repeat > 1),
+    }
+    told = [("" if position else "story", line) for position, line in enumerate(story_order.lines(scenario))]
+    return [*((label, text) for label, text in setting.items() if text), *told]
+
+
 def describe_fault(planned: PlannedFault) -> str:
     spec = planned.spec
-    target = ", ".join(spec.target) if isinstance(spec.target, tuple) else spec.target
-    what = " ".join(filter(None, [spec.fault, spec.shape, f"of {target}" if target else None]))
-    if spec.cuts is not None:
-        what += " " + " ".join(f"{source}→{sink}" for source, sink in spec.cuts)
+    what = story_order.fault_words(spec)
     if spec.after:  # its times are known only once the steps have run
-        return f"{planned.id} {what}, after {spec.after[0]}{' and others' * (len(spec.after) > 1)}"
-    return f"{planned.id} {what}, {planned.start_ns / 1e9:g} s to {planned.end_ns / 1e9:g} s"
+        return f"{spec.id or planned.id} {what}, after {spec.after[0]}{' and others' * (len(spec.after) > 1)}"
+    return f"{spec.id or planned.id} {what}, {planned.start_ns / 1e9:g} s to {planned.end_ns / 1e9:g} s"

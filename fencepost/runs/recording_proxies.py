@@ -11,7 +11,7 @@ from cluster.systems.server import Server
 from cluster.wire.fallback_decoder import UNLABELLED
 from cluster.wire.log import WireLog
 from cluster.wire.proxy import WireProxy
-from fencepost.scenario import Scenario, fault_plan
+from fencepost.scenario import Scenario, fault_plan, story
 from nemesis import kinds
 from nemesis.faults.clients import ClientControl, client_name
 from nemesis.faults.requests import ClientDisconnects, MessageFaults
@@ -30,6 +30,8 @@ def are_needed(scenario: Scenario) -> bool:
         return True
     if scenario.workload.wire is not None:
         return scenario.workload.wire
+    if scenario.library is not None and story.observed_steps(scenario):  # only its requests show a client's node
+        return not any(fault.linked_clients for fault in scenario.nemesis)
     scripted = scenario.workload.steps is not None and bool(faults)  # an incident, whose cause is in its requests
     return change_no_fault(scenario) and (scripted or bool(faults & _CAUSE_RETRIES))
 

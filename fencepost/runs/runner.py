@@ -45,11 +45,20 @@ from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable, w
 from fencepost.runs.live_check import InProcessMonitor, SubprocessMonitor
 from fencepost.runs.provenance.tested_code import Provenance, differences, lacking, withheld
 from fencepost.runs.provenance.versions import versions
-from fencepost.runs.results import analysis, bug_report, judging, node_evidence, record, source_line_rerun, tables
+from fencepost.runs.results import (
+    analysis,
+    bug_report,
+    judging,
+    node_evidence,
+    record,
+    source_line_rerun,
+    step_table,
+    tables,
+)
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.violation_watch import ViolationWatch
-from fencepost.scenario import Scenario, adapters, container_fields, hosts_file, shipped
+from fencepost.scenario import Scenario, adapters, container_fields, hosts_file, shipped, story
 from fencepost.scenario.writer import dump_repro
 from fencepost.store import layout, server_data
 from nemesis.spec import FaultSpec
@@ -239,7 +248,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, how: _How) -> 
             if end.interrupted is None:
                 raise
             return replace(outcome, failure=NOT_ANALYSED)
-        outcome = replace(outcome, results=results)
+        outcome = replace(outcome, results=results, steps=tuple(step_table.lines(history.events)))
         timed_log.limit(folder, history, results)
         if results.violated and results.below_floor:
             with _best_effort("repro.yaml could not be updated"):
@@ -393,16 +402,20 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, how: _How)
     new_loop = places.loop_factory(scenario.place)
     try:
         run = phases.Run(scenario, folder, interrupts, observe, progress.enter)
+        run.narrates = True
         if (processes := run.service.clients.processes) is not None:
             processes.traces = how.traces
         with stalls:
             spans, served_by = run.service.system.tokens_span_keys, run.service.version()
         record.write(folder, scenario, judging.rules_of(scenario, spans, adapters.promises(scenario)))
         version = run.service.clients.version(served_by)
-        if how.stop_at_first:
+        # Without a load, a story's director judges its rounds itself.
+        until_failure = scenario.repeat > 1 and story.has_load(scenario)
+        stop_at = how.stop_at or (scenario.checks if until_failure else ())
+        if how.stop_at_first or (until_failure and new_loop is not None):
             watcher = _watcher(scenario, folder, spans, interrupts)
-        elif how.stop_at and new_loop is None:
-            watcher = ViolationWatch(folder, interrupts, how.stop_at, scripted=scenario.workload.steps is not None)
+        elif stop_at and new_loop is None:
+            watcher = ViolationWatch(folder, interrupts, stop_at, scripted=scenario.workload.steps is not None)
         about = _system(scenario, served_by, spans)
         network = places.network(scenario.place, scenario.network)
         provenance = Provenance(scenario, folder)

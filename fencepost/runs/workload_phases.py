@@ -20,6 +20,9 @@ from cluster.systems.base import client_nodes
 from fencepost.runs import final_phase, place_health, quorum_recovery, step_triggers
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.service_under_test import Service
+from fencepost.runs.stories.director import Director
+from fencepost.runs.stories.narrator import Narrator
+from fencepost.runs.stories.round_check import RoundCheck
 from fencepost.runs.time_budgets import (
     COUNTERS_BUDGET_S,
     DRAIN_S,
@@ -32,7 +35,7 @@ from fencepost.runs.time_budgets import (
     recovery_budget_s,
 )
 from fencepost.runs.walk_driver import WalkDriver
-from fencepost.scenario import Scenario, adapters, fault_plan
+from fencepost.scenario import Scenario, adapters, fault_plan, story
 from fencepost.scenario.model import RECOVER_QUORUM
 from nemesis.cluster_monitor import Monitor
 from nemesis.exit_watcher import ExitWatcher
@@ -66,6 +69,8 @@ class RecordedPhases:
         clock: Callable[[], int],
         ledger: Ledger,
         earlier: Sequence[Event] = (),
+        *,
+        narrates: bool = False,
     ) -> None:
         self._scenario = scenario
         place = self._place = service.place
@@ -74,7 +79,12 @@ class RecordedPhases:
         if walk := next((spec for spec in scenario.nemesis if spec.is_walk), None):
             self._walk = WalkDriver(scenario, walk, client_nodes(place.system, place.nodes), record)
             record = self._walk.record
-        self._record = record
+        directed = story.is_story(scenario)
+        round_check = RoundCheck(scenario, place.system, record)
+        record = self._record = round_check.record
+        plan = () if directed else fault_plan.plan(scenario)
+        is_narrated = narrates and scenario.workload.steps is not None and not directed
+        self._narrator = Narrator(scenario, plan, record) if is_narrated else None
         self._provider = service.clients
         self._starvation = service.starvation
         self._owns_nodes, self._undisturbed = service.owns_nodes, service.undisturbed
@@ -91,6 +101,7 @@ class RecordedPhases:
             gives_back=real,
             notify=signals.from_step,
             has_objects=service.clients.processes is not None,
+            observer=self._narrator,
         )
         # Simulated clients are lockd's own and keep no state, so one acquire of each key shows recovery.
         rounds = real and final_phase.is_judged(scenario)
@@ -109,7 +120,7 @@ class RecordedPhases:
         )
         self._nemesis = Nemesis(
             place,
-            fault_plan.plan(scenario),
+            plan,
             record=self._record_fault,
             ledger=ledger,
             clock=clock,
@@ -122,6 +133,10 @@ class RecordedPhases:
             signals=signals,
             clock_bound=_clock_bound(scenario),
         )
+        self._director: Director | None = None
+        if directed:
+            parts = self._clients, self._nemesis, signals
+            self._director = Director(scenario, service, *parts, record, round_check.is_violated)
         interval_s, on_leader = service.clients.monitor_interval_s, self._nemesis.replacement.see
         self._monitor = Monitor(place, record=record, interval_s=interval_s, on_leader=on_leader)
         # A simulated node cannot exit unnoticed, and polls would change the order of its events.
@@ -185,7 +200,10 @@ class RecordedPhases:
 
     def _record_fault(self, *fields: Any, **named: Any) -> Event:
         self._unconnected = self._wiretap.unconnected()
-        return self._record(*fields, **named)
+        event = self._record(*fields, **named)
+        if follower := self._director or self._narrator:
+            follower.see(event)
+        return event
 
     def _client_exited(self, client: str, account: str) -> None:
         self._record(NEMESIS, "info", EXIT, value={"client": client, "says": account})
@@ -231,10 +249,15 @@ class RecordedPhases:
     async def _main(self) -> None:
         """Run the workload until it ends, is stopped or fails. Then heal all faults while the clients drain."""
         self._phase("main")
-        load = asyncio.create_task(self._clients.run(self._workload.main), name="clients")
+        if self._narrator is not None:
+            self._narrator.begin()
+            self._nemesis.on_outlasted = self._narrator.outlasted
+        director, steps = self._director, self._scenario.workload.steps
+        main = self._workload.main if director is None or steps is None else director.stage
+        load = asyncio.create_task(self._clients.run(main), name="clients")
         driver = None if self._walk is None else partial(self._walk.run, self._nemesis, self._signal)
-        chaos = asyncio.create_task(self._nemesis.run(driver), name="nemesis")
-        steps = self._scenario.workload.steps or ()
+        chaos = asyncio.create_task(self._nemesis.run(driver if director is None else director.run), name="nemesis")
+        steps = steps or () if director is None else ()
         cued = asyncio.create_task(
             step_triggers.await_triggers(self._place, steps, self._record, self._clients.notify), name="cues"
         )
@@ -255,6 +278,8 @@ class RecordedPhases:
                 await self._end_of(chaos, HEAL_BUDGET_S, "the nemesis did not heal its faults")
             finally:
                 await self._end_of(load, DRAIN_S + SLACK_S, "the clients did not finish")
+        if follower := director or self._narrator:
+            follower.end(stopped=not self._continuing)
 
     async def _until_over(self, load: asyncio.Task[None], chaos: asyncio.Task[None], stop: asyncio.Task[Any]) -> bool:
         """Wait for the main phase to end. Return whether it reached the time limit; clients may still be draining.
@@ -329,10 +354,7 @@ class RecordedPhases:
         self._phase("final")
         for proxy in self._wiretap.proxies.values():  # clients now take turns, so there is no race to widen
             proxy.end_latency()
-        nodes = client_nodes(self._place.system, self._place.nodes)
-        threads = [
-            thread for thread in range(self._scenario.workload.clients) if nodes[thread % len(nodes)] in self._serving
-        ]
+        threads = [thread for thread in self._clients.threads if self._clients.node(thread) in self._serving]
         if not threads:
             return  # no node is serving
         first = self._workload.final(threads)

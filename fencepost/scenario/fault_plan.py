@@ -12,10 +12,11 @@ from cluster.systems.base import roles as system_roles
 from cluster.systems.server import reports_leader
 from fencepost.scenario import adapters
 from fencepost.scenario.model import Scenario
-from nemesis import kinds, random_faults, schedule
+from nemesis import elections, kinds, random_faults, schedule
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec, Lacking, Unavailable
 from nemesis.walk import moves
+from workloads.spec import LEAD
 
 _DECLARE = "under `commands` of `compose` or `image` (`fencepost docs compose`)"
 #: The capabilities that the user's containers have only with a declaration.
@@ -112,10 +113,12 @@ def walkable(scenario: Scenario) -> list[str]:
 def faults(scenario: Scenario) -> tuple[FaultSpec, ...]:
     """Return the scenario's faults, with `random` expanded from the seed. Raises UnknownNameError.
 
-    A walk chooses its faults as it runs, so one sample stands for each of its kinds.
+    A walk and a `lead` step choose their faults as they run, so one sample stands for each of their kinds.
     """
     walked = (kind for spec in scenario.nemesis if spec.is_walk for kind in spec.named_kinds if kind in moves.MOVES)
-    return *_scheduled(scenario), *map(moves.sample, walked)
+    steers = any(step.do == LEAD for step in scenario.workload.steps or ())
+    steering = elections.means(capabilities(scenario)) if steers else ()
+    return *_scheduled(scenario), *map(moves.sample, (*walked, *steering))
 
 
 def _scheduled(scenario: Scenario) -> tuple[FaultSpec, ...]:

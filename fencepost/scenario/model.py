@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import TypeVar
 
 from checker.promises import ConnectsTo, Quorum
 from checker.verdict import ASSUMPTION_BROKEN, BELOW_FLOOR, COVERAGE, NEUTRAL, ClaimResult, Results, Verdict
@@ -17,8 +18,11 @@ from cluster.systems.credentials import Tls
 from fencepost.scenario.credentials import Auth
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reproduces import Reproduces
+from nemesis.node_references import renamed_events, renamed_trigger, with_targets
 from nemesis.spec import FaultSpec
-from workloads.spec import WorkloadSpec
+from workloads.spec import Step, WorkloadSpec
+
+_Part = TypeVar("_Part", Step, FaultSpec)
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,6 +162,8 @@ class Scenario:
         findings = results.claims[COVERAGE].findings if results.violated and results.below_floor else ()
         missed = {one.data["demand"]: one.data["found"] for one in findings if one.data.get("kind") == BELOW_FLOOR}
         lowered = {name: missed[name] for name in ("contended", "fault_kinds") if name in missed}
+        if any(finding.data.get("skipped") for finding in findings):  # a script's fault that the bug did not need
+            lowered["fault_kinds"] = results.coverage["fault_kinds"]
         return replace(self, coverage={**self.coverage, **lowered})
 
     #: If set, the scenario stands for the cases of `fencepost test`, and its own workload is unused.
@@ -172,6 +178,12 @@ class Scenario:
     quorum: Quorum | None = None
     #: The bug that a replay looks for.
     reproduces: Reproduces | None = None
+    #: What each role asks for: one of `nemesis.roles.KINDS`, or a node's name.
+    roles: Mapping[str, str] = field(default_factory=dict)
+    #: The most rounds of the steps and faults.
+    repeat: int = 1
+    #: How many leases a lock may take to expire, if the lock's promises do not say.
+    expiry_factor: float | None = None
 
     def node_names(self) -> tuple[str, ...]:
         """Return the names of the Compose services that are the nodes, or else n1, n2, ..."""
@@ -179,17 +191,26 @@ class Scenario:
         return services if services and len(services) == self.nodes else node_names(self.nodes)
 
     def with_service_names(self) -> Scenario:
-        """Return the scenario with its faults' nodes spelled as in `node_names`. n1, n2, ... name them by position."""
+        """Return the scenario with its nodes spelled as in `node_names`. n1, n2, ... name them by position."""
         nodes = self.node_names()
         others = () if self.deployment is None else self.deployment.other_services()
         spelled = {name.lower(): name for name in (*others, *nodes)} | dict(
             zip(node_names(self.nodes), nodes, strict=True)
         )
 
-        def renamed(fault: FaultSpec) -> FaultSpec:
-            if isinstance(fault.target, tuple):
-                fault = replace(fault, target=tuple(spelled.get(name, name) for name in fault.target))
-            cuts = fault.cuts and tuple((spelled.get(a, a), spelled.get(b, b)) for a, b in fault.cuts)
-            return replace(fault, cuts=cuts)
+        def spell(name: str) -> str:
+            return name if name in self.roles else spelled.get(name, name)
 
-        return replace(self, nemesis=tuple(map(renamed, self.nemesis)))
+        def renamed(part: _Part) -> _Part:
+            after, until = renamed_events(part.after, spell), renamed_events(part.until, spell)
+            return replace(part, after=after, until=until, when=renamed_trigger(part.when, spell))
+
+        steps = self.workload.steps and tuple(
+            replace(renamed(step), node=step.node and spell(step.node)) for step in self.workload.steps
+        )
+        return replace(
+            self,
+            roles={role: spelled.get(kind, kind) for role, kind in self.roles.items()},
+            workload=replace(self.workload, steps=steps),
+            nemesis=tuple(renamed(with_targets(fault, spell)) for fault in self.nemesis),
+        )

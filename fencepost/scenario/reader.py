@@ -29,6 +29,7 @@ from fencepost.scenario import (
     lock_test,
     replay_code_lookup,
     reproduces,
+    story,
 )
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.model import (
@@ -43,7 +44,7 @@ from fencepost.scenario.model import (
     Expectation,
     Scenario,
 )
-from fencepost.scenario.nemesis import read_nemesis
+from fencepost.scenario.nemesis import read_nemesis, read_roles
 from fencepost.scenario.retargeting import retargeted
 from fencepost.scenario.rules.truncation import with_time_limit
 from fencepost.scenario.rules.validation import rule_violations
@@ -65,7 +66,6 @@ from fencepost.scenario.workload import (
     PLACEHOLDER,
     WORKLOAD_FIELDS,
     read_workload,
-    script_time_limit_ns,
 )
 from nemesis.spec import FaultSpec
 from workloads import kinds
@@ -96,6 +96,8 @@ FIELDS = (
     "seed",
     "time_limit",
     "assumptions",
+    "roles",
+    "repeat",
     "workload",
     "nemesis",
     "recovery",
@@ -105,10 +107,11 @@ FIELDS = (
     "reproduces",
     "test",
 )
-_GUESSES = {"steps": "workload.steps", "faults": "nemesis", "adapter": "library"}
+_GUESSES = {"steps": "workload.steps", "load": "workload.load", "faults": "nemesis", "adapter": "library"}
 #: With a snapshot after every entry, the log would have no entries to replicate.
 SNAPSHOT_EVERY_MIN = 2
 NAME_CHARACTERS_MAX = 100
+ROUNDS_MAX = 10_000
 #: The remedy for a place that needs hosts and has none.
 _NEEDED_HOSTS = "the path of a hosts file for the place {place} (`fencepost docs ssh`), here or with --hosts FILE"
 _A_SERVER = "HOST:PORT, such as 127.0.0.1:6379"
@@ -126,6 +129,7 @@ class _Assumptions(NamedTuple):
     recovery_ns: int = RECOVERY_NS
     connects_to: Any = None
     quorum: Any = None
+    expiry_factor: float | None = None
 
 
 class _Versions(NamedTuple):
@@ -331,7 +335,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
     library = fields.get("library", value_parsers.text("the name of a library's adapter, such as redis-py"), None)
     usual = PLACEHOLDER if library is None else LIBRARY_PLACEHOLDER
     test = fields.get("test", lock_test.read, LockTestSpec()) if "test" in fields else None
-    for name in lock_test.GENERATED:
+    for name in (*lock_test.GENERATED, "roles", "repeat"):
         if test is not None and name in fields:
             root.document.add_problem(name, "both this field and `test`", f"no {name}: each case of a test has its own")
     defaults = adapters.defaults(library, path)
@@ -345,13 +349,14 @@ def _scenario(root: Item, path: Path) -> Scenario:
             f"the fields {', '.join(WORKLOAD_FIELDS)}",
         )
     )
-    nemesis: tuple[FaultSpec, ...] = fields.get("nemesis", read_nemesis, ())
+    roles: dict[str, str] = fields.get("roles", read_roles, {})
+    nemesis: tuple[FaultSpec, ...] = fields.get("nemesis", lambda item: read_nemesis(item, roles), ())
     if test:
         time_limit_ns = test.usual_ns
     elif workload.steps is None and "workload" not in root.document.misspelt:
         time_limit_ns = fields.need("time_limit", value_parsers.time_limit_ns, 1, quantities.A_DURATION)
     else:
-        time_limit_ns = fields.get("time_limit", value_parsers.time_limit_ns, script_time_limit_ns(workload, nemesis))
+        time_limit_ns = fields.get("time_limit", value_parsers.time_limit_ns, 0)
     place = fields.get("place", value_parsers.known(places.names(), "the name of a place"), None)
     inherits = "servers" not in fields and place in (None, "docker")
     cluster = container_fields.read(
@@ -387,6 +392,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         settle=assumptions.settle == SETTLE_FROM_LOG,
         connects_to=assumptions.connects_to,
         quorum=assumptions.quorum,
+        expiry_factor=assumptions.expiry_factor,
         workload=replace(workload, asks=defaults.asks, handover=defaults.handover),
         nemesis=nemesis,
         recovery=fields.get("recovery", one_of((RECOVER_ALL, RECOVER_QUORUM)), RECOVER_ALL),
@@ -396,8 +402,10 @@ def _scenario(root: Item, path: Path) -> Scenario:
         reproduces=fields.get("reproduces", reproduces.read, None),
         path=path,
         test=test,
+        roles=roles,
+        repeat=fields.get("repeat", lambda item: item.integer(1, ROUNDS_MAX), 1),
     )
-    return cluster.applied_to(scenario)
+    return cluster.applied_to(replace(scenario, time_limit_ns=time_limit_ns or story.time_limit_ns(scenario)))
 
 
 def _python(item: Item, library: str | None) -> str:
@@ -439,7 +447,7 @@ def _assumptions(item: Item) -> _Assumptions:
         return share
 
     bounds = "clock_error", "late", "leader_changes", "progress", "overtaking", "recovery"
-    fields = item.fields((*bounds, "connects_to", "quorum", "settle"))
+    fields = item.fields((*bounds, "connects_to", "quorum", "expiry_factor", "settle"))
     return _Assumptions(
         fields.get("clock_error", parse, 0.01),
         fields.get("late", value_parsers.duration_ns, None),
@@ -450,7 +458,15 @@ def _assumptions(item: Item) -> _Assumptions:
         fields.get("recovery", value_parsers.duration_ns, RECOVERY_NS),
         fields.get("connects_to", one_of(get_args(ConnectsTo)), None),
         fields.get("quorum", one_of(get_args(Quorum)), None),
+        fields.get("expiry_factor", _expiry_factor, None),
     )
+
+
+def _expiry_factor(item: Item) -> float:
+    factor = item.number()
+    if factor is None or not 1 <= factor <= 10:
+        raise InvalidValueError(item.found(), "a number from 1 to 10")
+    return factor
 
 
 def _simulation(item: Item) -> SimulationOptions:

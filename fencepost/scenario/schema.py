@@ -40,6 +40,7 @@ def schema() -> dict[str, Any]:
         "hold": {"type": "string", "description": quantities.A_RANGE_MS},
         "rate": {"type": "string", "description": quantities.A_RATE},
     }
+    story = [{"required": ["steps"]}, {"required": ["load"]}]
     fields = {
         **dict.fromkeys(FIELDS, anything),
         "system": {"anyOf": [_one_of(systems.names()), {"type": "string"}]},
@@ -49,13 +50,13 @@ def schema() -> dict[str, Any]:
         "time_limit": duration,
         "workload": {
             **_object(workload, ()),
-            "anyOf": [{"required": ["kind", "clients", "keys", "rate", "lease", "hold"]}, {"required": ["steps"]}],
+            "anyOf": [{"required": ["kind", "clients", "keys", "rate", "lease", "hold"]}, *story],
         },
         "nemesis": {"anyOf": [{"const": "random"}, {"type": "array", "items": _object(fault, ("fault",))}]},
         "checks": {"type": "array", "items": _one_of(CLAIMS)},
         "coverage": _object({key: {"type": "integer"} for key in MINIMUM_KEYS}, ()),
     }
-    scripted = {"required": ["workload"], "properties": {"workload": {"required": ["steps"]}}}
+    scripted = {"required": ["workload"], "properties": {"workload": {"anyOf": story}}}
     required = [{"required": ["time_limit", "workload"]}, scripted, {"required": ["library", "test"]}]
     draft = "http://json-schema.org/draft-07/schema#"
     return {"$schema": draft, "title": "Fencepost scenario", **_object(fields, ()), "anyOf": required}

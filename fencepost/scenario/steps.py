@@ -12,12 +12,13 @@ from functools import partial
 
 from checker.operations import UNLIMITED
 from cluster.libraries.adapter_metadata import Adapter
-from fencepost.scenario.nemesis import read_signals, read_trigger
+from fencepost.scenario.nemesis import read_node, read_signals, read_trigger
 from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.value_parsers import COUNT_MAX, SEED_MAX
 from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, one_of
+from workloads import step_results
 from workloads.scripted_steps import ACTIONS
-from workloads.spec import Step, WorkloadSpec
+from workloads.spec import ANSWER, LEAD, WAIT, Step, WorkloadSpec
 
 #: The arguments that a step can pass to its operation.
 VALUE_FIELDS = ("lease_ms", "wait_ms", "abandon_ms", "token", "grant", "data", "guarded", "shared")
@@ -26,6 +27,9 @@ SWITCHES = ("guarded", "shared")
 STEP_FIELDS = ("at", "client", "do", "key", "lease", "wait", "value", "grant", "when", "lose", "id", "after", "retry")
 REPEAT_FIELDS = ("until", "turns", "hold")
 USAGE_FIELDS = ("thread", "child", "instance", "reuse", "cancel", "callback_raises", "slow_files")
+STORY_FIELDS = ("node", "needs", "expect", "within", "must_serve")
+#: The fields of a step that no client takes.
+_CUE_FIELDS = ("id", "do", "after", "at", "when", "node")
 LANES_MAX = 200
 CLIENTS_MAX = 10_000
 #: The adapters' methods whose action has another name.
@@ -38,7 +42,7 @@ METHODS = {
     "resign": "release",
     "failing_body": "raise",
 }
-_VERBS = (*ACTIONS, *METHODS)
+_VERBS = (*ACTIONS, *METHODS, LEAD, WAIT)
 _SHARED = ("acquire_shared", "lock_shared")
 #: The actions that need no earlier acquire.
 WITHOUT_GRANT = ("acquire", "inspect", "read", "drop")
@@ -56,6 +60,9 @@ def completed(spec: WorkloadSpec) -> tuple[Step, ...]:
     only_key = keys.pop() if len(keys) == 1 else ""
     steps: list[Step] = []
     for step in written:
+        if not step.is_call:
+            steps.append(step)
+            continue
         position = _acquire_of(step, steps)
         if position is None:
             steps.append(_with_times(replace(step, key=step.key or only_key), spec))
@@ -101,13 +108,16 @@ def _caller(step: Step) -> tuple[int, int]:
 
 
 def _step(item: Item, adapter: Adapter | None) -> Step:
-    fields = item.fields(STEP_FIELDS + REPEAT_FIELDS + USAGE_FIELDS)
+    fields = item.fields(STEP_FIELDS + REPEAT_FIELDS + USAGE_FIELDS + STORY_FIELDS)
     verb = fields.need("do", partial(_verb, adapter=adapter), "", f"one of {', '.join(_VERBS)}")
+    is_call = verb not in (LEAD, WAIT)
+    for name in () if is_call else [name for name in fields.items if name not in _CUE_FIELDS]:
+        remedy = f"only {', '.join(_CUE_FIELDS)}: no client takes it"
+        fields.document.add_problem(fields.path_of(name), f"this field on a {verb} step", remedy)
+    results = partial(_results, METHODS.get(verb, verb))
     return Step(
         at_ns=fields.get("at", value_parsers.time_ns, 0),
-        client=fields.need(
-            "client", lambda number: number.integer(0, CLIENTS_MAX - 1), 0, "the number of a client, from 0"
-        ),
+        client=fields.need("client", _client, 0, "the number of a client, from 0") if is_call else 0,
         do=METHODS.get(verb, verb),
         key=fields.get("key", value_parsers.text("a key"), ""),
         value=_arguments(fields, verb),
@@ -127,7 +137,26 @@ def _step(item: Item, adapter: Adapter | None) -> Step:
         until=fields.get("until", read_signals, ()),
         turns=fields.get("turns", lambda number: number.integer(1, COUNT_MAX), 0),
         hold_ns=fields.get("hold", value_parsers.time_ns, 0),
+        node=fields.get("node", read_node, None),
+        needs=fields.get("needs", results, ()) if verb else (),
+        expect=fields.get("expect", results, ()) if verb else (),
+        must_serve=fields.get("must_serve", Item.boolean, False),
+        within_ns=fields.get("within", value_parsers.duration_ns, 0),
     )
+
+
+def _client(item: Item) -> int:
+    return item.integer(0, CLIENTS_MAX - 1)
+
+
+def _results(action: str, item: Item) -> tuple[str, ...]:
+    yes, no, *_ = words = step_results.words(action)
+    synonyms = {"yes": yes, "true": yes, "no": no, "false": no, ANSWER: step_results.ANSWERED}
+
+    def result(word: Item) -> str:
+        return synonyms.get(word.name().lower()) or one_of(words)(word)
+
+    return item.each("results", result) if item.is_list() and not item.is_empty() else (result(item),)
 
 
 def _verb(item: Item, adapter: Adapter | None) -> str:

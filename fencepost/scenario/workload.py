@@ -20,6 +20,7 @@ from fencepost.scenario.syntax.value_parsers import COUNT_MAX
 from fencepost.scenario.syntax.yaml_document import Item, one_of
 from nemesis.spec import FaultSpec
 from workloads import kinds
+from workloads.behaviours import steady
 from workloads.similar_keys import ALIKE, PLAIN
 from workloads.spec import Step, WorkloadSpec
 
@@ -41,6 +42,7 @@ WORKLOAD_FIELDS = (
     "left",
     "shared",
     "steps",
+    "load",
     "prefix",
     "wire",
     "latency",
@@ -50,6 +52,10 @@ RESOURCE_FIELDS = ("write_delay",)
 LEFT_MAX = 1_000_000
 #: Steps are not paced, so their rate only limits what `coverage` may demand.
 SCRIPT_RATE = 100.0
+#: The calls a second of each client of a `load`.
+LOAD_RATE = 25.0
+#: A lock that a `steady` load keeps should outlast a failover.
+STEADY_HOLD_MS = 1000, 10_000
 #: A placeholder for an unreadable workload, so that the rest of the file can still be checked.
 PLACEHOLDER = WorkloadSpec("mutex", 1, 1, 1.0, 1, (0, 0))
 #: The placeholder for libraries. Most cannot read a lock's state, and have longer timeouts of their own.
@@ -60,9 +66,10 @@ def read_workload(item: Item, usual: WorkloadSpec = PLACEHOLDER, adapter: Adapte
     """Parse a scenario's `workload` field. If it omits `reads` or `timeout`, use the values in `usual`."""
     fields = item.fields(WORKLOAD_FIELDS + RESOURCE_FIELDS)
     steps = fields.get("steps", lambda item: read_steps(item, adapter), None)
-    if steps is None and item.document.broken(f"{item.path}.steps"):
+    load = fields.get("load", _count, 0)
+    if steps is None and ("load" in fields or item.document.broken(f"{item.path}.steps")):
         steps = ()
-    implied = PLACEHOLDER if steps is None else _implied_by(steps)
+    implied = PLACEHOLDER if steps is None else implied_by(steps, load)
 
     def need(name: str, parse: Callable[[Item], T], default: T, remedy: str) -> T:
         return fields.need(name, parse, default, remedy) if steps is None else fields.get(name, parse, default)
@@ -80,7 +87,7 @@ def read_workload(item: Item, usual: WorkloadSpec = PLACEHOLDER, adapter: Adapte
         keys=need("keys", _count, implied.keys, a_count),
         rate=need("rate", value_parsers.rate, implied.rate, quantities.A_RATE),
         lease_ms=need("lease", value_parsers.lease_ms, implied.lease_ms, quantities.A_DURATION),
-        hold_ms=need("hold", value_parsers.range_ms, implied.hold_ms, quantities.A_RANGE_MS),
+        hold_ms=need("hold", value_parsers.range_ms, implied_hold_ms(kind, load), quantities.A_RANGE_MS),
         wait_ms=fields.get("wait", value_parsers.duration_ms, 0),
         overrun=fields.get("overrun", value_parsers.share, 0.0),
         reads=fields.get("reads", value_parsers.share, usual.reads),
@@ -91,6 +98,7 @@ def read_workload(item: Item, usual: WorkloadSpec = PLACEHOLDER, adapter: Adapte
         left=fields.get("left", lambda item: item.integer(0, LEFT_MAX), 0),
         shared=fields.get("shared", lambda item: item.integer(1, CLIENTS_MAX), 1),
         steps=steps,
+        load=load,
         prefix=fields.get("prefix", value_parsers.text("a prefix for every key's name"), ""),
         wire=fields.get("wire", Item.boolean, None),
         host_names=fields.get("host_names", Item.boolean, False),
@@ -99,21 +107,26 @@ def read_workload(item: Item, usual: WorkloadSpec = PLACEHOLDER, adapter: Adapte
     return spec if steps is None else replace(spec, steps=completed(spec))
 
 
-def _implied_by(steps: Sequence[Step]) -> WorkloadSpec:
+def implied_by(steps: Sequence[Step], load: int = 0) -> WorkloadSpec:
     """Return the smallest workload that the steps fit into.
 
     Only acquires count towards its keys, so that a misspelt key in another step is reported.
     """
     uses_resource = any(step.do in ("write", "read") for step in steps)
     leases_ms = [value for step in steps for name, value in step.value if name == "lease_ms"]
+    scripted = max((step.client + 1 for step in steps if step.is_call), default=0)
     return WorkloadSpec(
-        kind="guarded-resource" if uses_resource else "mutex",
-        clients=1 + max((step.client for step in steps), default=0),
+        kind="guarded-resource" if uses_resource else steady.KIND if load else "mutex",
+        clients=max(1, scripted + load),
         keys=len({step.key for step in steps if step.key and step.do == "acquire"}) or 1,
-        rate=SCRIPT_RATE,
+        rate=LOAD_RATE * load or SCRIPT_RATE,
         lease_ms=max(leases_ms, default=0) or LEASE_MS,
         hold_ms=(0, 0),
     )
+
+
+def implied_hold_ms(kind: str, load: int) -> tuple[int, int]:
+    return STEADY_HOLD_MS if load and kind == steady.KIND else (0, 0)
 
 
 def script_time_limit_ns(spec: WorkloadSpec, faults: Sequence[FaultSpec]) -> int:
@@ -122,7 +135,7 @@ def script_time_limit_ns(spec: WorkloadSpec, faults: Sequence[FaultSpec]) -> int
     total_ns += sum((fault.at_ns or 0) + (fault.every_ns or 0) + fault.for_ns for fault in faults)
     for step in spec.steps or ():
         wait_ms = max(0, dict(step.value).get("wait_ms", 0))
-        turn_ns = (wait_ms + spec.timeout_ms) * NS_PER_MS + step.retry_ns + 2 * step.hold_ns
+        turn_ns = (wait_ms + spec.timeout_ms) * NS_PER_MS + step.retry_ns + step.within_ns + 2 * step.hold_ns
         total_ns += step.at_ns + turn_ns * (step.turns or 1)
     return min(total_ns, value_parsers.TIME_LIMIT_NS_MAX)
 

@@ -42,18 +42,28 @@ from workloads.spec import Step, WorkloadSpec
 
 def dump_repro(scenario: Scenario) -> str:
     """Return the YAML for a `repro.yaml`. It also works as a copy beside the adapter, in any checkout."""
+    return dump(portable(scenario))
+
+
+def portable(scenario: Scenario) -> Scenario:
+    """Return the scenario with paths that are relative to its adapter."""
     if scenario.deployment is None:
-        return dump(scenario)
+        return scenario
     folder = None
     with contextlib.suppress(UnknownNameError, ScenarioError):  # the adapter may have been moved during the run
         adapter = adapters.for_scenario(scenario)
         if adapter and adapter.root != adapters.SHIPPED.resolve() and not run_containing(adapter.root):
             folder = adapter.root
-    return dump(container_replay.portable(scenario, folder))
+    return container_replay.portable(scenario, folder)
 
 
 def dump(scenario: Scenario) -> str:
     """Return YAML that `load` reads back as an equal scenario."""
+    return to_yaml(to_plain(scenario))
+
+
+def to_plain(scenario: Scenario) -> dict[str, Any]:
+    """Return all of the scenario's fields as plain YAML data."""
     plain: dict[str, Any] = {"name": scenario.name, "system": scenario.system}
     if scenario.library is not None:
         plain["library"] = scenario.library
@@ -83,7 +93,8 @@ def dump(scenario: Scenario) -> str:
         "seed": scenario.seed,
         "time_limit": format_duration(scenario.time_limit_ns),
         "assumptions": _assumptions(scenario),
-        "workload": _workload(scenario.workload),
+        **_given(roles=dict(scenario.roles), repeat=scenario.repeat > 1 and scenario.repeat),
+        "workload": plain_workload(scenario.workload),
         "nemesis": [_fault(spec) for spec in scenario.nemesis],
         **({} if scenario.recovery == RECOVER_ALL else {"recovery": scenario.recovery}),
         "checks": list(scenario.checks),
@@ -95,6 +106,10 @@ def dump(scenario: Scenario) -> str:
         plain["test"] = scenario.test.to_dict()
     if scenario.reproduces is not None:
         plain["reproduces"] = scenario.reproduces.to_dict()
+    return plain
+
+
+def to_yaml(plain: dict[str, Any]) -> str:
     return "".join(_line(name, value) for name, value in plain.items())
 
 
@@ -143,7 +158,7 @@ def _assumptions(scenario: Scenario) -> dict[str, Any]:
     bounds = {"progress": scenario.progress_ns, "overtaking": scenario.overtaking_ns, "recovery": scenario.recovery_ns}
     usual = {"progress": PROGRESS_NS, "overtaking": OVERTAKING_NS, "recovery": RECOVERY_NS}
     others = {name: format_duration(ns) for name, ns in bounds.items() if ns != usual[name]}
-    servers = _given(connects_to=scenario.connects_to, quorum=scenario.quorum)
+    servers = _given(connects_to=scenario.connects_to, quorum=scenario.quorum, expiry_factor=scenario.expiry_factor)
     return {"clock_error": scenario.clock_error, **late, **changes, **others, **settle, **servers}
 
 
@@ -158,7 +173,7 @@ def _simulation(odd: SimulationOptions) -> dict[str, Any]:
     return {name: value for name, value in values.items() if value is not None}
 
 
-def _workload(spec: WorkloadSpec) -> dict[str, Any]:
+def plain_workload(spec: WorkloadSpec) -> dict[str, Any]:
     plain: dict[str, Any] = {
         "kind": spec.kind,
         "clients": spec.clients,
@@ -189,6 +204,8 @@ def _workload(spec: WorkloadSpec) -> dict[str, Any]:
         plain["host_names"] = True
     if spec.latency_ms:
         plain["latency"] = format_duration(spec.latency_ms * NS_PER_MS)
+    if spec.load:
+        plain["load"] = spec.load
     if spec.steps is not None:
         plain["steps"] = [_step(step) for step in spec.steps]
     return plain
@@ -198,7 +215,9 @@ def _step(step: Step) -> dict[str, Any]:
     plain = _given(id=step.id, after=list(step.after))
     if step.at_ns or not plain:
         plain["at"] = format_duration(step.at_ns)
-    plain |= {"client": step.client, "do": step.do, "key": step.key}
+    if step.is_call:
+        plain["client"] = step.client
+    plain |= _given(node=step.node, do=step.do, key=step.key)
     if step.value:
         plain["value"] = dict(step.value)
     if step.grant is not None:
@@ -215,6 +234,8 @@ def _step(step: Step) -> dict[str, Any]:
     if step.cancel_ms is not None:
         plain["cancel"] = f"{step.cancel_ms}ms"
     plain |= _given(slow_files=step.slow_files_ms and f"{step.slow_files_ms}ms", callback_raises=step.callback_raises)
+    within = step.within_ns and format_duration(step.within_ns)
+    plain |= _given(needs=list(step.needs), expect=list(step.expect), within=within, must_serve=step.must_serve)
     return plain | _given(child=step.child, instance=step.instance, reuse=step.reuse)
 
 
@@ -228,7 +249,7 @@ def _trigger(moment: Trigger) -> dict[str, Any]:
         plain["grows"] = moment.grows
     if moment.after_ns:
         plain["after"] = format_duration(moment.after_ns)
-    return plain
+    return plain | _given(node=moment.node)
 
 
 def _fault(spec: FaultSpec) -> dict[str, Any]:
@@ -239,7 +260,7 @@ def _fault(spec: FaultSpec) -> dict[str, Any]:
         plain["target"] = spec.target if isinstance(spec.target, str) else list(spec.target)
     if spec.cuts is not None:
         plain["cuts"] = [list(link) for link in spec.cuts]
-    for name, ns in (("at", spec.at_ns), ("every", spec.every_ns), ("for", spec.for_ns)):
+    for name, ns in (("at", spec.at_ns), ("every", spec.every_ns), ("for", spec.for_ns or None)):
         if ns is not None:
             plain[name] = format_duration(ns)
     forms = {name: parameter.form for name, parameter in parameters(spec.fault).items()}

@@ -51,6 +51,8 @@ async def select_links(place: Place, nodes: Sequence[str], planned: PlannedFault
         around = choose(_target(spec), nodes, candidates, leader.node if leader else None, draws)
     except NoTargetError as problem:
         raise Skipped(str(problem)) from problem
+    if spec.shape is None and spec.partition_shape is not None:
+        return LinkSelection(around, partition_shapes.isolate(nodes, around), spec.partition_shape)
     if spec.shape is None:
         links = frozenset(Link(a, b) for a in nodes for b in nodes if a != b and (a in around or b in around))
         return LinkSelection(around, links, "all links of")

@@ -69,6 +69,7 @@ def _simulate(scenario: Scenario, note_edges: bool) -> SimulatedRun:
     _remove_stale_directories()
     with tempfile.TemporaryDirectory(prefix=f"{_PREFIX}{os.getpid()}-") as folder:
         run = phases.Run(scenario, RunFolder(Path(folder)), Interrupts(), events.append, _ignore, keeps=False)
+        run.narrates = True
         place = run.service.place
         if note_edges and isinstance(place, SimPlace):
             place.note_edges()

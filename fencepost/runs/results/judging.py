@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import checker
 from checker.check import granted
-from checker.claims import recovery
+from checker.claims import asserted, recovery
 from checker.history import Event
 from checker.minimal_counterexample import OPERATIONS_MAX_FOR_PARTS, with_parts
 from checker.promises import ConnectsTo
@@ -55,7 +55,9 @@ def rules_of(scenario: Scenario, tokens_span_keys: bool, promises: checker.Promi
     )
     # A walk ends when the service does not come back, which must not look like a run that passed.
     implied = (recovery.CLAIM,) if walks and recovery.CLAIM not in scenario.checks else ()
-    return Rules((*scenario.checks, *implied), options)
+    expects = any(step.expect for step in scenario.workload.steps or ())
+    asserts = (asserted.CLAIM,) if expects and asserted.CLAIM not in scenario.checks else ()
+    return Rules((*scenario.checks, *implied, *asserts), options)
 
 
 def _with_assumptions(promises: checker.Promises, scenario: Scenario) -> checker.Promises:

@@ -43,6 +43,8 @@ class Outcome:
     interrupted: str | None = None
     enough: str | None = None
     late_signal: str | None = None
+    #: What a script's steps and faults did, as the lines of a table.
+    steps: tuple[str, ...] = ()
 
     @property
     def signal(self) -> str | None:

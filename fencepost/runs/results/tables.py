@@ -33,6 +33,8 @@ def outcome_table(outcome: Outcome, *, verbose: bool = False) -> RenderableType:
     if outcome.scenario.library is not None and (subject := outcome.folder.subject()) is not None:
         python = subject.code_sha256 and outcome.folder.section("library").get("python")
         parts.insert(0, row("tested", f"{subject.label} on Python {python}" if python else subject.label))
+    if outcome.steps:
+        parts += [*(Text(indented(line)) for line in outcome.steps), Text()]
     results = outcome.results
     if results is not None:
         if outcome.failure is not None:

@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from graphlib import CycleError, TopologicalSorter
 
+from fencepost.scenario import story_order
 from fencepost.scenario.model import Scenario
 from fencepost.scenario.syntax.yaml_document import choice
 from nemesis.kinds import HOLDS
+from nemesis.node_references import node_of
 from nemesis.spec import Problem
 from nemesis.step_signals import HEALED, REPLACED, STARTED, TIMEOUT
 from workloads.spec import ANSWER
@@ -45,7 +47,7 @@ def problems(scenario: Scenario) -> Iterator[Problem]:
             )
     for path, names in waits.items():
         for name in names:
-            if name not in signals:
+            if name not in signals and node_of(name) is None:
                 remedy = choice(name, tuple(signals)) if signals else "the id of a step or fault"
                 yield Problem(path, repr(name), remedy)
     if signals:
@@ -53,23 +55,9 @@ def problems(scenario: Scenario) -> Iterator[Problem]:
 
 
 def _cycles(scenario: Scenario) -> Iterator[Problem]:
-    """Yield a problem if steps and faults wait for one another in a cycle.
-
-    A fault's `until` is ignored: it cannot cause a deadlock, because `for` limits the wait.
-    """
-    graph: TopologicalSorter[str] = TopologicalSorter()
-    for step in scenario.workload.steps or ():
-        if step.id is not None:
-            graph.add(step.id + STARTED, *step.after)
-            graph.add(step.id, step.id + STARTED)
-    for fault in scenario.nemesis:
-        if fault.id is not None:
-            graph.add(fault.id + STARTED, *fault.waits_for)
-            graph.add(fault.id, fault.id + STARTED)
-            graph.add(fault.id + REPLACED, fault.id)
-            graph.add(fault.id + HEALED, fault.id)
+    """Yield a problem if steps and faults wait for one another in a cycle."""
     try:
-        graph.prepare()
+        TopologicalSorter(story_order.dependencies(scenario)).prepare()
     except CycleError as cycle:
         field = "workload.steps" if scenario.workload.steps else "nemesis"
         yield Problem(field, f"a cycle: {' before '.join(cycle.args[1])}", "an order without cycles")

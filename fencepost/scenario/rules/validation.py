@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from checker import CLAIMS, EXCUSABLE, NEVER_INVALID, PromiseError, Promises
+from checker.claims import asserted
 from checker.claims.coverage import FAULT_KINDS
 from cluster import places, registry, systems
 from cluster.libraries import adapter_metadata
@@ -23,9 +24,9 @@ from cluster.systems import version_selection
 from cluster.systems.base import System, TakesSnapshots, client_nodes, node_counts, promises_of
 from cluster.systems.server import Server, has_client
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import adapters, container_fields, credentials, fault_plan
+from fencepost.scenario import adapters, container_fields, credentials, fault_plan, story
 from fencepost.scenario.model import RECOVER_QUORUM, Scenario
-from fencepost.scenario.rules import step_capability_checks, trigger_validation, walks
+from fencepost.scenario.rules import step_capability_checks, stories, trigger_validation, walks
 from fencepost.scenario.steps import WITHOUT_GRANT
 from fencepost.scenario.syntax.yaml_document import choice
 from nemesis import other_services
@@ -66,6 +67,9 @@ def rule_violations(scenario: Scenario) -> Iterator[RuleViolation]:
     yield from _credentials(scenario)
     for problem in trigger_validation.problems(scenario):
         yield RuleViolation(problem.field, problem.found, problem.remedy, ("workload.steps", "nemesis"))
+    with contextlib.suppress(UnknownNameError):  # reported by _names
+        for problem in stories.problems(scenario):
+            yield RuleViolation(problem.field, problem.found, problem.remedy, ("workload.steps", "roles", "library"))
     for problem in walks.problems(scenario):
         yield RuleViolation(problem.field, problem.found, problem.remedy, ("nemesis", "nodes", "place"))
     yield from _coverage(scenario)
@@ -300,8 +304,8 @@ def _steps(spec: WorkloadSpec) -> Iterator[RuleViolation]:
     keys, named = spec.key_names(), set()
     for position, step in enumerate(spec.steps or ()):
         path = f"workload.steps[{position}]"
-        if step.client >= spec.clients:
-            found = f"client {step.client} of {counted(spec.clients, 'client')}, numbered from 0"
+        if step.is_call and step.client >= spec.clients - spec.load:
+            found = f"client {step.client} of {counted(spec.clients - spec.load, 'client')}, numbered from 0"
             yield RuleViolation(f"{path}.client", found, "one of them", ("workload.clients",))
         if step.key and step.key not in keys:
             yield RuleViolation(f"{path}.key", repr(step.key), f"one of {', '.join(keys[:5])}", ("workload.keys",))
@@ -360,8 +364,8 @@ def _faults(scenario: Scenario) -> Iterator[RuleViolation]:
         return
     services = () if scenario.deployment is None else scenario.deployment.other_services()
     memory_min = getattr(places.load(scenario.place), "memory_min_bytes", 0)
-    for position, spec in enumerate(scenario.nemesis):
-        path = f"nemesis[{position}]"
+    for position, written in enumerate(scenario.nemesis):
+        path, spec = f"nemesis[{position}]", stories.with_stand_ins(written, scenario)
         memory = dict(spec.options).get("memory")
         if isinstance(memory, int) and 2**20 <= memory < memory_min:
             remedy = f"at least {memory_min / 2**20:g}MiB, the container engine's minimum"
@@ -373,10 +377,12 @@ def _faults(scenario: Scenario) -> Iterator[RuleViolation]:
         for problem in validate(
             spec, (*nodes, *services) if named else nodes, scenario.time_limit_ns, capabilities, *known
         ):
-            rests_on: tuple[str, ...] = (path, "nodes", "time_limit", "place", "library")
+            rests_on: tuple[str, ...] = (path, "nodes", "time_limit", "place", "library", "roles")
             if problem.field == "target" and spec.fault in KINDS and KINDS[spec.fault].aims is TargetType.CLIENTS:
                 rests_on += ("workload.clients", "workload.steps")
-            yield RuleViolation(f"{path}.{problem.field}", problem.found, problem.remedy, rests_on)
+            names_roles = scenario.roles and problem.found.startswith("no node")
+            remedy = f"{problem.remedy}, {', '.join(scenario.roles)}" if names_roles else problem.remedy
+            yield RuleViolation(f"{path}.{problem.field}", problem.found, remedy, rests_on)
 
 
 def _service_fault(spec: FaultSpec, service: str, path: str) -> Iterator[RuleViolation]:
@@ -409,9 +415,10 @@ def resolved(scenario: Scenario, faults: Sequence[FaultSpec]) -> Scenario:
     """Return the scenario with its planned faults replaced by those that actually ran, for repro.yaml.
 
     Coverage minimums are lowered to what those faults can reach, so that an interrupted run can be repeated. A
-    simulated scenario is returned unchanged, because its seed reproduces the faults exactly.
+    simulated scenario is returned unchanged, because its seed reproduces the faults exactly. So is a story, which
+    names and times would tie to this run's elections.
     """
-    if places.loop_factory(scenario.place) is not None:
+    if places.loop_factory(scenario.place) is not None or story.is_story(scenario):
         return scenario
     happened = replace(scenario, nemesis=tuple(faults))
     most = coverage_bounds(happened)
@@ -441,7 +448,7 @@ def _expectation(scenario: Scenario) -> Iterator[RuleViolation]:
             field = f"expect.{name}[{position}]"
             if claim not in possible:
                 yield RuleViolation(field, f"{claim}, {never}", f"some of {', '.join(possible)}")
-            elif claim not in scenario.checks:
+            elif claim not in (*scenario.checks, asserted.CLAIM):
                 checked = [one for one in scenario.checks if one in possible]
                 remedy = "a claim that is checked: " + (
                     f"one of {', '.join(checked)}" if checked else "add it to checks"
@@ -458,7 +465,7 @@ class _Bound(NamedTuple):
 def coverage_bounds(scenario: Scenario) -> dict[str, _Bound]:
     """Return the known upper bounds on the coverage that a run of the scenario can reach."""
     spec, time_limit_ns = scenario.workload, scenario.time_limit_ns
-    faults = _drawn(scenario)
+    faults = _drawn(scenario) * scenario.repeat
     bounds = {
         "operations": _Bound(
             int(spec.rate * time_limit_ns / 1e9),

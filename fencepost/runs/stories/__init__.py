@@ -1,0 +1,1 @@
+"""Performs stories, and records what the steps of any script did."""

@@ -1,0 +1,149 @@
+"""Performs a story's rounds on one cluster, each with fresh keys and roles, until one fails."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+from checker.history import Event
+from cluster.concurrency import all_of
+from cluster.plurals import counted
+from fencepost.runs.service_under_test import Service
+from fencepost.runs.stories.narrator import Narrator, Record
+from fencepost.runs.stories.round import Means, Round
+from fencepost.runs.stories.seats import RETRY_S, Seats
+from fencepost.scenario import Scenario, fault_plan, story
+from nemesis import elections
+from nemesis.nemesis import Nemesis
+from nemesis.schedule import PlannedFault
+from nemesis.step_signals import Signals
+from workloads import kinds, script_thread_mapping
+from workloads.behaviours import steady
+from workloads.generators.generator import Generator, Nothing
+from workloads.interpreter import Interpreter
+from workloads.scripted_steps import scripted
+from workloads.spec import Step
+from workloads.stage import Stage
+
+
+class Director:
+    """Drives the steps and faults of a story. `is_violated` returns whether the rounds so far have shown a bug."""
+
+    def __init__(
+        self,
+        scenario: Scenario,
+        service: Service,
+        clients: Interpreter,
+        nemesis: Nemesis,
+        signals: Signals,
+        record: Record,
+        is_violated: Callable[[], bool],
+    ) -> None:
+        self._scenario = scenario
+        self._clients = clients
+        self._record = record
+        self._is_violated = is_violated
+        self._observed = story.observed_steps(scenario)
+        workload = scenario.workload
+        self._steps = script_thread_mapping.assign(workload, has_objects=service.clients.processes is not None)
+        faults = elections.means(fault_plan.capabilities(scenario))
+        steering = elections.Elections(service.place, nemesis, faults, scenario.progress_ns / 1e9)
+        self._means = Means(service.place, nemesis, signals, Seats(service, clients, workload.lease_ms), steering)
+        self._loaded = range(0 if workload.steps is None else workload.clients - workload.load, workload.clients)
+        load: Generator = Nothing()
+        if workload.load:
+            load = kinds.build(workload.background(), scenario.seed, scenario.time_limit_ns).main
+        #: The generator of a scenario with steps or `load`.
+        self.stage = Stage(load, self._loaded, scenario.time_limit_ns)
+        self._narrator: Narrator | None = None
+        self._rounds = 0
+
+    def see(self, event: Event) -> None:
+        """Follow an event of a fault."""
+        if self._narrator is not None:
+            self._narrator.see(event)
+        if (event.value or {}).get("action") in ("inject", "heal"):
+            self._means.signals.announce(steady.FAULTS_CHANGE)
+
+    async def run(self) -> None:
+        scenario = self._scenario
+        try:
+            async with asyncio.timeout(scenario.time_limit_ns / 1e9):
+                while await self._round():
+                    pass
+        except TimeoutError:
+            return  # `end` records what was left
+        if scenario.workload.steps is not None:
+            self.stage.close(load_winds_down=scenario.workload.kind == steady.KIND)
+            self._means.signals.announce(steady.FAULTS_OVER)
+
+    def end(self, *, stopped: bool) -> None:
+        """Record the end of a round that the time limit, or a request to stop, has cut off."""
+        if (narrator := self._narrator) is None:
+            return
+        is_open = any(fault.is_open_ended for fault in self._scenario.nemesis)
+        if not stopped and (is_open or narrator.unfinished()):
+            narrator.miss(f"the run reached its time limit before {narrator.unfinished() or 'the story'} had finished")
+        narrator.end(stopped=stopped)
+
+    async def _round(self) -> bool:
+        """Perform the next round, and return whether another follows."""
+        scenario, means = self._scenario, self._means
+        self._rounds += 1
+        plan = plan_of_round(scenario, self._rounds)
+        narrator = self._narrator = Narrator(scenario, plan, self._record, self._rounds, self._served_by)
+        round = Round(scenario, self._fresh_steps(), means, narrator, scenario.seed + self._rounds - 1)
+        means.signals.clear()
+        means.seats.forget()
+        means.nemesis.on_outlasted = narrator.outlasted
+        self.stage.script = scripted(round.script(), means.signals.from_step, narrator)
+        narrator.begin()
+        await round.run(plan)
+        self.stage.script = Nothing()
+        narrator.end()
+        self._narrator = None
+        await means.nemesis.heal_all()
+        is_last = self._rounds == scenario.repeat
+        # A load goes on until the nodes are back, because its last calls show what they have lost.
+        if narrator.wrong or (is_last and not scenario.workload.load):
+            return False
+        if not is_last and self._is_violated():
+            return False
+        recovered = await self._recovered()
+        if not recovered and not is_last:
+            narrator.caveat(
+                f"only {self._rounds} of {counted(scenario.repeat, 'round')} ran: not every node served again"
+            )
+        return recovered and not is_last
+
+    def _fresh_steps(self) -> Sequence[Step]:
+        suffix = f"-round{self._rounds}" if self._rounds > 1 else ""
+        return [replace(step, key=step.key + suffix) for step in self._steps]
+
+    def _served_by(self, step: Step) -> str | None:
+        is_wanted = step.node is not None or step.id in self._observed
+        return self._means.seats.served_by(step.client) if is_wanted else None
+
+    async def _recovered(self) -> bool:
+        """Return whether all nodes serve within the recovery bound, and the calls of an abandoned round have ended."""
+        budget_s = self._scenario.recovery_ns / 1e9
+        try:
+            async with asyncio.timeout(budget_s):
+                await all_of(self._means.seats.await_service(node, budget_s) for node in self._means.place.nodes)
+                while any(thread not in self._loaded for thread in self._clients.calling()):
+                    await asyncio.sleep(RETRY_S)
+        except TimeoutError:
+            return False
+        return True
+
+
+def plan_of_round(scenario: Scenario, number: int) -> Sequence[PlannedFault]:
+    """Return the faults of a round, counted from 1. Their IDs continue those of the rounds before."""
+    plan = fault_plan.plan(scenario)
+    if number == 1:
+        return plan
+    return [
+        replace(planned, id=f"f{position}", stream=f"{planned.stream}/{number}")
+        for position, planned in enumerate(plan, start=1 + (number - 1) * len(plan))
+    ]

@@ -1,0 +1,93 @@
+"""Facts about a *story*: a scenario that describes a situation by roles, events and results, not by names and times."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+
+from fencepost.scenario.model import Scenario
+from fencepost.scenario.syntax.value_parsers import TIME_LIMIT_NS_MAX
+from fencepost.scenario.workload import script_time_limit_ns
+from nemesis import elections, roles
+from nemesis.node_references import OF_STEP, node_of, targets_of
+from nemesis.spec import FaultSpec
+from nemesis.step_signals import REPLACED
+from workloads.spec import LEAD, Step
+
+
+def parts(scenario: Scenario) -> dict[str, Step | FaultSpec]:
+    """Return the steps and the faults, by their paths in the file."""
+    steps = {f"workload.steps[{position}]": step for position, step in enumerate(scenario.workload.steps or ())}
+    return {**steps, **{f"nemesis[{position}]": fault for position, fault in enumerate(scenario.nemesis)}}
+
+
+def step_name(step: Step, position: int) -> str:
+    return step.id or f"step {position + 1}"
+
+
+def fault_name(fault: FaultSpec, position: int) -> str:
+    return fault.id or f"fault {position + 1}"
+
+
+def references(part: Step | FaultSpec) -> Iterator[tuple[str, str]]:
+    """Yield the field and the text of each of a part's references to a node. A fault's may also name clients."""
+    if isinstance(part, FaultSpec):
+        yield from (("cuts" if part.cuts else "target", name) for name in targets_of(part))
+    elif part.node is not None:
+        yield "node", part.node
+    if part.when is not None and part.when.node is not None:
+        yield "when.node", part.when.node
+    for field, events in (("after", part.after), ("until", part.until)):
+        yield from ((field, node) for node in map(node_of, events) if node is not None)
+
+
+def events(scenario: Scenario) -> list[str]:
+    """Return every event that a step or fault waits for."""
+    return [event for part in parts(scenario).values() for event in (*part.after, *part.until)]
+
+
+def observed_steps(scenario: Scenario) -> set[str]:
+    """Return the IDs of the steps whose node the scenario refers to."""
+    names = (name for part in parts(scenario).values() for _, name in references(part))
+    return {name.removesuffix(OF_STEP) for name in names if name.endswith(OF_STEP)}
+
+
+def is_story(scenario: Scenario) -> bool:
+    """Return whether the scenario needs a director, because it uses more than a plain script's signals."""
+    if scenario.roles or scenario.repeat > 1 or scenario.workload.load:
+        return True
+    return any(map(_is_directed, parts(scenario).values()))
+
+
+def _is_directed(part: Step | FaultSpec) -> bool:
+    if any(field not in ("target", "cuts") or name.endswith(OF_STEP) for field, name in references(part)):
+        return True
+    return part.is_open_ended if isinstance(part, FaultSpec) else bool(part.needs or part.expect or not part.is_call)
+
+
+def assignments(scenario: Scenario) -> int:
+    """Return how many consecutive seeds, or rounds, give the `one` roles every choice of nodes."""
+    unknown = sum(kind == roles.ANY for kind in scenario.roles.values())
+    return math.perm(scenario.nodes, unknown)
+
+
+def round_limit_ns(scenario: Scenario) -> int:
+    """Return how long a round lasts if nothing overlaps, and each wait for the cluster takes the recovery bound."""
+    steps = scenario.workload.steps or ()
+    waits = sum(node_of(event) is not None or event.endswith(REPLACED) for event in events(scenario))
+    waits += sum(part.when is not None for part in parts(scenario).values())
+    waits += sum(elections.ELECTIONS if step.do == LEAD else step.node in roles.KINDS for step in steps)
+    waits += sum(kind != roles.ANY for kind in scenario.roles.values())
+    return script_time_limit_ns(scenario.workload, scenario.nemesis) + max(1, waits) * scenario.recovery_ns
+
+
+def time_limit_ns(scenario: Scenario) -> int:
+    """Return the time limit that the steps imply. The run ends as soon as they are done."""
+    if not is_story(scenario):
+        return script_time_limit_ns(scenario.workload, scenario.nemesis)
+    return min(scenario.repeat * (round_limit_ns(scenario) + scenario.recovery_ns), TIME_LIMIT_NS_MAX)
+
+
+def has_load(scenario: Scenario) -> bool:
+    """Return whether any client takes random turns."""
+    return scenario.workload.steps is None or scenario.workload.load > 0

@@ -1,0 +1,142 @@
+"""Puts a script's steps and faults into the order in which they wait for one another, and into words."""
+
+from __future__ import annotations
+
+import contextlib
+import heapq
+from collections.abc import Iterator
+from graphlib import CycleError, TopologicalSorter
+
+from cluster.quantities import format_duration
+from fencepost.scenario import story
+from fencepost.scenario.model import Scenario
+from nemesis.node_references import OF_STEP, signals_among
+from nemesis.spec import FaultSpec
+from nemesis.step_signals import HEALED, REPLACED, STARTED
+from workloads import script_thread_mapping
+from workloads.spec import LEAD, WAIT, Step
+
+_ACTIONS = {
+    "acquire": "acquires {key}",
+    "release": "releases {key}",
+    "renew": "renews {key}",
+    "lost": "asks whether it holds {key}",
+    "inspect": "asks who holds {key}",
+    "write": "writes under {key}",
+    "read": "reads the resource of {key}",
+    "die": "dies while holding {key}",
+    "raise": "raises while holding {key}",
+    "fork": "releases {key} in a forked child",
+    "drop": "drops its lock objects",
+}
+
+
+def dependencies(scenario: Scenario) -> dict[str, tuple[str, ...]]:
+    """Return the signals that must come before each signal.
+
+    A fault's `until` counts only if nothing else can end it. The order of a client's steps counts only in a story,
+    because a plain script that ignores it has always run until its time limit.
+    """
+    before: dict[str, tuple[str, ...]] = {}
+    for name, part in _named(scenario).items():
+        nodes = (node for field, node in story.references(part) if field != "until")
+        observed = [node.removesuffix(OF_STEP) for node in nodes if node.endswith(OF_STEP)]
+        before[name + STARTED] = *signals_among(part.after if isinstance(part, Step) else part.waits_for), *observed
+        before[name] = (name + STARTED,)
+        if isinstance(part, FaultSpec):
+            before[name + REPLACED] = (name,)
+            before[name + HEALED] = name, *(part.until if part.is_open_ended and len(part.until) == 1 else ())
+    for earlier, later in _successions(scenario) if story.is_story(scenario) else ():
+        before[later + STARTED] += (earlier,)
+    return before
+
+
+def _named(scenario: Scenario) -> dict[str, Step | FaultSpec]:
+    steps = {story.step_name(step, position): step for position, step in enumerate(scenario.workload.steps or ())}
+    return {**steps, **{story.fault_name(fault, position): fault for position, fault in enumerate(scenario.nemesis)}}
+
+
+def _successions(scenario: Scenario) -> Iterator[tuple[str, str]]:
+    """Yield the names of each two steps that one thread takes in turn."""
+    latest: dict[int, str] = {}
+    for step in script_thread_mapping.assign(scenario.workload):
+        if step.is_call:
+            name = story.step_name(step, step.position)
+            if step.client in latest:
+                yield latest[step.client], name
+            latest[step.client] = name
+
+
+def lines(scenario: Scenario) -> list[str]:
+    """Return a line for each step and fault of a valid scenario, in the order in which they can start."""
+    named = _named(scenario)
+    width = max(map(len, named), default=0)
+    return [f"{name:<{width}}  {_describe(named[name])}" for name in _ordered(scenario)]
+
+
+def _ordered(scenario: Scenario) -> list[str]:
+    """Return the names by their earliest start, as if calls took no time."""
+    named, before = _named(scenario), dependencies(scenario)
+    delays = {name + STARTED: part.at_ns or 0 for name, part in named.items()}
+    delays |= {name + HEALED: part.for_ns for name, part in named.items() if isinstance(part, FaultSpec)}
+    graph = TopologicalSorter(before)
+    for earlier, later in _successions(scenario):
+        graph.add(later + STARTED, earlier)
+    with contextlib.suppress(CycleError):  # the steps that can never start come last
+        graph.prepare()
+    positions = {signal: position for position, signal in enumerate(before)}
+    times: dict[str, int] = {}
+    ready: list[tuple[int, int, str]] = []
+    now_ns = 0
+    while graph.is_active():
+        for signal in graph.get_ready():
+            due_ns = delays.get(signal, 0) + max(map(times.__getitem__, before.get(signal, ())), default=0)
+            heapq.heappush(ready, (max(now_ns, due_ns), positions.get(signal, 0), signal))
+        now_ns, _, signal = heapq.heappop(ready)
+        times[signal] = now_ns
+        graph.done(signal)
+    started = [signal.removesuffix(STARTED) for signal in times if signal.endswith(STARTED)]
+    return list(dict.fromkeys((*started, *named)))
+
+
+def action(do: str, client: int | None, key: str, node: str | None) -> str:
+    """Return what a step does, as a clause."""
+    if do == LEAD:
+        return f"{node} is made the leader"
+    if do == WAIT:
+        return "the wait ends"
+    return f"client {client} {_ACTIONS[do].format(key=key)}" + (f" through {node}" if node else "")
+
+
+def fault_words(spec: FaultSpec) -> str:
+    target = ", ".join(spec.target) if isinstance(spec.target, tuple) else spec.target
+    cuts = (f"{source}→{sink}" for source, sink in spec.cuts or ())
+    return " ".join(filter(None, [spec.fault, spec.shape, target and f"of {target}", *cuts]))
+
+
+def _describe(part: Step | FaultSpec) -> str:
+    clauses: dict[str, str | int | None] = {"until": " or ".join(part.until)}
+    if isinstance(part, Step):
+        what = action(part.do, part.client, part.key, part.node)
+        clauses |= {"trying for": part.retry_ns, "needs": " or ".join(part.needs)}
+        clauses |= {"expects": " or ".join(part.expect), "within": part.within_ns}
+    else:
+        what = fault_words(part)
+        clauses |= {"during": part.step, "every": part.every_ns, "for at most" if part.until else "for": part.for_ns}
+    details = (
+        f"{word} {format_duration(value) if isinstance(value, int) else value}"
+        for word, value in clauses.items()
+        if value
+    )
+    return ", ".join([what, *_cue(part), *details])
+
+
+def _cue(part: Step | FaultSpec) -> Iterator[str]:
+    delay = format_duration(part.at_ns) if part.at_ns else ""
+    if part.after:
+        yield f"{delay} after {' and '.join(part.after)}".lstrip()
+    elif delay:
+        yield f"at {delay}"
+    if (trigger := part.when) is not None:
+        node = trigger.node or "a node"
+        yield f"when {node} logs {trigger.log!r}" if trigger.log else f"when {trigger.counter} of {node} grows"

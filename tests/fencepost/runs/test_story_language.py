@@ -1,0 +1,179 @@
+"""Stories, performed on simulated nodes."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from checker import story
+from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.runs.results import step_table
+from fencepost.scenario import load
+from nemesis import elections
+
+ROLES = "roles: {old: leader, new: leader}"
+SPLIT = (
+    "id: first, after: cut.started, client: 0, node: old, do: acquire, lease: 10s",
+    "id: second, after: first, client: 1, node: new, do: acquire, retry: 5s, needs: answered",
+)
+CUT = "id: cut, fault: partition, target: old, until: second"
+FIRST = "id: first, client: 0, do: acquire, lease: 2s"
+RIVAL = "id: rival, after: first, client: 1, do: acquire"
+
+
+@pytest.fixture
+def perform(tmp_path):
+    def run(steps, faults=(), *top, nodes=3, seed=0, workload=""):
+        listed = ["[" + ", ".join(f"{{{part}}}" for part in parts) + "]" for parts in (steps, faults)]
+        lines = f"nodes: {nodes}", f"workload: {{{workload} steps: {listed[0]}}}", f"nemesis: {listed[1]}"
+        (tmp_path / "s.yaml").write_text("\n".join(["place: sim", "assumptions: {recovery: 5s}", *lines, *top]))
+        done = simulate(replace(load(tmp_path / "s.yaml"), seed=seed))
+        assert done.failure is None
+        return done
+
+    return run
+
+
+def values(run, f):
+    return [event.value for event in run.events if event.f == f]
+
+
+def hit(run, kind):
+    return [value["targets"] for value in values(run, kind) if value["action"] == "injected"]
+
+
+def cast(run):
+    return {value["role"]: value["node"] for value in values(run, story.ROLE)}
+
+
+def test_a_story_by_role_fails_whoever_is_elected_and_passes_on_the_fix(perform):
+    runs = [perform(SPLIT, [CUT], ROLES, "mutant: commit-with-minority", seed=seed) for seed in range(4)]
+    assert all("mutual-exclusion" in run.violated for run in runs)
+    assert len({cast(run)["old"] for run in runs}) > 1
+    assert perform(SPLIT, [CUT], ROLES).results.exit_code == 0
+
+
+def test_a_role_keeps_its_node_in_steps_lists_and_cuts(perform):
+    faults = (
+        CUT,
+        "id: link, fault: partition, cuts: [[old, f]], after: cut.healed, for: 1s",
+        "fault: pause, target: [old, second.node, new], after: link.healed, for: 1s",
+    )
+    run = perform(SPLIT, faults, "roles: {old: leader, new: leader, F: follower}")
+    old, new, follower = (cast(run)[role] for role in ("old", "new", "f"))
+    assert len({old, new, follower}) == 3
+    assert [step["node"] for step in values(run, story.STEP)] == [old, new]
+    assert values(run, "partition")[-1]["detail"]["cuts"] == [[old, follower]]
+    assert hit(run, "pause") == [[old, new]]
+
+
+@pytest.mark.parametrize(
+    ("rival", "code"),
+    [
+        ("needs: refused", 0),
+        ("needs: granted", 3),
+        ("needs: granted, retry: 4s", 0),
+        ("expect: refused", 0),
+        ("expect: granted", 1),
+        ("expect: granted, within: 1s", 1),
+        ("expect: granted, within: 4s", 0),
+        ("expect: granted, within: 1s, wait: 4s", 1),
+        ("expect: refused, retry: 1s", 0),
+        ("expect: refused, retry: 4s", 1),
+        ("expect: refused, lose: reply", 3),
+        ("expect: [refused, error], lose: reply", 0),
+        ("expect: answered, lose: reply", 1),
+        ("needs: answered, expect: granted, lose: reply", 3),
+    ],
+)
+def test_an_unmet_need_is_a_gap_and_an_unmet_expectation_a_bug(perform, rival, code):
+    run = perform([FIRST, f"{RIVAL}, {rival}"])
+    assert run.results.exit_code == code
+    assert run.violated == ("asserted",) * (code == 1)
+    assert ("rival" in "".join(run.results.below_floor)) == (code == 3)
+    assert ("wrong" in step_table.lines(run.events)[-1]) == (code == 1)
+
+
+@pytest.mark.parametrize(
+    ("fault", "named"),
+    [
+        ("target: [old, new], for: 1s", "old"),
+        ("target: [n1, n2], until: n3.serves", "n3.serves"),
+        ("target: old, when: {log: never logged, node: old}, for: 1s", "never logged"),
+        ("target: all, until: f.replaced", "f.replaced"),
+    ],
+)
+def test_nothing_is_asserted_once_the_story_has_not_happened(perform, fault, named):
+    steps = FIRST, "after: f.healed, client: 1, do: acquire, expect: error"
+    run = perform(steps, [f"id: f, fault: kill, after: first, {fault}"], ROLES)
+    assert run.results.exit_code == 3
+    assert named in story.not_happened(run.events)
+    assert len(values(run, story.STEP)) == 1
+
+
+def test_a_plain_script_names_what_went_otherwise_and_passes(perform):
+    steps = FIRST, f"{RIVAL}, retry: 1500ms", "id: unlock, client: 1, do: release"
+    run = perform(steps, ["id: frozen, fault: client-pause, target: client-0, after: first, until: rival, for: 500ms"])
+    assert run.results.exit_code == 0
+    assert [warning.split()[2] for warning in run.results.warnings] == ["frozen", "rival", "unlock"]
+
+
+@pytest.mark.parametrize(("coverage", "code"), [("{}", 3), ("{fault_kinds: 1}", 0)])
+def test_each_fault_of_a_plain_script_must_take_effect(perform, coverage, code):
+    kill = "fault: kill, target: n3, after: first, for: 1s"
+    run = perform([FIRST], [kill, f"id: aimed, {kill}, when: {{log: never logged}}"], f"coverage: {coverage}")
+    assert run.results.exit_code == code
+    assert "aimed" in run.results.warnings[0]
+
+
+def test_rounds_try_each_assignment_with_fresh_keys(perform):
+    steps = f"{FIRST}, node: a, needs: granted", f"{RIVAL}, node: b"
+    run = perform(steps, (), "roles: {a: one, b: one}", "repeat: 6")
+    nodes = [value["node"] for value in values(run, story.ROLE)]
+    assert len(set(zip(nodes[::2], nodes[1::2], strict=True))) == 6
+    assert all(round.happened for round in story.rounds(run.events))
+
+
+def test_rounds_go_on_after_a_miss_and_end_at_the_violation(perform):
+    steps = f"{SPLIT[0]}, needs: granted", SPLIT[1].replace("answered", "granted")
+    top = "roles: {old: one, new: one}", "repeat: 9", "mutant: commit-with-minority"
+    runs = [perform(steps, [CUT], *top, seed=seed) for seed in range(3)]
+    outcomes = [[round.happened for round in story.rounds(run.events)] for run in runs]
+    assert all(run.violated for run in runs)
+    assert all(rounds[-1] and not any(rounds[:-1]) for rounds in outcomes)
+    assert max(map(len, outcomes)) > 1
+
+
+@pytest.mark.parametrize("kind", ["steady", "mutex"])
+def test_a_load_runs_beside_the_faults_until_they_end(perform, kind):
+    faults = ["fault: kill, target: old, at: 1s, until: new.leads"]
+    run = perform((), faults, ROLES, "repeat: 2", workload=f"load: 3, rate: 30/s, kind: {kind},")
+    first, second = hit(run, "kill")
+    assert first != second
+    assert run.results.exit_code == 0
+    assert run.results.coverage["grants"] > 15
+    assert run.simulated_s < 15
+
+
+@pytest.mark.parametrize(("means", "nodes"), [("transfer", 3), ("partition", 3), ("partition", 5), ("pause", 3)])
+def test_a_node_is_made_the_leader_without_a_fault_of_its_own(perform, monkeypatch, means, nodes):
+    monkeypatch.setattr(elections, "means", lambda _: [means])
+    steps = "id: up, do: lead, node: f", "after: up, client: 0, node: leader, do: acquire, retry: 3s, needs: granted"
+    run = perform(steps, (), "roles: {f: follower}", nodes=nodes)
+    assert run.results.exit_code == 0
+    assert values(run, story.STEP)[-1]["node"] == cast(run)["f"]
+    assert {cast(run)["f"] in targets for targets in hit(run, means)} == {means == "transfer"}
+
+
+def test_a_log_line_gives_an_open_role_its_node(perform):
+    steps = ["id: won, after: down, do: wait, when: {log: role=leader, node: x}"]
+    faults = ["id: down, fault: kill, target: old, at: 500ms, until: won"]
+    run = perform(steps, faults, "roles: {old: leader, x: one}", nodes=5)
+    assert run.results.exit_code == 0
+    assert cast(run)["x"] == values(run, "leader")[1]["node"]
+
+
+def test_a_story_that_its_time_limit_cuts_off_did_not_happen(perform):
+    run = perform([FIRST, f"{RIVAL}, at: 5s, expect: refused"], (), "time_limit: 3s")
+    assert run.results.exit_code == 3

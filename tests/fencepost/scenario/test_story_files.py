@@ -1,0 +1,87 @@
+"""Reading, validating and writing stories."""
+
+from __future__ import annotations
+
+import pytest
+
+from fencepost.scenario import ScenarioError, dump, load, story_order
+from fencepost.scenario.brief import dump_brief, fitted
+
+STORY = """\
+library: etcd-lock
+roles: {old: leader, new: leader}
+repeat: 2
+workload:
+  load: 3
+  steps:
+    - {id: takeover, after: cut, client: 1, node: new, do: acquire, retry: 9s, needs: granted}
+    - {id: first, client: 0, node: old, do: acquire, key: billing}
+    - {id: check, after: takeover, client: 0, do: release, expect: [no, error], within: 2s}
+    - {id: back, after: [cut.healed, old.serves], do: lead, node: old}
+nemesis:
+  - {id: crash, fault: kill, target: first.node, after: back, when: {log: x, node: new}, until: new.leads}
+  - {id: cut, fault: partition, target: old, after: first, until: check}
+"""
+
+
+@pytest.fixture
+def read(tmp_path):
+    def loaded(text):
+        (tmp_path / "s.yaml").write_text(text)
+        return load(tmp_path / "s.yaml")
+
+    return loaded
+
+
+@pytest.mark.parametrize("write", [dump, dump_brief])
+def test_a_story_reads_back_as_it_was_written(read, write):
+    scenario = read(STORY)
+    assert read(write(scenario)) == scenario == fitted(scenario)
+
+
+def test_the_brief_form_adds_only_the_name_nodes_and_checks(read):
+    assert len(dump_brief(read(STORY)).splitlines()) == len(STORY.splitlines()) + 3
+
+
+def test_a_story_is_told_in_its_order(read):
+    names = [line.split()[0] for line in story_order.lines(read(STORY))]
+    assert names == ["first", "cut", "takeover", "check", "back", "crash"]
+
+
+@pytest.mark.parametrize(
+    ("right", "wrong", "line"),
+    [
+        ("new: leader", "new: leder", 2),
+        ("new: leader", "new: primary", 2),
+        ("new: leader", "new: leader, n1: one", 2),
+        ("new: leader", "new: leader, a: one, b: one", 2),
+        ("{old: leader, new: leader}", "{old: n1, new: n1}", 2),
+        ("repeat: 2", "repeat: 0", 3),
+        ("node: new, do", "node: neu, do", 7),
+        ("needs: granted", "needs: lost", 7),
+        ("expect: [no, error], ", "", 9),
+        ("do: release", "do: release, node: new", 9),
+        ("old.serves", "odl.serves", 10),
+        ("old.serves", "old.serving", 10),
+        ("do: lead, node: old", "do: lead", 10),
+        ("do: lead", "do: lead, client: 0", 10),
+        ("first.node", "frist.node", 12),
+        ("x, node: new", "x, node: n7", 12),
+        ("target: old", "target: odl", 13),
+        ("target: old", "cuts: [[old, odl]]", 13),
+        ("target: old", "target: holder", 13),
+        (", until: check", "", 13),
+        ("until: check", "until: back", 6),
+        ("client: 1", "client: 0", 6),
+    ],
+)
+def test_a_mistake_is_reported_at_its_line(read, right, wrong, line):
+    with pytest.raises(ScenarioError) as refusal:
+        read(STORY.replace(right, wrong))
+    assert {problem.line for problem in refusal.value.problems} == {line}
+
+
+def test_without_a_leader_probe_each_use_of_the_leader_is_named(read):
+    with pytest.raises(ScenarioError) as refusal:
+        read(STORY.replace("etcd-lock", "redlock-py") + "nodes: 3")
+    assert {problem.line for problem in refusal.value.problems} == {2, 10, 12}
