@@ -101,13 +101,21 @@ def build_digests(components: Sequence[Subject]) -> tuple[str, str]:
 
     The code is unchanged if a stored digest equals either. The second takes an image's ID for its identity.
     """
-    by_id = [str(part.code_sha256 or part.sha256 or part.version) for part in components]
-    by_layers = [part.layers_sha256 or name for part, name in zip(components, by_id, strict=True)]
 
-    def short(names: list[str]) -> str:
+    def identity(part: Subject) -> str:
+        return str(part.code_sha256 or part.sha256 or part.version)
+
+    def short(names: Iterable[str]) -> str:
         return hashlib.sha256(" ".join(sorted(set(names))).encode()).hexdigest()[:12]
 
-    return short(by_layers), short(by_id)
+    by_content = (part.layers_sha256 or identity(part) for part in without_aliases(components))
+    return short(by_content), short(map(identity, components))
+
+
+def without_aliases(components: Sequence[Subject]) -> list[Subject]:
+    """Return the components, except for a server whose version only repeats the names and IDs of its images."""
+    images = [part.label for part in components if part.layers_sha256]
+    return [part for part in components if part.sha256 or not any(image in part.release for image in images)]
 
 
 def digest(path: Path) -> str:

@@ -217,7 +217,7 @@ def differences(scenario: Scenario, folder: RunFolder) -> Iterator[str]:
 
 def _other_versions(earlier: RunFolder, folder: RunFolder) -> Iterator[str]:
     recorded = {(one.kind == "server", one.name): one for one in earlier.components()}
-    for now in folder.components():
+    for now in code_identity.without_aliases(folder.components()):
         then = recorded.get((now.kind == "server", now.name))
         if then is not None and not then.same_code(now):
             ran = now.label if now.label != then.label else f"another build of {now.label}"

@@ -8,11 +8,11 @@ from types import SimpleNamespace
 import pytest
 from docker.models.images import Image
 
-from cluster.code_identity import build_digests
+from cluster.code_identity import Subject, build_digests
 from cluster.places.docker import node_image
 from cluster.places.docker.compose import compose_cli, images
 from fencepost.run_folder import RunFolder
-from fencepost.runs.provenance import containers
+from fencepost.runs.provenance import containers, tested_code
 from fencepost.scenario.replay_code_lookup import stored_compose_file
 from fencepost.store import index
 from fencepost.suites import comparison
@@ -28,7 +28,8 @@ def stored(path, image):
     stored_compose_file(run).parent.mkdir(parents=True)
     services = {"lock": {containers.IMAGE_ID: f"sha256:{image.sha256}"}}
     stored_compose_file(run).write_text(json.dumps({"services": services}))
-    run.versions.write_text(json.dumps({"subject": image.to_dict(), "components": [image.to_dict()]}))
+    components = [Subject("server", "tcp", image.label).to_dict(), image.to_dict()]
+    run.versions.write_text(json.dumps({"subject": image.to_dict(), "components": components}))
     run.scenario.write_text("time_limit: 1s\n")
     run.results.write_text(json.dumps({"verdict": "valid"}))
     return run
@@ -48,8 +49,9 @@ def stored(path, image):
 def test_findings_replays_and_diff_agree_on_whether_an_image_has_changed(tmp_path, before, same):
     now = built("2")
     assert now.same_code(before) == same
-    assert (build_digests([before])[0] in build_digests([now])) == same
     runs = stored(tmp_path / "s/1", before), stored(tmp_path / "s/2", now)
+    assert (build_digests(runs[0].components())[0] in build_digests(runs[1].components())) == same
+    assert any(tested_code._other_versions(*runs)) != same
     scenario = SimpleNamespace(deployment=SimpleNamespace(variables=(), files=()))
     assert any(containers.differences(scenario, *runs)) != same
     assert len(comparison.newest_builds(index.runs(tmp_path, keep=False))) == 1 + same
