@@ -106,7 +106,9 @@ def _unreplicated_grant(blame: Blame) -> str | None:
     for fault in blame.faults:
         down = first.end < fault.start < second.end and (fault.healing is None or second.end < fault.healing)
         known_to_others = any(refusal.index > fault.start for refusal in blame.refusals)
-        if fault.kind == KILL and down and not known_to_others:
+        leaders = [leader.node for leader in blame.timeline.leaders if leader.index < fault.start]
+        may_have_led = not leaders or leaders[-1] in fault.targets
+        if fault.kind == KILL and down and may_have_led and not known_to_others:
             return f"{', '.join(fault.targets)} was killed after the first grant, and was still down at the second"
     return None
 

@@ -237,5 +237,6 @@ def diagnosed(diagnosis: Diagnosis, entry: BugEntry, run: RunFolder | None) -> B
         cause=diagnosis.cause,
         fix=diagnosis.fix,
         docs=diagnosis.docs,
+        hint=diagnosis.hint,
         logs=() if run is None else tuple(node_logs.telling(run, moments, LOG_WIDTH)),
     )

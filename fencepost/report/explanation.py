@@ -15,7 +15,7 @@ from checker import severity
 from checker.claims import catalog
 from checker.explain import renewals
 from checker.faults import unseen_syncs
-from checker.history import Event, History
+from checker.history import Event, History, Operation
 from checker.operations import OPEN
 from checker.options import Options
 from checker.promises import EVERYTHING, Promises
@@ -23,7 +23,8 @@ from checker.timeline import Timeline
 from checker.verdict import Finding, Verdict
 from cluster.wire.log import Record
 from fencepost.diagnosis import first_violations
-from fencepost.diagnosis.clusters.cluster import Cluster
+from fencepost.diagnosis.clusters import story_steps, wording
+from fencepost.diagnosis.clusters.cluster import Cluster, shifts_clock
 from fencepost.report import isolation, missing_calls, node_logs, plot_data, suspect_slow_calls
 from fencepost.report.call_pairing import Call, Ending
 from fencepost.report.history_view import HistoryView
@@ -123,6 +124,7 @@ class _ExplanationBuilder:
     end: int
     clock_error: float
     timeline: Timeline
+    cluster: Cluster
     #: Whether the history was recorded by the programs themselves, so `node` names a program rather than a server.
     self_recorded: bool = False
     cause: Call | None = None
@@ -220,6 +222,8 @@ def _explain_calls(
     data = finding.data
     # The cited grants are copied, because the explanation adjusts their ends.
     grants = [replace(one) if one.index in cited else one for one in view.grants]
+    history = History(view.events, view.operations, {})
+    cluster = Cluster(history, view.options.promises, first_violations.shown_s(finding))
     scene = _ExplanationBuilder(
         finding.key,
         [call for call in calls if call.invoke.index in cited],
@@ -227,9 +231,12 @@ def _explain_calls(
         last,
         view.options.clock_error,
         view.timeline,
+        cluster,
         claim == "alone",
     )
-    scene.servers = _servers(view, cited | {call.index for grant in scene.grants.values() for call in grant.renewals})
+    scene.servers = _servers(
+        cluster, cited | {call.index for grant in scene.grants.values() for call in grant.renewals}
+    )
     if scene.self_recorded:  # what matters is how long the programs kept working
         for grant in scene.grants.values():
             grant.in_force_until = grant.believed
@@ -262,10 +269,10 @@ def _explain_calls(
     start, end = _frame(scene, both)
     faults = _nearest(plot_data.faults(view.timeline), start, end, end if both is None else both[0])
     reigns = [reign for reign in leaders(view.timeline, last) if reign.time <= end and reign.end >= start]
+    operations = [call for call in view.operations if call.index in cited]
+    _date_answers(scene, operations)
     for position, fault in enumerate(faults[:FAULTS_MAX]):
-        what = fault.cut_off or describe_fault(fault.kind, fault.targets, fault.shape).rstrip(".")
-        until = "" if fault.healed is None or fault.healed > end else f", until {fault.healed / 1e9:.3f} s"
-        scene.add_step(fault.start, what, f"{until}.", -10 - position)
+        _fault_steps(scene, fault, operations, end, -10 - position)
     for place, reign in enumerate(reigns):
         rivals = [other.node for other in reigns if other.term == reign.term is not None]
         if len(rivals) > 1 and rivals[0] == reign.node:
@@ -276,7 +283,7 @@ def _explain_calls(
                 -100 - place,
             )
         elif len(rivals) < 2 and reign.time > start:
-            scene.add_step(reign.time, f"{reign.node} leads", ".", -100 - place)
+            scene.add_step(reign.time, f"{cluster.named(reign.node)} leads", ".", -100 - place)
     steps = _chosen_steps(scene.steps)
     numbers = {about: number for number, (_, about) in enumerate(steps, 1) if about != -1}
     rows = [
@@ -303,6 +310,44 @@ def _explain_calls(
     )
 
 
+def _date_answers(scene: _ExplanationBuilder, calls: Sequence[Operation]) -> None:
+    """Move the step of each reply that was under way when its node went down to before that fault."""
+    cluster = scene.cluster
+    sent_ns = {
+        call.index: story_steps.sent_ns(call, scene.servers.get(call.index, call.node), cluster, calls)
+        for call in calls
+    }
+    for place, (step, about) in enumerate(scene.steps):
+        if sent_ns.get(about, step.time) < step.time:
+            more = f"{step.more} The reply arrives at {step.time / 1e9:.3f} s."
+            scene.steps[place] = Step(sent_ns[about], step.what, more), about
+
+
+def _fault_steps(
+    scene: _ExplanationBuilder, shown: plot_data.Fault, calls: Sequence[Operation], end: int, about: int
+) -> None:
+    """Add a fault's start, and its end if that came before the time `end` (ns). See `story_steps` for their order."""
+    cluster = scene.cluster
+    what = shown.cut_off or describe_fault(shown.kind, shown.targets, shown.shape).rstrip(".")
+    start, healed = shown.start, shown.healed
+    if (fault := next((fault for fault in cluster.faults if fault.id == shown.id), None)) is not None:
+        start = cluster.onset_ns(fault, calls)
+        healed = None if fault.healing_s is None else round(fault.healing_s * 1e9)
+        if shifts_clock(fault) or any(cluster.named(node) != node for node in fault.targets):
+            what = _as_sentence(wording.happening(fault, cluster))
+        if healed is not None and healed <= end and (cluster.down([fault]) or shifts_clock(fault)):
+            scene.add_step(start, what, ".", about)
+            scene.add_step(healed, _as_sentence(wording.ending(fault, cluster)), ".")
+            return
+    until = "" if healed is None or healed > end else f", until {healed / 1e9:.3f} s"
+    scene.add_step(start, what, f"{until}.", about)
+
+
+def _as_sentence(clause: str) -> str:
+    """Return a clause with a capital, unless it begins with a node's name."""
+    return f"T{clause[1:]}" if clause.startswith("the ") else clause
+
+
 def _nearest(faults: Sequence[plot_data.Fault], start: int, end: int, moment: int) -> list[plot_data.Fault]:
     """Return the faults between `start` and `end`. The first `FAULTS_MAX` are those nearest before `moment`."""
     faults = [one for one in faults if one.state != "skipped"]
@@ -317,12 +362,11 @@ def _nearest(faults: Sequence[plot_data.Fault], start: int, end: int, moment: in
     return sorted(within, key=lambda one: one not in shown)
 
 
-def _servers(view: HistoryView, indexes: Collection[int]) -> dict[int, str | None]:
+def _servers(cluster: Cluster, indexes: Collection[int]) -> dict[int, str | None]:
     """Return the node that decided each of these calls, if the clients chose their own nodes; else nothing."""
-    cluster = Cluster(History(view.events, view.operations, {}), view.options.promises)
     if cluster.pinned or len(cluster.nodes) < 2 or not (cluster.timeline.leaders or cluster.roams):
         return {}
-    servers = {call.index: cluster.server(call) for call in view.operations if call.index in indexes}
+    servers = {call.index: cluster.server(call) for call in cluster.history.operations if call.index in indexes}
     # While a deposed leader is cut off, the node that a client was given is the best guess, unless it is known to roam.
     return {index: node for index, node in servers.items() if node is not None or cluster.roams}
 
@@ -359,7 +403,7 @@ def _renewal_step(scene: _ExplanationBuilder, call: Call, grant: Grant) -> None:
     late = scene.late is not None and call is scene.late[0]
     what = f"Client {call.client} renews {grant.key}{' after losing it' * late}"
     more = "" if lease_ms is None else f", for {_seconds(lease_ms * 1_000_000)}"
-    more += f", and {node} confirms it" if node else ", and the renewal succeeds"
+    more += f", and {scene.cluster.named(node)} confirms it" if node else ", and the renewal succeeds"
     if node and isolation.was_cut_off(node, call.invoke.index, reply.index, scene.timeline):
         more += " while it is cut off"
     rivals = [one for one in scene.grants.values() if one.key == grant.key and grant.start < one.start < time]
@@ -422,7 +466,7 @@ def _operations(scene: _ExplanationBuilder, finding: Finding, both: tuple[int, i
         lease = "" if grant.lease is None else f", for {_seconds(grant.lease)}"
         where = ""
         if node := scene.servers.get(grant.index, grant.node):
-            where = f" ({node})" if scene.self_recorded else f" from {node}"
+            where = f" ({node})" if scene.self_recorded else f" from {scene.cluster.named(node)}"
         again = both is not None and earlier is not None and not scene.late and grant.start <= both[0]
         number = f" It is token {grant.token}." if grant.fenced else ""
         still = ""

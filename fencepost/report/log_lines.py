@@ -21,13 +21,17 @@ _GAP = "  "
 _JSON_FIELD = re.compile(r'"([\w@.-]+)": ?"((?:[^"\\]|\\.)*)')
 _LOGFMT_FIELD = re.compile(r'(?:^| )([\w@.-]+)=(?:"((?:[^"\\]|\\.)*)"|(\S*))')
 _LOGFMT = re.compile(r"\w+=\S.*\b(msg|message)=|(msg|message)=")
-_LEADING_TIME = re.compile(r"^\[?\d{4}-\d\d-\d\d[T ][\d:.,]+(Z| UTC|[+-][\d:]+)?]? +")
+_LEADING_TIME = re.compile(r"^ *\[?\d{4}-\d\d-\d\d[T ][\d:.,]+(Z| UTC|[+-][\d:]+)?]? +")
 _NUMBER = re.compile(r"[0-9a-f]*\d[0-9a-f]*")
 _WARNING = re.compile(r"^[WEF]  |\b(WARN(ING)?|ERROR|ERR|FATAL|PANIC|CRIT(ICAL)?)\b")
 _OF_REPLICATION = re.compile(
-    r"\belect|\bleader\b(?!=)|\bprimary\b|roll(ed|ing)? ?back|recover|unclean|step(ped|ping|s)? ?down"
-    r"|(pro|de)mot|truncat|diverg|corrupt|quorum",
+    r"\belect|\bleader\b(?!=)|\bprimary\b|recover|unclean|step(ped|ping|s)? ?down"
+    r"|(pro|de)mot|quorum",
     re.IGNORECASE,
+)
+#: Every fault brings elections, and an entry lists them anyway. What a node discarded is only in its log.
+_OF_LOST_STATE = re.compile(
+    r"roll(ed|ing)? ?back|truncat|diverg|corrupt|\b(deregister|evict|revok|invalidat|expir(ed|ing)\b)", re.IGNORECASE
 )
 
 
@@ -49,8 +53,10 @@ def kind(text: str) -> str:
 
 
 def weight(text: str) -> int:
-    """Return 1 for a warning, 2 for a line about elections or recovery, and 3 for one that is both."""
-    return bool(_WARNING.search(text)) + 2 * bool(_OF_REPLICATION.search(kind(text)))
+    """Return 4 for a line about discarded state, or 2 for one about elections or recovery; 1 more for a warning."""
+    statement = kind(text)
+    topic = 4 if _OF_LOST_STATE.search(statement) else 2 * bool(_OF_REPLICATION.search(statement))
+    return topic + bool(_WARNING.search(text))
 
 
 def untimed(text: str) -> str:

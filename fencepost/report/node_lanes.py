@@ -8,9 +8,10 @@ from typing import NamedTuple
 from checker.faults.traits import Topology, traits
 from checker.history import History
 from checker.timeline import NANOSECONDS
-from checker.verdict import Fault
+from checker.verdict import Fault, Finding
 from fencepost.diagnosis.clusters import wording
 from fencepost.diagnosis.clusters.cluster import Cluster, restarts
+from fencepost.diagnosis.first_violations import shown_s
 from fencepost.report.history_view import HistoryView
 from fencepost.report.leaders import leaders
 
@@ -25,25 +26,29 @@ class NodeEvent(NamedTuple):
 class NodeLanes:
     """`names` is empty for a single server, and for nodes that had neither a fault nor a leader. Times are in ns."""
 
-    def __init__(self, view: HistoryView) -> None:
-        self._cluster = cluster = Cluster(History(view.events, view.operations, {}), view.options.promises)
+    def __init__(self, view: HistoryView, finding: Finding) -> None:
+        self._cluster = cluster = Cluster(
+            History(view.events, view.operations, {}), view.options.promises, shown_s(finding)
+        )
         eventful = cluster.size > 1 and (cluster.faults or cluster.timeline.leaders)
         self.names = sorted(cluster.nodes) if eventful else []
         self._reigns = leaders(view.timeline, view.end + 1)
         self._calls = {call.index: call for call in view.operations}
+        cited = [self._calls[call.index] for call in finding.operations if call.index in self._calls]
+        self._onsets = {fault.id: cluster.onset_ns(fault, cited) for fault in cluster.faults}
         self._hit = [(fault, self._lanes(fault)) for fault in cluster.faults]
 
     def events(self) -> Iterator[NodeEvent]:
         for fault, lanes in self._hit:
-            yield NodeEvent(_ns(fault.start_s), wording.happening(fault, self._cluster), lanes, fault=True)
-            if fault.end_s is not None:
-                yield NodeEvent(_ns(fault.end_s), wording.ending(fault), lanes, fault=False)
+            yield NodeEvent(self._onsets[fault.id], wording.happening(fault, self._cluster), lanes, fault=True)
+            if fault.healing_s is not None:
+                yield NodeEvent(_ns(fault.healing_s), wording.ending(fault, self._cluster), lanes, fault=False)
         for _, leader in self._cluster.timeline.leader_changes():
             lanes = (self.names.index(leader.node),)
             yield NodeEvent(_ns(leader.time_s), wording.election(leader, self._cluster), lanes, fault=False)
 
     def faulty(self, time: int) -> tuple[int, ...]:
-        active = (lanes for fault, lanes in self._hit if _is_active(fault, time))
+        active = (lanes for fault, lanes in self._hit if self._is_active(fault, time))
         return tuple(sorted({lane for lanes in active for lane in lanes}))
 
     def leading(self, time: int) -> tuple[int, ...]:
@@ -59,8 +64,8 @@ class NodeLanes:
 
     def _was_down(self, node: str, since: int, until: int) -> bool:
         """Return whether a node is paused at `until`, or has lost its memory between the two times."""
-        faults = [fault for fault, _ in self._hit if since < _ns(fault.start_s) <= until and node in fault.targets]
-        lasting = (fault for fault in faults if restarts(fault) or _is_active(fault, until))
+        faults = [fault for fault, _ in self._hit if since < self._onsets[fault.id] <= until and node in fault.targets]
+        lasting = (fault for fault in faults if restarts(fault) or self._is_active(fault, until))
         return any(traits(fault.kind).topology is Topology.DOWN for fault in lasting)
 
     def _lanes(self, fault: Fault) -> tuple[int, ...]:
@@ -68,9 +73,8 @@ class NodeLanes:
         alone = [node for node in self.names if fault.cuts and self._cluster.lacks_majority(node, [fault])]
         return tuple(lane for lane, node in enumerate(self.names) if node in (alone or fault.targets))
 
-
-def _is_active(fault: Fault, time: int) -> bool:
-    return _ns(fault.start_s) <= time and (fault.end_s is None or time < _ns(fault.end_s))
+    def _is_active(self, fault: Fault, time: int) -> bool:
+        return self._onsets[fault.id] <= time and (fault.healing_s is None or time < _ns(fault.healing_s))
 
 
 def _ns(seconds: float) -> int:

@@ -170,7 +170,7 @@ def diagram(
     """Return the sequence diagram around a finding, or None if it cites no call. `culprit` is the request at fault."""
     if not finding.operations:
         return None
-    seen, key, nodes = _Recording(view, wire), finding.key, NodeLanes(view)
+    seen, key, nodes = _Recording(view, wire), finding.key, NodeLanes(view, finding)
     indexes = {one.index for one in finding.operations}  # a finding about tokens may span keys, and then has none
     calls = [call for call in seen.calls if call.invoke.key == key or call.invoke.index in indexes]
     start, end = _period(finding, calls, None if culprit is None else seen.call(culprit))

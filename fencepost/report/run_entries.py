@@ -58,7 +58,7 @@ def entry_of(finding: Finding, told: Explanation, blame: Blame | None) -> BugEnt
     when = "; ".join(dict.fromkeys(faults)) or "no fault was active"
     entry = BugEntry(told.claim, vocabulary.plain(told.headline), when=when, diagram=told.requests)
     if blame is None or (mistake := mistakes.recognize(blame)) is None:
-        return entry
+        return replace(entry, hint=finding.data.get("advice", ""))
     if blame.request is not None and blame.call is not None and mistake.name not in mistakes.OF_DESIGN:
         entry = replace(entry, where=(vocabulary.plain(f"{blame.request.label} in {blame.call.f}"),))
     return mistake.explaining(entry)

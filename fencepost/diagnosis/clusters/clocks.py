@@ -1,36 +1,40 @@
-"""A lease ended early after a node's clock jumped."""
+"""A lock was lost, and the shift of a clock can have used up its lease."""
 
 from __future__ import annotations
 
-from checker.history import OPEN
+from msgspec.structs import replace
+
+from checker.history import Operation
 from checker.timeline import NANOSECONDS
-from fencepost.diagnosis.clusters import wording
+from fencepost.diagnosis.clusters import clock_shifts, controls, lost_writes, wording
 from fencepost.diagnosis.clusters.cluster import shifts_clock
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident
 
+FIX = "measure leases on a monotonic clock, or declare the promise clock: wall"
+
 
 def lease_ended_early(incident: Incident) -> Diagnosis | None:
     cluster, grant, wrong = incident.cluster, incident.write, incident.wrong
-    # An expiry does not take a token back.
-    if grant is None or wrong is None or not incident.was_held or incident.reuses_token:
+    if grant is None or wrong is None or not incident.may_have_expired:
         return None
-    if not incident.faults or not all(map(shifts_clock, incident.faults)):
-        return None
-    lasted = wording.duration((wrong.last_time - grant.last_time) / NANOSECONDS)
-    summary = f"{wording.client(grant, cluster)} lost the lock within {lasted}, after a clock was shifted"
-    wall = all(cluster.timeline.details.get(fault.id, {}).get("clock") == "wall" for fault in incident.faults)
-    # A clock that was merely wrong throughout matters only to a call that its node had a part in.
-    moved = any(grant.index < (one.healing or OPEN) < wrong.end or grant.index < one.start for one in incident.faults)
-    involved = any(call.node in fault.targets for call in (grant, wrong) for fault in incident.faults)
-    if not (moved or involved):
-        return None
-    return Diagnosis(
-        "lease ended early",
-        summary,
-        wording.when(incident.faults, cluster),
-        wording.steps(grant, wrong, cluster),
-        cause="the lease followed a node's wall clock, whose shift was the only fault" * wall,
-        fix="measure leases on a monotonic clock, or declare the promise clock: wall" * wall,
-        origin=grant.index,
-    )
+    shifts = list(filter(shifts_clock, cluster.between(grant.index, wrong.end)))
+    faults = [fault for fault in cluster.faults if fault in shifts or fault in incident.faults]
+    found = replace(lost_writes.lost(incident, grant), when=wording.when(faults, cluster))
+    if faults == shifts:
+        lasted = wording.duration((wrong.last_time - grant.last_time) / NANOSECONDS)
+        summary = f"{wording.client(grant, cluster)} lost the lock within {lasted} of its grant"
+        found = replace(found, name="lease ended early", summary=summary)
+    if any(cluster.timeline.details.get(fault.id, {}).get("clock") != "wall" for fault in shifts):
+        return found
+    if incident.needs_its_faults:
+        return replace(found, cause="the lease followed a node's wall clock: it held without the shift", fix=FIX)
+    if faults == shifts and _follows_clock(incident, grant, wrong):
+        return replace(found, cause="the lease followed a node's wall clock, whose shift was the only fault", fix=FIX)
+    return found
+
+
+def _follows_clock(incident: Incident, grant: Operation, wrong: Operation) -> bool:
+    """Return whether the servers' clocks explain every lock that the run lost."""
+    losses = (grant, wrong), *controls.losses(incident)
+    return all(clock_shifts.may_end_lease_at_server(incident.cluster, *loss) for loss in losses)

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_left
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from functools import cached_property
 
 from checker import History, Promises
 from checker.faults.affected_clients import CLIENT
 from checker.faults.fault_scope import PROBE_NS
 from checker.faults.traits import Effect, Topology, traits
-from checker.history import OPEN, Operation
+from checker.history import NEMESIS, OPEN, Event, Operation
 from checker.timeline import NANOSECONDS, Leader, Timeline
 from checker.verdict import Fault
 from nemesis.kinds import MEMBERSHIP, TRANSFER
@@ -26,9 +27,13 @@ REJOIN_S = 1.0
 
 
 class Cluster:
-    """The nodes of one run. Positions are history indexes."""
+    """The nodes of one run. Positions are history indexes.
 
-    def __init__(self, history: History, promises: Promises | None) -> None:
+    Each round of a story has its own roles and faults. `shown_s` is the time of the violation, which selects the round.
+    """
+
+    def __init__(self, history: History, promises: Promises | None, shown_s: float = math.inf) -> None:
+        self.shown_s = shown_s
         self.history = history
         self.promises = promises
         self.timeline = Timeline.of(history.events).with_attempts()
@@ -46,6 +51,33 @@ class Cluster:
             named.update(reached.difference(self.timeline.other_services(fault)))
         # A partition may cut clients off too.
         return frozenset(name for name in named - self.timeline.entries if not name.startswith(CLIENT))
+
+    @cached_property
+    def _round(self) -> list[Event]:
+        """The nemesis events of the violation's round, up to the violation."""
+        events: list[Event] = []
+        for event in self.history.events:
+            if event.process == NEMESIS and event.time / NANOSECONDS <= self.shown_s:
+                if event.f == "round" and "happened" not in (event.value or {}):
+                    events = []
+                events.append(event)
+        return events
+
+    @cached_property
+    def story_faults(self) -> list[Fault]:
+        """The faults that began in the violation's round, before the violation."""
+        positions = {event.index for event in self._round}
+        return [fault for fault in self.faults if fault.start in positions]
+
+    @cached_property
+    def _roles(self) -> dict[str, str]:
+        bindings = (event.value for event in self._round if event.f == "role" and event.value)
+        return {str(binding.get("node")): str(binding.get("role")) for binding in bindings}
+
+    def named(self, node: str) -> str:
+        """Return a node's name for a reader, such as "old (n1)" if the story gives it a role."""
+        role = self._roles.get(node, node)
+        return node if role == node else f"{role} ({node})"
 
     @property
     def size(self) -> int:
@@ -67,6 +99,16 @@ class Cluster:
     def in_effect_from(self, fault: Fault) -> int:
         """Return the position from which a fault certainly had its effect."""
         return self._injected.get(fault.id) or OPEN
+
+    def onset_ns(self, fault: Fault, calls: Iterable[Operation]) -> int:
+        """Return the time at which to show a fault's start among some calls.
+
+        A node goes down at some time between the fault's start and its verification, and so after its last answer.
+        """
+        verified = self._injected.get(fault.id) or fault.start
+        answered = (call for call in calls if call.outcome != "info" and fault.start < call.end < verified)
+        own = (call for call in answered if self.down([fault]) & {call.node, self.server(call)})
+        return max((call.last_time + 1 for call in own), default=round(fault.start_s * NANOSECONDS))
 
     def throughout(self, call: Operation) -> list[Fault]:
         """Return the faults that were in effect from the start of a call to its end.
@@ -152,7 +194,9 @@ class Cluster:
         seen += (self.leader_at(fault.start) for fault in (*faults, *self._just_healed(call)) if fault.cuts)
         leaders = {node for node in seen if node is not None} - self.down(faults)
         contacts = self._contacts(call)
-        return leaders & {node for contact in contacts for node in self.side(contact, faults)} or contacts
+        return leaders & {node for contact in contacts for node in self.side(contact, faults)} or contacts - self.down(
+            faults
+        )
 
     def _just_healed(self, call: Operation) -> list[Fault]:
         recent = self.timeline.during(call.invoke.time - round(REJOIN_S * NANOSECONDS), call.invoke.time)
@@ -172,6 +216,10 @@ class Cluster:
         """Return the nodes that these faults ended, and that were started again before a position."""
         over = (fault for fault in faults if restarts(fault) and (fault.healing or OPEN) < before)
         return {node for fault in over for node in fault.targets} & self.nodes
+
+    def was_damaged(self, before: int) -> bool:
+        """Return whether files were damaged before a position. That can take a write from a node that had stored it."""
+        return any(traits(fault.kind).group == "files" for fault in self.between(0, before))
 
     def all_restarted(self, faults: Collection[Fault]) -> bool:
         """Return whether these faults left no node with its memory at some moment."""

@@ -21,6 +21,8 @@ class Diagnosis(msgspec.Struct, frozen=True):
     fix: str = ""
     docs: str = ""
     origin: int | None = None
+    #: What to declare if the service is meant to behave like this.
+    hint: str = ""
 
     @property
     def sentence(self) -> str:

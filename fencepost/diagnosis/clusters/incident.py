@@ -11,6 +11,7 @@ from checker.error_reasons import HELD
 from checker.history import OPEN, Operation
 from checker.lock.grant_intervals import calls_by_grant
 from checker.verdict import Fault
+from fencepost.diagnosis.clusters import clock_shifts
 from fencepost.diagnosis.clusters.cluster import Cluster
 
 #: The claims whose violation can mean that a grant vanished.
@@ -36,10 +37,11 @@ class Incident:
     """One violation in a cluster.
 
     `write` is a confirmed grant or release, and `wrong` the first answer that contradicts it. Both are None if the
-    violation is of another kind.
+    violation is of another kind. `needs_its_faults` is true if an experiment has shown that of every fault in the run.
     """
 
-    def __init__(self, finding: Finding, cluster: Cluster) -> None:
+    def __init__(self, finding: Finding, cluster: Cluster, *, needs_its_faults: bool = False) -> None:
+        self.needs_its_faults = needs_its_faults
         self.finding = finding
         self.cluster = cluster
         indexes = {call.index for call in finding.operations}
@@ -78,6 +80,13 @@ class Incident:
     def was_held(self) -> bool:
         """Whether the write is a grant that neither its lease nor any release can have ended by the wrong answer."""
         return self.write is not None and self.wrong is not None and self._outlasts(self.write, self.wrong)
+
+    @cached_property
+    def may_have_expired(self) -> bool:
+        """Whether shifted clocks can have ended the lost grant. An expiry does not take a token back."""
+        if self.write is None or self.wrong is None or not self.was_held or self.reuses_token:
+            return False
+        return clock_shifts.may_end_lease(self.cluster, self.write, self.wrong)
 
     def grants_before(self, grant: Operation, like: Operation) -> list[Operation]:
         """Return the earlier grants of a counter. It spans all keys if the grant `like` it has another key."""

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from itertools import filterfalse, pairwise
+
 from msgspec.structs import replace
 
 from checker.faults.traits import traits
 from checker.history import OPEN, Operation
 from checker.timeline import NANOSECONDS
 from checker.verdict import Fault
-from fencepost.diagnosis.clusters import wording
-from fencepost.diagnosis.clusters.cluster import Cluster, shifts_clock
+from fencepost.diagnosis.clusters import controls, story_steps, wording
+from fencepost.diagnosis.clusters.cluster import Cluster, restarts, shifts_clock
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident, is_grant
 
@@ -34,9 +36,9 @@ def confirmed_by_minority(incident: Incident) -> Diagnosis | None:
     reach = f"only {wording.listed(reached)}" if reached else "no other node"
     blocking = [fault for fault in faults if traits(fault.kind).topology is not None]
     return replace(
-        _lost(incident, write),
-        when=wording.when(blocking, cluster) + _took_over(_successor(incident, node)),
-        cause=f"{node} confirmed the {_noun(write)} while it could reach {reach}",
+        lost(incident, write),
+        when=wording.when(blocking, cluster) + _took_over(_successor(incident, node), cluster),
+        cause=f"{cluster.named(node)} confirmed the {_noun(write)} while it could reach {reach}",
         fix=_majority_first(write),
         docs=UNREPLICATED,
     )
@@ -53,11 +55,16 @@ def confirmed_before_failure(incident: Incident) -> Diagnosis | None:
         return None
     successor = _successor(incident, node)
     cause = _NOT_INHERITED if successor else _NOT_KEPT
-    if successor and fault.cuts and fault.start < write.end:
-        cause = f"{node} confirmed the {_noun(write)} while it was being cut off, and the new leader did not have it"
-    when = _moment(fault, write, node, cluster) + _took_over(successor)
+    was_being_cut = bool(fault.cuts) and fault.start < write.index
+    if node and successor and was_being_cut:
+        confirmed = f"{cluster.named(node)} confirmed the {_noun(write)}"
+        cause = f"{confirmed} while it was being cut off, and the new leader did not have it"
+    elif not _is_only_explanation(incident, fault):
+        when = wording.when(incident.faults, cluster) + _took_over(successor, cluster)
+        return replace(lost(incident, write), when=when)
+    when = _moment(fault, write, node, cluster) + _took_over(successor, cluster)
     fix = _fix_after_failure(incident, write, wrong)
-    return replace(_lost(incident, write), when=when, cause=cause, fix=fix, docs=UNREPLICATED if fix else "")
+    return replace(lost(incident, write), when=when, cause=cause, fix=fix, docs=UNREPLICATED)
 
 
 def undone_by_returning_node(incident: Incident) -> Diagnosis | None:
@@ -79,38 +86,44 @@ def undone_by_returning_node(incident: Incident) -> Diagnosis | None:
     if cluster.restarted(cluster.faults, wrong.end) - away:
         return None  # an earlier restart may have left another node with a wrong state
     return replace(
-        _lost(incident, write),
+        lost(incident, write),
         when=f"{wording.when(faults, cluster)}, and returned after the {_noun(write)}",
-        cause=f"{node} had missed the {_noun(write)}, and its older state prevailed after its return",
+        cause=f"{cluster.named(node)} had missed the {_noun(write)}, and its older state prevailed after its return",
     )
 
 
 def forgotten_grant(incident: Incident) -> Diagnosis | None:
     """A lock vanished across a failover or a restart. It may have been lost, or its lease may have been dropped."""
     cluster, write, wrong = incident.cluster, incident.write, incident.wrong
-    if write is None or wrong is None or not incident.was_held or any(map(shifts_clock, incident.faults)):
+    if write is None or wrong is None or not incident.was_held:
         return None
     restarted = cluster.restarted(incident.faults, wrong.end)
     if not incident.faults or not (restarted or cluster.elections(incident.last_right, wrong.end)):
         return None
     successor = _successor(incident, cluster.server(write))
-    lost = replace(_lost(incident, write), when=wording.when(incident.faults, cluster) + _took_over(successor))
+    found = replace(lost(incident, write), when=wording.when(incident.faults, cluster) + _took_over(successor, cluster))
+    suspects = list(filter(restarts, incident.faults)) or incident.faults
+    if _may_have_diverged(incident) or controls.is_lost_without(incident, suspects):
+        return found
     if cluster.all_restarted(incident.faults) and _has_lease(incident):
         fix = "store a grant on disk before confirming it, and restore it with its lease at a restart"
-        return replace(lost, cause="the lock did not survive the restart of all nodes", fix=fix)
+        return replace(found, cause="the lock did not survive the restart of all nodes", fix=fix)
     if incident.reuses_token and successor:
-        return replace(lost, cause=_NOT_INHERITED)
-    return lost
+        return replace(found, cause=_NOT_INHERITED)
+    return found
 
 
-def _lost(incident: Incident, write: Operation) -> Diagnosis:
+def lost(incident: Incident, write: Operation) -> Diagnosis:
+    """Return the diagnosis of a lost write, without its faults or a cause."""
     cluster = incident.cluster
     who = wording.client(write, cluster)
     what = f"the lock to {who}" if is_grant(write) else f"{who}'s release"
     node = cluster.server(write)
-    summary = f"{node} confirmed {what}, and the cluster" if node else f"the cluster confirmed {what}, and"
+    summary = (
+        f"{cluster.named(node)} confirmed {what}, and the cluster" if node else f"the cluster confirmed {what}, and"
+    )
     assert incident.wrong is not None
-    seen = wording.steps(write, incident.wrong, cluster)
+    seen = story_steps.steps(write, incident.wrong, cluster)
     return Diagnosis(f"lost {_noun(write)}", f"{summary} forgot it", seen=seen, origin=write.index)
 
 
@@ -143,6 +156,8 @@ def _has_other_explanation(incident: Incident, wrong: Operation, node: str | Non
     """Return whether the wrong answer need not mean that the write stayed behind on `node`."""
     cluster = incident.cluster
     server, restarted = cluster.server(wrong), cluster.restarted(incident.faults, wrong.end)
+    if incident.may_have_expired:
+        return True
     if server is not None and server == node and node not in restarted:
         return True  # the node contradicted its own memory
     if server is not None and cluster.lacks_majority(server, cluster.throughout(wrong)):
@@ -153,10 +168,41 @@ def _has_other_explanation(incident: Incident, wrong: Operation, node: str | Non
     return server in restarted if server is not None else 2 * len(restarted) > cluster.size
 
 
+def _is_only_explanation(incident: Incident, fault: Fault) -> bool:
+    """Return whether a write can only have been lost by staying behind on the node that a fault took out."""
+    if _may_have_diverged(incident) or controls.is_lost_without(incident, [fault]):
+        return False
+    # A later fault may have ended the lock instead, but that would not take its token back.
+    write, wrong = incident.write, incident.wrong
+    went_back = write and wrong and is_grant(wrong) and write.token and (wrong.token or 0) <= write.token
+    # A clock that could have ended it has been ruled out.
+    last = next(filterfalse(shifts_clock, reversed(incident.faults)))
+    return last is fault or bool(went_back) or incident.reuses_token or incident.needs_its_faults
+
+
+def _may_have_diverged(incident: Incident) -> bool:
+    """Return whether a fault may only have exposed a replica whose state was wrong already.
+
+    A replica that miscounts the grants of all keys repeats tokens and denies their holders, although it has every
+    write. It can have gone wrong in an earlier fault, or in a race between calls.
+    """
+    cluster, write, wrong = incident.cluster, incident.write, incident.wrong
+    assert write is not None
+    assert wrong is not None
+    if cluster.was_damaged(wrong.end):
+        return True
+    if write.token is None or (cluster.promises is not None and cluster.promises.tokens == "per-key"):
+        return False
+    if any((fault.healing or OPEN) < write.index for fault in cluster.story_faults):
+        return True
+    if incident.was_held and is_grant(wrong):
+        return False  # a wrong count admits no second holder
+    earlier = (call for call in cluster.history.operations if call.index <= write.index)
+    return any(second.invoke.time < first.last_time for first, second in pairwise(earlier))
+
+
 def _fix_after_failure(incident: Incident, write: Operation, wrong: Operation) -> str:
     cluster = incident.cluster
-    if any(traits(fault.kind).group == "files" for fault in cluster.between(0, wrong.end)):
-        return ""  # damage can take the write from a majority that had stored it
     fix = _majority_first(write) + " on disk" * bool(cluster.restarted(incident.faults, wrong.end))
     if incident.faults[1:] or cluster.elections(write.index, wrong.end)[1:]:
         # A majority may have had the write, and then followed a node that had missed it.
@@ -173,15 +219,17 @@ def _successor(incident: Incident, node: str | None) -> str | None:
     return successor if has_led and node not in (None, successor) else None
 
 
-def _took_over(successor: str | None) -> str:
-    return f"; {successor} took over" if successor else ""
+def _took_over(successor: str | None, cluster: Cluster) -> str:
+    return f"; {cluster.named(successor)} took over" if successor else ""
 
 
 def _moment(fault: Fault, write: Operation, node: str | None, cluster: Cluster) -> str:
     """Return a clause such as "n1, the leader, was killed 43 ms after it confirmed"."""
     happened = wording.happening(fault, cluster, past=True)
     delay_s = fault.start_s - write.last_time / NANOSECONDS
-    confirmer = "it" if happened.startswith(f"{node}, the leader,") else node or "the cluster"
+    confirmer = cluster.named(node or wording.THE_CLUSTER)
+    if happened.startswith(f"{confirmer}, the leader,"):
+        confirmer = "it"
     return f"{happened} {f'{wording.duration(delay_s)} after' if delay_s > 0 else 'as'} {confirmer} confirmed"
 
 

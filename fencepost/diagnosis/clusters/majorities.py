@@ -5,7 +5,7 @@ from __future__ import annotations
 from checker.history import Operation
 from checker.operations import LOST
 from checker.severity import is_safety
-from fencepost.diagnosis.clusters import wording
+from fencepost.diagnosis.clusters import story_steps, wording
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident, is_grant, is_refusal
 from fencepost.diagnosis.clusters.lost_writes import UNREPLICATED
@@ -23,18 +23,17 @@ def served_by_minority(incident: Incident) -> Diagnosis | None:
         return None
     faults = cluster.throughout(call)
     first, last = incident.cited[0], incident.cited[-1]
-    answers = [wording.answer(one, cluster) for one in (first, last) if one is not call]
-    answers.append(wording.answer(call, cluster, node))
+    answers = [(other, wording.server(other, cluster)) for other in (first, last) if other is not call]
     writes = call.outcome == "ok" and call.f in _WRITES
     who = wording.client(call, cluster)
     did = f"granted the lock to {who}" if is_grant(call) else f"answered {who}'s {call.f}"
     fix = "answer only after a majority has confirmed that the node's state is current"
     return Diagnosis(
         "served without a majority",
-        f"{node} {did} while it was cut off",
+        f"{cluster.named(node)} {did} while it was cut off",
         wording.when(faults, cluster),
-        tuple(sorted([*answers, *wording.events(faults, cluster, faults[0].start, last.end)])),
-        cause=f"{node} answered from its own state, although it could reach no majority",
+        story_steps.with_answers([*answers, (call, node)], cluster, faults[0].start, last.end),
+        cause=f"{cluster.named(node)} answered from its own state, although it could reach no majority",
         fix="confirm a change only after a majority has stored it" if writes else fix,
         docs=UNREPLICATED if writes else "",
         origin=call.index,

@@ -9,7 +9,7 @@ from checker.history import OPEN, Operation
 from checker.operations import is_answered
 from checker.timeline import NANOSECONDS
 from checker.verdict import Fault
-from fencepost.diagnosis.clusters import wording
+from fencepost.diagnosis.clusters import story_steps, wording
 from fencepost.diagnosis.clusters.cluster import Cluster, restarts
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident, is_grant
@@ -18,6 +18,14 @@ from fencepost.diagnosis.observations.observation import ending
 _CLAIMS = (availability.CLAIM, progress.CLAIM, recovery.CLAIM)
 #: How a readiness probe that failed describes a node without a process.
 _DEAD = re.compile(r"^(\S+) is dead\b", re.MULTILINE)
+
+
+def late(incident: Incident) -> Diagnosis | None:
+    """A lease did end, or the service did return, but later than it promises."""
+    data = incident.finding.data
+    if "slow" not in data:
+        return None
+    return Diagnosis(f"late {data['slow']}", data["measured"], hint=data["advice"])
 
 
 def node_died_at_restart(incident: Incident) -> Diagnosis | None:
@@ -32,12 +40,13 @@ def node_died_at_restart(incident: Incident) -> Diagnosis | None:
     own = [fault for fault in cluster.faults if node in fault.targets and restarts(fault) and fault.start_s < dead_s]
     if not own:
         return None
-    seen = (own[-1].start_s, wording.happening(own[-1], cluster)), (dead_s, f"{node} is found dead")
+    last = round(dead_s * NANOSECONDS), f"{cluster.named(node)} is found dead"
+    restart = own[-1].healing or own[-1].start
     return Diagnosis(
         "node did not rejoin",
         f"{node} did not stay up after its restart{how}",
         wording.when(own[-1:], cluster),
-        tuple((round(time_s * NANOSECONDS), text) for time_s, text in seen),
+        tuple(sorted([*story_steps.events(own[-1:], cluster, restart, restart + 1), last])),
     )
 
 
@@ -61,7 +70,7 @@ def node_stayed_out(incident: Incident) -> Diagnosis | None:
         name,
         f"{what} for {waited} after its fault, while {wording.listed(serving)} granted locks",
         wording.when([fault], cluster),
-        (*wording.events([fault], cluster, fault.start, failed.index), _failure(failed, incident)),
+        (*story_steps.events([fault], cluster, fault.start, failed.index), _failure(failed, incident)),
     )
 
 
@@ -95,7 +104,7 @@ def no_leader(incident: Incident) -> Diagnosis | None:
         "no leader",
         f"no node took over from {leader} within {waited}, so no lock was granted",
         wording.when(faults, cluster),
-        (*wording.events(faults, cluster, fault.start, end), *last),
+        (*story_steps.events(faults, cluster, fault.start, end), *last),
     )
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from checker.claims import replica_digests
 from checker.timeline import NANOSECONDS
-from fencepost.diagnosis.clusters import wording
+from fencepost.diagnosis.clusters import story_steps, wording
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident
 
@@ -23,5 +23,5 @@ def diverged(incident: Incident) -> Diagnosis | None:
         "replicas diverged",
         f"{nodes} have different states at position {data['position']}",
         wording.when(faults, cluster),
-        (*wording.events(faults, cluster, *data["between"]), reading),
+        (*story_steps.events(faults, cluster, *data["between"]), reading),
     )

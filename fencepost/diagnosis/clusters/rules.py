@@ -6,7 +6,9 @@ thing that can have happened in between. Wrong advice costs its reader more than
 
 1. A rule reads only the run. It knows no service, and never reads a case's name.
 2. It states a cause only if the run shows it, and a fix only if every bug that fits the evidence needs that fix.
-3. It names a node only if that node must have served the call. See `Cluster.server`.
+3. A fault is not blamed for being near. Either an `Experiment` has shown that the bug needs it, or it is the only
+   explanation, and the run has no such violation without it (`controls`).
+4. It names a node only if that node must have served the call. See `Cluster.server`.
 
 To name another failure, write a function from an `Incident` to a `Diagnosis` or None, and add it to `RULES`.
 """
@@ -15,18 +17,23 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from msgspec.structs import replace
+
 from checker import Finding, History, Promises
-from fencepost.diagnosis.clusters import clocks, leases, lost_writes, majorities, outages, replicas, tokens
+from fencepost.diagnosis.clusters import clocks, leases, lost_writes, majorities, outages, replicas, tokens, wording
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
+from fencepost.diagnosis.clusters.experiment import Experiment
 from fencepost.diagnosis.clusters.incident import Incident
+from fencepost.diagnosis.first_violations import shown_s
 
 #: The first match wins, so a rule comes before those that describe its consequences.
 RULES: tuple[Callable[[Incident], Diagnosis | None], ...] = (
+    outages.late,
     lost_writes.confirmed_by_minority,
-    clocks.lease_ended_early,
     lost_writes.confirmed_before_failure,
     majorities.served_by_minority,
+    clocks.lease_ended_early,
     lost_writes.undone_by_returning_node,
     lost_writes.forgotten_grant,
     tokens.counter_went_back,
@@ -38,10 +45,22 @@ RULES: tuple[Callable[[Incident], Diagnosis | None], ...] = (
 )
 
 
-def diagnose(finding: Finding, history: History, promises: Promises | None = None) -> Diagnosis | None:
+def diagnose(
+    finding: Finding, history: History, promises: Promises | None = None, experiment: Experiment | None = None
+) -> Diagnosis | None:
     """Return what led to a violation, or None if no rule fits. Without `promises`, clients keep their nodes."""
-    cluster = Cluster(history, promises)
+    cluster = Cluster(history, promises, shown_s(finding))
     if cluster.size < 2 or not cluster.faults:
         return None
-    incident = Incident(finding, cluster)
-    return next(filter(None, (rule(incident) for rule in RULES)), None)
+    experiment = experiment or Experiment()
+    incident = Incident(finding, cluster, needs_its_faults=experiment.covers(cluster.faults))
+    found = next(filter(None, (rule(incident) for rule in RULES)), None)
+    if found is None or not incident.needs_its_faults:
+        return found
+    if len(cluster.story_faults) > 1:  # a rule names only those after the last right answer
+        found = replace(found, when=wording.when(cluster.story_faults, cluster))
+    if experiment.needs_unsynced_data(cluster.faults):
+        cause = "a node depended on data that was not synced when its power failed; a kill is not enough"
+        fix = "sync data to disk before confirming or relying on it, and discard a torn write at a restart"
+        return replace(found, cause=cause, fix=fix, docs="")
+    return found

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from checker.history import Operation
-from fencepost.diagnosis.clusters import wording
+from fencepost.diagnosis.clusters import story_steps, wording
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident, is_grant
 
@@ -14,6 +14,8 @@ def counter_went_back(incident: Incident) -> Diagnosis | None:
         return None
     if repeated.token is None or wrong.token is None or wrong.token > repeated.token:
         return None
+    if wrong.token != repeated.token and wrong.index < repeated.end:
+        return None  # concurrent acquires may be answered in either order
     earlier = incident.grants_before(wrong, like=repeated) or [repeated]
     highest = max(earlier, key=lambda call: call.token or 0)
     agreed = _last_agreement(incident, earlier, highest)
@@ -22,12 +24,13 @@ def counter_went_back(incident: Incident) -> Diagnosis | None:
     # A counter that only slipped may be that of a replica that lagged or had diverged.
     lowest = min(call.token or 0 for call in earlier)
     began_again = wrong.token <= lowest and cluster.all_restarted(cluster.between(highest.index, wrong.end))
+    began_again = began_again and not cluster.was_damaged(wrong.end)
     again = "a second time" if highest.token == wrong.token else f"after token {highest.token}"
     return Diagnosis(
         "token went back",
-        f"{wording.wrong_server(agreed, wrong, cluster)} granted token {wrong.token} {again}",
+        f"{cluster.named(wording.wrong_server(agreed, wrong, cluster))} granted token {wrong.token} {again}",
         wording.when(faults, cluster),
-        wording.steps(agreed, wrong, cluster, highest),
+        story_steps.steps(agreed, wrong, cluster, highest),
         cause="the token counter did not survive the restart of all nodes" * began_again,
         fix="store the counter on disk before confirming a grant, and keep it in snapshots" * began_again,
         origin=repeated.index,

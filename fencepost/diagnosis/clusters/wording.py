@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 
-from checker.history import OPEN, Operation
+from checker.history import Operation
 from checker.timeline import NANOSECONDS, Leader
-from checker.verdict import Fault, describe_cuts, name_fault
-from fencepost.diagnosis.clusters.cluster import Cluster, restarts
+from checker.verdict import Fault, describe_cuts
+from fencepost.diagnosis.clusters.cluster import Cluster, restarts, shifts_clock
 from fencepost.diagnosis.clusters.incident import is_denial, is_grant, is_refusal
 
-#: An entry names this many faults, and lists this many events between its calls. Its report has all.
-FAULTS_MAX, EVENTS_MAX = 3, 6
+#: An entry names this many faults. Its report has all.
+FAULTS_MAX = 3
 
 #: Stands for a node that the run does not show.
 THE_CLUSTER = "the cluster"
@@ -43,10 +43,10 @@ def happening(fault: Fault, cluster: Cluster, *, past: bool = False) -> str:
         return fault.kind
     several = len(fault.targets) > 1
     verb = _TO_BE[past, several]
-    who = listed(fault.targets)
+    who = listed(map(cluster.named, fault.targets))
     if leader in fault.targets:
-        marked = (f"{node} (the leader)" if node == leader else node for node in fault.targets)
-        who = listed(marked) if several else f"{leader}, the leader,"
+        marked = (cluster.named(node) + " (the leader)" * (node == leader) for node in fault.targets)
+        who = listed(marked) if several else f"{who}, the leader,"
     if fault.kind in _PARTICIPLES:
         return f"{who} {verb} {_PARTICIPLES[fault.kind]}"
     details = cluster.timeline.details.get(fault.id, {})
@@ -55,27 +55,59 @@ def happening(fault: Fault, cluster: Cluster, *, past: bool = False) -> str:
         return f"{who} {_TO_LOSE[past, several]} power{moment}"
     if fault.kind == "command":
         return f"a command {'ran' if past else 'runs'} on {who.removesuffix(',')}"
-    jump_ns = details.get("jump")
-    if fault.kind == "clock" and isinstance(jump_ns, int | float):
-        return f"the clock of {who} {'jumped' if past else 'jumps'} by {jump_ns / NANOSECONDS:+g} s"
+    if jump_ns := _jump_ns(fault, cluster):
+        return f"{_clocks(fault, cluster)} {_jumps(fault, jump_ns, past=past)}"
+    if shifts_clock(fault):
+        return f"{_clocks(fault, cluster)} {verb} skewed"
     return f"{who} {verb} hit by the fault {fault.kind}"
 
 
+def _jump_ns(fault: Fault, cluster: Cluster) -> float:
+    jump_ns = cluster.timeline.details.get(fault.id, {}).get("jump")
+    return jump_ns if shifts_clock(fault) and isinstance(jump_ns, int | float) else 0
+
+
+def _jump_at_end_ns(fault: Fault, cluster: Cluster) -> float:
+    """Return the jump with which a wall clock is set right. A lease clock never goes back."""
+    return -_jump_ns(fault, cluster) if cluster.timeline.details.get(fault.id, {}).get("clock") == "wall" else 0
+
+
+def _clocks(fault: Fault, cluster: Cluster) -> str:
+    who = listed(map(cluster.named, fault.targets))
+    return f"{who}'s clock" if who in fault.targets else f"the clock{'s' * bool(fault.targets[1:])} of {who}"
+
+
+def _jumps(fault: Fault, jump_ns: float, *, past: bool) -> str:
+    verb = "jumped" if past else "jump" if fault.targets[1:] else "jumps"
+    return f"{verb} {'forward' if jump_ns > 0 else 'back'} by {abs(jump_ns) / NANOSECONDS:g} s"
+
+
 def _cut(fault: Fault, cluster: Cluster, leader: str | None, *, past: bool) -> str:
-    text = describe_cuts(fault.cuts, fault.targets) if fault.kind == "partition" else None
+    cuts = [(cluster.named(source), cluster.named(target)) for source, target in fault.cuts]
+    text = describe_cuts(cuts, list(map(cluster.named, fault.targets))) if fault.kind == "partition" else None
     if text is None:
-        alone = [node for node in cluster.nodes if cluster.lacks_majority(node, [fault])]
+        alone = [cluster.named(node) for node in cluster.nodes if cluster.lacks_majority(node, [fault])]
         if not alone:
-            return f"links between {listed({node for link in fault.cuts for node in link})} fail{'ed' * past}"
+            return f"links between {listed({node for link in cuts for node in link})} fail{'ed' * past}"
         text = f"{listed(alone)} {'are' if alone[1:] else 'is'} cut off from a majority"
     if past:
         text = text.replace(" is cut", " was cut").replace(" are cut", " were cut").replace(" cannot ", " could not ")
-    subject, _, rest = text.partition(" ")
-    return f"{subject}, the leader, {rest}" if subject == leader and not rest.startswith("and ") else text
+    subject = cluster.named(leader or "")
+    if text.startswith(f"{subject} ") and not text.startswith(f"{subject} and "):
+        return f"{subject}, the leader,{text.removeprefix(subject)}"
+    return text
+
+
+def _clause(fault: Fault, cluster: Cluster) -> str:
+    """Return what a fault did before the violation. A clock that was behind does its harm when it is set right."""
+    has_ended = fault.healing_s is not None and fault.healing_s < cluster.shown_s
+    if has_ended and (jump_ns := _jump_at_end_ns(fault, cluster)) > 0:
+        return f"{_clocks(fault, cluster)} {_jumps(fault, jump_ns, past=True)}, after being set back"
+    return happening(fault, cluster, past=True)
 
 
 def when(faults: Sequence[Fault], cluster: Cluster) -> str:
-    clauses = list(dict.fromkeys(happening(fault, cluster, past=True) for fault in faults))
+    clauses = list(dict.fromkeys(_clause(fault, cluster) for fault in faults))
     more = [f"and {len(clauses) - FAULTS_MAX} more"] if clauses[FAULTS_MAX:] else []
     return "; ".join([*clauses[:FAULTS_MAX], *more])
 
@@ -96,9 +128,10 @@ def wrong_server(right: Operation, wrong: Operation, cluster: Cluster) -> str:
     return server(wrong, cluster)
 
 
-def answer(call: Operation, cluster: Cluster, by: str | None = None) -> Step:
-    """Return the step in which a call ends. `by` is the node that answered, if a rule knows more than the cluster."""
-    node, who = by or server(call, cluster), client(call, cluster)
+def answer(call: Operation, cluster: Cluster, by: str) -> str:
+    """Return how a call ends. `by` is the node that answered, or `THE_CLUSTER`."""
+    node, who = cluster.named(by), client(call, cluster)
+    contact = cluster.named(call.node) if cluster.pinned and call.node else None
     if is_grant(call):
         text = f"{node} grants the lock to {who}" + f" (token {call.token})" * (call.token is not None)
         text += f", for {call.lease_ns / NANOSECONDS:g} s" if call.lease_ns else ""
@@ -109,47 +142,25 @@ def answer(call: Operation, cluster: Cluster, by: str | None = None) -> Step:
     elif call.outcome == "ok":
         text = f"{node} {'confirms' if call.f in ('release', 'renew') else 'answers'} {who}'s {call.f}"
     else:
-        return call.last_time, f"{who}'s {call.f} fails" + f" at {call.node}" * (cluster.pinned and bool(call.node))
-    return call.last_time, text + f", through {call.node}" * (cluster.pinned and call.node not in (None, node))
-
-
-def events(faults: Iterable[Fault], cluster: Cluster, start: int, end: int) -> list[Step]:
-    """Return the starts of these faults, and their ends and the elections between two positions."""
-    found = sorted(_events(faults, cluster, start, end))
-    if len(found) > EVENTS_MAX + 1:  # the count takes a line too
-        kept = EVENTS_MAX // 2
-        found[kept:-kept] = [(found[kept][0], f"({len(found) - EVENTS_MAX} more)")]
-    return found
-
-
-def _events(faults: Iterable[Fault], cluster: Cluster, start: int, end: int) -> Iterator[Step]:
-    for fault in faults:
-        yield _ns(fault.start_s), happening(fault, cluster)
-        if fault.end_s is not None and start < (fault.end or OPEN) < end:
-            yield _ns(fault.end_s), ending(fault)
-    for leader in cluster.elections(start, end):
-        if leader.index < end:
-            yield _ns(leader.time_s), election(leader, cluster)
+        return f"{who}'s {call.f} fails" + f" at {contact}" * bool(contact)
+    return text + f", through {contact}" * (contact not in (None, node))
 
 
 def election(leader: Leader, cluster: Cluster) -> str:
     if cluster.may_be_stale(leader):
-        return f"{leader.node} claims to lead"
-    return f"{leader.node} is elected{leader.in_term}"
+        return f"{cluster.named(leader.node)} claims to lead"
+    return f"{cluster.named(leader.node)} is elected{leader.in_term}"
 
 
-def ending(fault: Fault) -> str:
-    if restarts(fault) and fault.targets:
-        return f"{listed(fault.targets)} {'are' if fault.targets[1:] else 'is'} restarted"
-    return f"the {fault.kind if fault.cuts else name_fault(fault.kind, fault.targets, ())} ends"
-
-
-def steps(right: Operation, wrong: Operation, cluster: Cluster, *others: Operation) -> tuple[Step, ...]:
-    """Return the steps from a right answer to a wrong one, with the answers to `others` in between."""
-    between = events(cluster.between(right.index, wrong.end), cluster, right.end, wrong.end)
-    answers = {answer(call, cluster) for call in (right, *others) if call is not wrong}
-    return tuple(sorted([*answers, answer(wrong, cluster, wrong_server(right, wrong, cluster)), *between]))
-
-
-def _ns(seconds: float) -> int:
-    return round(seconds * NANOSECONDS)
+def ending(fault: Fault, cluster: Cluster) -> str:
+    if fault.cuts or not fault.targets:
+        alone = [cluster.named(node) for node in cluster.nodes if cluster.lacks_majority(node, [fault])]
+        return f"the {fault.kind} of {listed(alone)} ends" if alone else f"the {fault.kind} ends"
+    who, verb = listed(map(cluster.named, fault.targets)), _TO_BE[False, len(fault.targets) > 1]
+    if restarts(fault):
+        return f"{who} {verb} restarted"
+    if jump_ns := _jump_at_end_ns(fault, cluster):
+        return f"{_clocks(fault, cluster)} {_jumps(fault, jump_ns, past=False)}, to the right time"
+    if shifts_clock(fault):
+        return f"{_clocks(fault, cluster)} {verb} no longer skewed"
+    return f"the {fault.kind} of {who} ends"

@@ -18,7 +18,12 @@ from fencepost.diagnosis.observations.observation import Observation
 
 def observe(blame: Blame) -> Observation:
     """Return the first observation that the evidence supports, or an empty one."""
-    if not blame.cited:
-        return Observation()
-    found = calls.observe(blame) or servers.observe(blame) or overlaps.observe(blame) or stuck_locks.observe(blame)
+    found = _of_calls(blame) if blame.cited else None
+    data = blame.finding.data
+    if "slow" in data and not (found and found.hint):  # slow is not stuck, so no line is at fault
+        return Observation(data.get("measured", ""), data.get("advice", ""))
     return found or Observation()
+
+
+def _of_calls(blame: Blame) -> Observation | None:
+    return calls.observe(blame) or servers.observe(blame) or overlaps.observe(blame) or stuck_locks.observe(blame)

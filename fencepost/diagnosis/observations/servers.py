@@ -10,6 +10,8 @@ from checker.operations import refused
 from checker.timeline import NANOSECONDS
 from checker.verdict import Fault, name_fault
 from fencepost.diagnosis.blame import Blame, end_of
+from fencepost.diagnosis.clusters import clock_shifts, clocks
+from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.diagnosis.observations.observation import Observation, ending, seconds
 from nemesis.kinds import KILL, POWER_CUT, STOP
 
@@ -61,8 +63,11 @@ def _lost_grant(blame: Blame, holder: Operation, rival: Operation) -> Observatio
 
 
 def _hint(blame: Blame, holder: Operation, rival: Operation, during: list[Fault]) -> str:
+    cluster = Cluster(blame.history, None)
+    if cluster.size > 1:
+        return ""  # `diagnosis.clusters` weighs the faults of a cluster
     if during and all(traits(fault.kind).effect is Effect.SHIFTS_CLOCK for fault in blame.server_faults):
-        return "measure leases on a monotonic clock, or declare the promise clock: wall"
+        return clocks.FIX if clock_shifts.may_end_lease(cluster, holder, rival) else ""
     endless = blame.finding.data.get("endless")
     if endless and end_of(rival) - end_of(holder) > (holder.lease_ns or 0):
         return ""  # the holder's renewals, or its session, may have failed

@@ -26,6 +26,7 @@ from fencepost.report.bug_entry import LOG_WIDTH, labelled
 from fencepost.scenario import Scenario
 from fencepost.scenario.lock_test import SearchSpec
 from fencepost.scenario.writer import dump_repro
+from nemesis.kinds import CLOCK
 
 #: The faults, healings and leader changes that an entry lists. Its report has all.
 EVENTS_MAX = 6
@@ -117,6 +118,7 @@ def _events(timeline: Timeline) -> Iterator[tuple[float, str]]:
         name = name_fault(fault.kind, fault.targets, fault.cuts)
         yield fault.start_s, name
         if fault.end_s is not None:
-            yield fault.end_s, f"end of the {fault.kind} of {', '.join(fault.targets)}"
+            what = "clock shift" if fault.kind == CLOCK else fault.kind
+            yield fault.end_s, f"end of the {what} of {', '.join(fault.targets)}"
     for _, leader in timeline.leader_changes():
         yield leader.time_s, f"election of {leader.node}{leader.in_term}"

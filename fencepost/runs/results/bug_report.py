@@ -7,9 +7,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+import checker
 from checker import Finding, History
 from checker.history import Event
-from checker.severity import worst_first
+from checker.severity import is_safety, worst_first
 from fencepost import vocabulary
 from fencepost.atomic_files import write_text
 from fencepost.diagnosis import clusters, first_violations, mistakes
@@ -20,15 +21,22 @@ from fencepost.report.explanation import Step
 from fencepost.report.history_view import HistoryView
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
+from fencepost.scenario import ScenarioError
 
 #: Longer scenarios are only attached.
 SCENARIO_LINES_MAX = 40
 
 
-def write(folder: RunFolder, results: Mapping[str, Any], events: Sequence[Event], root: Path | None = None) -> None:
+def write(
+    folder: RunFolder,
+    results: Mapping[str, Any],
+    events: Sequence[Event],
+    root: Path | None = None,
+    experiment: clusters.Experiment | None = None,
+) -> None:
     """Write `issue.md` about the run's first entry. Raises OSError.
 
-    A run without entries gets those of its first violations. `root` is as for `entry_of`.
+    A run without entries gets those of its first violations. `root` and `experiment` are as for `entry_of`.
     """
     entries = bug_entry.read(folder.path)
     claim = entries[0].claim if entries else None
@@ -42,14 +50,23 @@ def write(folder: RunFolder, results: Mapping[str, Any], events: Sequence[Event]
 
     told = explained(violations[0])
     if not entries:
-        entries = [entry_of(folder, violations[0], told, events, root)]
+        entries = [entry_of(folder, violations[0], told, events, root, experiment)]
         for finding in first_violations.select(violations)[1:]:
-            entry = entry_of(folder, finding, explained(finding), events, root)
+            entry = entry_of(folder, finding, explained(finding), events, root, experiment)
             is_worse = worst_first(entry.claim) < worst_first(entries[0].claim)
             if (entry.is_diagnosed or is_worse) and not any(_repeats(entry, earlier) for earlier in entries):
                 entries.append(entry)
         bug_entry.write(folder.path, entries)
     write_text(folder.issue, "\n".join(_lines(folder, entries[0], explanation.with_logs(told, folder))) + "\n")
+
+
+def rewrite(folder: RunFolder, experiment: clusters.Experiment) -> list[BugEntry]:
+    """Diagnose a stored run again with what an experiment has shown, and return its new entries. Raises OSError."""
+    results = StoredRun(folder).results
+    if results is not None and any(entry.diagnosis for entry in bug_entry.read(folder.path)):
+        bug_entry.write(folder.path, [])
+        write(folder, results.to_dict(), checker.read(folder.history).events, experiment=experiment)
+    return bug_entry.read(folder.path)
 
 
 def _repeats(entry: BugEntry, earlier: BugEntry) -> bool:
@@ -64,10 +81,12 @@ def entry_of(
     told: explanation.Explanation,
     events: Sequence[Event],
     root: Path | None = None,
+    experiment: clusters.Experiment | None = None,
 ) -> BugEntry:
     """Return the entry of a violation in a run that is no case of a test.
 
-    `root` is the adapter's directory if the run is a script of a library. Its clients may have been traced.
+    `root` is the adapter's directory if the run is a script of a library. Its clients may have been traced. The
+    default `experiment` is the one that the run's scenario records.
     """
     stored = StoredRun(folder)
     if root is None:
@@ -85,11 +104,25 @@ def entry_of(
     options = stored.drawing_options
     if options.promises is not None and not folder.section("library"):  # a built-in client stays with its node
         options = replace(options, promises=replace(options.promises, connects_to="assigned"))
-    diagnosis = clusters.diagnose(finding, History.of(events), options.promises)
+    diagnosis = clusters.diagnose(
+        finding, History.of(events), options.promises, experiment or _recorded_experiment(stored, finding)
+    )
     if diagnosis is None:
         return entry
     drawn = entry.diagram or request_diagram.diagram(finding, HistoryView.of(events, options), ())
     return bug_entry.diagnosed(diagnosis, replace(entry, diagram=drawn, seen="", hint="", shown_as=None), folder)
+
+
+def _recorded_experiment(stored: StoredRun, finding: Finding) -> clusters.Experiment | None:
+    """Return what the reduction that wrote a run's scenario has shown, if one did."""
+    try:
+        bug = stored.scenario.reproduces
+    except ScenarioError:
+        return None
+    # Any check of safety may notice one lost write, but an outage is another bug.
+    if bug is None or is_safety(finding.claim) not in map(is_safety, bug.checks):
+        return None
+    return clusters.Experiment(bug.needs, bug.not_with)
 
 
 def steps(explanation: Sequence[Step]) -> str:

@@ -34,7 +34,10 @@ def finding_of(run, claim, promises):
 
 def citing(claim, *calls):
     """Return a violation that cites these calls, whether or not a known limit would excuse it."""
-    cited = (CitedOperation(one.index, None, 0, None, one.f, one.key, "", None, None, 0, 0, "") for one in calls)
+    cited = (
+        CitedOperation(one.index, None, 0, None, one.f, one.key, "", None, None, 0, one.last_time / 1e9, "")
+        for one in calls
+    )
     return checker.Finding(claim, checker.Verdict.INVALID, "", "k", tuple(cited))
 
 
@@ -125,7 +128,7 @@ def test_a_recorded_search_of_mongodb_with_w1_lost_a_grant_in_the_pause_of_its_l
 
 def test_a_lease_that_ends_with_a_clock_jump_needs_a_monotonic_clock():
     found = diagnosed(leader(0, "n1"), grant(2, 1), fault("clock", "n1", 3, clock="wall", jump=60 * 10**9), grant(4, 3))
-    assert (found.name, "+60 s" in found.when, "monotonic" in found.fix) == ("lease ended early", True, True)
+    assert (found.name, "forward by 60 s" in found.when, "monotonic" in found.fix) == ("lease ended early", True, True)
 
 
 @pytest.mark.parametrize(("token", "explained"), [(1, True), (2, False)])
@@ -240,3 +243,11 @@ def test_an_endless_lease_is_blamed_on_the_new_leader_only_if_others_ended(other
 def test_nodes_that_stopped_serving_too_are_not_said_to_have_served():
     stopped = grant(20, 3, key="b"), call(30, 3, "acquire", "info timeout", key="c")
     assert outage(fault("kill", "n2", 5, 6), *stopped, node=2) is None
+
+
+def test_a_slow_service_is_not_called_stuck():
+    data = {"slow": "recovery", "measured": "after 52 s", "advice": "declare 60s", "index": 9}
+    finding = checker.Finding("recovery", checker.Verdict.INVALID, "", data=data)
+    found = clusters.diagnose(finding, history(leader(0, "n1"), fault("kill", "n1", 5)))
+    entry = bug_entry.diagnosed(found, BugEntry("recovery", ""), None)
+    assert (entry.diagnosis, entry.hint, entry.cause) == ("late recovery", "declare 60s", "")

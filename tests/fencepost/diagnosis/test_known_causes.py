@@ -9,7 +9,7 @@ from tests.fencepost.diagnosis import recorded_clusters
 
 #: The failure's name, the fault at its origin, and a word of the cause and of the fix. "" means that there is none.
 EXPECTED = {
-    "quorum-b1": ("lease ended early", "clock of lock1", "wall clock", "monotonic"),
+    "quorum-b1": ("lease ended early", "lock1's clock", "wall clock", "monotonic"),
     "quorum-b2": ("lost grant", "lock1 was killed", "lock1 had missed", ""),
     "quorum-b3": ("served without a majority", "lock1 was cut off", "lock1 answered", "majority"),
     "quorum-b4": ("lost grant", "lock3 were killed", "restart of all", "lease"),
@@ -51,7 +51,7 @@ def test_the_new_leader_is_not_blamed_for_what_the_old_one_answered_on_its_retur
 
 
 def test_a_clock_jump_beside_a_kill_is_not_blamed():
-    assert diagnosis_of("etcd-13766") is None
+    assert diagnosis_of("etcd-13766").cause == ""
 
 
 def test_a_deposed_leader_that_still_claims_to_lead_was_not_elected():

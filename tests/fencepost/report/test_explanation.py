@@ -125,9 +125,9 @@ def test_a_lock_that_nobody_gets_is_told_with_the_acquire_that_was_held_up(takes
         (200, "Client 0 releases k"),
         (2_000, "n1 is paused"),
         *[(3_000, "Client 0 asks for k and gives up after 6.000 s")] * is_told,
+        (9_000, "The pause of n1 ends"),
         (12_000, "Client 1 asks for k and gives up after 6.000 s"),
     ]
-    assert steps[2].more == ", until 9.000 s."
 
 
 @pytest.mark.parametrize(

@@ -242,3 +242,9 @@ def test_a_repeated_traceback_is_told_by_its_exception_even_if_the_period_ends_w
         run, "n1", [(11.6 + turn / 30 + place / 100, text) for turn in range(13) for place, text in enumerate(trace)]
     )
     assert node_logs.telling(run, [10 * S], 80) == ["n1  AssertionError"]
+
+
+@pytest.mark.parametrize("loss", ["deregistering member: c", "Expiring session 0x1", "revoked lease 7"])
+def test_what_a_node_discarded_says_more_than_an_election(run, loss):
+    logged(run, "a", [(9.6, f"    2026-01-01T00:00:09.600Z [INFO] {loss}"), (10, "[WARN] starting election")])
+    assert node_logs.telling(run, [10 * S], 80) == [f"a  [INFO] {loss}"]

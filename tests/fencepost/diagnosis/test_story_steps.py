@@ -1,0 +1,66 @@
+"""An entry, and the steps of its page and of issue.md, are in causal order and use the story's roles."""
+
+import re
+
+import pytest
+
+from checker import Options
+from fencepost.diagnosis import clusters
+from fencepost.report import explanation
+from tests.fencepost.diagnosis.cluster_histories import fault, grant, history, leader
+from tests.fencepost.diagnosis.test_clusters import FAILOVER, PINNED, finding_of
+
+
+def in_entry(*parts):
+    run = history(*parts)
+    return [text for _, text in clusters.diagnose(finding_of(run, "mutual-exclusion", PINNED), run, PINNED).seen]
+
+
+def on_page(*parts):
+    run = history(*parts)
+    finding = finding_of(run, "mutual-exclusion", PINNED)
+    told = explanation.explain_finding(finding.claim, finding, run.events, Options(promises=PINNED))
+    return [step.what + step.more for step in told.steps]
+
+
+def verbs(steps):
+    return re.findall(r"grants|killed|restarted|elected", " ".join(steps).replace(" gets ", " grants "))
+
+
+#: The faults of `cluster_histories` are verified 10 ms after their start, and so are their ends.
+STORIES = {
+    "it serves before its restart is verified": (grant(2, 1), fault("kill", "n1", 5, 8.992)),
+    "it answers while it is being killed": (grant(5.007, 1), fault("kill", "n1", 5, 6)),
+    "its reply is under way": ((4.9, "1 acquire k lease_ms=60000"), (5.1, "1 ok"), fault("kill", "n1", 5, 6)),
+}
+
+
+@pytest.mark.parametrize("shown", [in_entry, on_page])
+@pytest.mark.parametrize("name", STORIES)
+def test_a_dead_node_grants_nothing(name, shown):
+    steps = shown(leader(0, "n1"), *STORIES[name], grant(9, 2))
+    assert verbs(steps) == ["grants", "killed", "restarted", "grants"]
+
+
+@pytest.mark.parametrize("shown", [in_entry, on_page])
+def test_a_long_story_keeps_the_restart_of_each_kill_that_it_shows(shown):
+    kills = (fault("kill", "n1", at_s, at_s + 0.5) for at_s in range(3, 12))
+    steps = shown(leader(0, "n1"), grant(2, 1), *kills, grant(20, 2))
+    assert re.fullmatch("grants (killed restarted ){3,4}grants", " ".join(verbs(steps)))
+
+
+def test_a_leader_is_elected_before_it_grants():
+    steps = in_entry(*FAILOVER[:3], grant(9, 3), leader(9.05, "n3"))
+    assert verbs(steps) == ["grants", "killed", "elected", "grants"]
+
+
+def role(at_s, name, node):
+    return at_s, f'nemesis role {{"role": "{name}", "node": "{node}"}}'
+
+
+@pytest.mark.parametrize("shown", [in_entry, on_page])
+def test_nodes_have_the_roles_of_the_round_that_failed(shown):
+    rounds = [(at_s, f'nemesis round {{"round": {number}}}') for number, at_s in enumerate((1, 4, 20), 1)]
+    roles = [role(2, "old", "n3"), role(4.5, "old", "n1"), role(8.5, "new", "n3"), role(21, "new", "n1")]
+    text = " ".join(shown(*FAILOVER, rounds, roles))
+    assert set(re.findall(r"(\w+ \()?(n\d)", text)) == {("old (", "n1"), ("new (", "n3")}
