@@ -32,14 +32,15 @@ SHORT_LIVED = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData"
 DEBIAN_JAR = "/usr/share/java/zookeeper.jar"
 
 #: $4 is the jar. Debian's lists its dependencies in its manifest; an Apache distribution has them all in lib/.
+#: To log at all, Debian's needs a logger, which its manifest omits, and Apache's needs the settings in conf/.
 START = f"""
 mkdir -p "$1"; printf %s "$2" >"$1/myid"; printf %s "$3" >"$1/zoo.cfg"
-export CLASSPATH="$4"
+export CLASSPATH="$4:/usr/share/java/slf4j-simple.jar"
 if [ "$4" != {DEBIAN_JAR} ]; then
-  case "$4" in /usr/share/java/*) ;; *) CLASSPATH="$4:${{4%/*}}/*" ;; esac
+  case "$4" in /usr/share/java/*) ;; *) CLASSPATH="$4:${{4%/*}}/*:${{4%/*}}/../conf" ;; esac
 elif script=$(command -v zkServer.sh); then
   lib="$(dirname "$(readlink -f "$script")")/../lib"
-  if ls "$lib"/zookeeper-[0-9]*.jar >/dev/null 2>&1; then CLASSPATH="$lib/*"; fi
+  if ls "$lib"/zookeeper-[0-9]*.jar >/dev/null 2>&1; then CLASSPATH="$lib/*:$lib/../conf"; fi
 fi
 shift 4
 exec "$@"
