@@ -185,6 +185,8 @@ def check(
         )
     history = histories[0]
     recorded = fields is not None or check_recordings.is_recording(history)
+    if recorded and certificate is not None:
+        raise UserError("--certificate needs a history in one total order, which recordings and logs lack; omit it")
     if all_recorded and not recorded:
         raise UserError(
             "--all-recorded can be used only with a directory recorded by fencepost.watch, or with logs and --fields"
@@ -218,7 +220,7 @@ def check(
         else:
             request = request_for(path, jobs)
         request = structs.replace(request, name=history)
-        if certificate is not None and (recorded or external_formats.is_foreign(request.path, reading)):
+        if certificate is not None and external_formats.is_foreign(request.path, reading):
             raise UserError(
                 f"--certificate needs a history in Fencepost's format; convert {history} with `fencepost export`"
             )
@@ -347,6 +349,7 @@ def export(
     graph of the grants as GraphML. For a run directory, the graph uses the run's promises and assumptions. Control
     characters are escaped on a terminal.
     """
+    _expect_no_recording(history, "export")
     with external_formats.opened(history) as path:
         request = checking.request(path, None, None, False)
         parts = external_formats.export(request.path, format, target, request.options)
@@ -366,8 +369,16 @@ def lint(history: HistoryArgument, format: FormatOption = "auto") -> None:
     Such entries are well-formed but probably unintended, such as a timeout recorded as a failure. The exit code is 0
     even if there are some.
     """
+    _expect_no_recording(history, "lint")
     with external_formats.opened(history) as path:
         found = external_formats.suspicions(path, format)
     for line in found or ["nothing suspicious"]:
         print(indented(f"{history}: {line}"))
     raise Finished(Exit.VALID)
+
+
+def _expect_no_recording(history: Path, command: str) -> None:
+    if check_recordings.is_recording(history):
+        raise UserError(
+            f"{history} is a recording of fencepost.watch, which `{command}` cannot read; use `fencepost check`"
+        )

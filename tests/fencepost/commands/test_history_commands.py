@@ -402,3 +402,11 @@ def test_times_that_were_saved_as_floats_are_still_nanoseconds(fencepost, tmp_pa
     floats, count = re.subn(r'"time": ?\d+', r"\g<0>.0", text)
     (tmp_path / "h.jsonl").write_text(floats)
     assert (count, fencepost("check", tmp_path / "h.jsonl", "--claims", "mutual-exclusion").returncode) == (4, 1)
+
+
+@pytest.mark.parametrize("command", [["check", "--certificate=c.json"], ["export"], ["lint"]])
+@pytest.mark.parametrize("name", [".", "a.rec"])
+def test_what_cannot_read_a_recording_says_so(command: list[str], name: str, tmp_path: Path) -> None:
+    (tmp_path / "a.rec").touch()
+    done = fencepost(*command, tmp_path / name)
+    assert (done.returncode, " recording" in done.stderr, "fencepost export" in done.stderr) == (254, True, False)
