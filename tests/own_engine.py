@@ -18,6 +18,7 @@ import psutil
 from docker.errors import DockerException
 
 from cluster.places.docker import image_build
+from cluster.places.docker.engine import connect
 from tests.docker_engine import engine
 from tests.patience import until
 
@@ -36,7 +37,8 @@ class OwnEngine:
         self._holder = holder
         self._space = os.readlink(f"/proc/{holder.pid}/ns/mnt")
         self._engine: subprocess.Popen[bytes] | None = None
-        self.host = f"unix://{folder}/docker.sock"
+        self.socket = folder / "docker.sock"
+        self.host = f"unix://{self.socket}"
 
     def inside(self, command: Sequence[str], *, mounts: bool = False) -> list[str]:
         """The command as it runs in the engine's network."""
@@ -47,7 +49,7 @@ class OwnEngine:
         folder = self._folder
         options = {"data-root": "data", "exec-root": "exec", "pidfile": "docker.pid"}
         # Not the machine's configuration, except for where layers are kept, which not every file system can do.
-        config = {"storage-driver": engine().info()["Driver"]}
+        config = {"storage-driver": connect().info()["Driver"]}
         if self._remapped:
             config["userns-remap"] = "nobody:nogroup"
             (folder / "ids").write_text("nobody:200000:65536\nnogroup:200000:65536\n")
@@ -113,9 +115,8 @@ class OwnEngine:
 
 
 @contextlib.contextmanager
-def own_engine(*, remapped: bool = False) -> Iterator[OwnEngine]:
-    """Started, with the image loaded; nothing of it is left afterwards. Needs root."""
-    engine()
+def own_engine(*, remapped: bool = False, empty: bool = False) -> Iterator[OwnEngine]:
+    """Started, with the image loaded unless `empty`; nothing of it is left afterwards. Needs root."""
     folder = Path(tempfile.mkdtemp(prefix="engine-"))
     space = ["unshare", "--net", "--mount", "--propagation", "private", "sh", "-c"]
     holder = subprocess.Popen([*space, "ip link set lo up && echo && exec sleep infinity"], stdout=subprocess.PIPE)
@@ -124,7 +125,8 @@ def own_engine(*, remapped: bool = False) -> Iterator[OwnEngine]:
     own = OwnEngine(folder, holder, remapped=remapped)
     try:
         own.start()
-        own.load(image_build.name())
+        if not empty:
+            own.load(image_build.ensure(engine(), print))
         yield own
     finally:
         if own._engine is not None:

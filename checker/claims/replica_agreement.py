@@ -51,7 +51,7 @@ def check(
         return ClaimResult(Verdict.UNKNOWN, (Finding(CLAIM, Verdict.UNKNOWN, message, data={"kind": "no-evidence"}),))
     log: _Log = {}
     findings = [
-        Finding(CLAIM, Verdict.INVALID, f"internal failure: {failure}", data={"kind": "failure"})
+        Finding(CLAIM, Verdict.INVALID, f"broken invariant: {failure}", data={"kind": "failure"})
         for failure in evidence.failures
     ]
     findings += _disagreements(evidence, log, narrator)

@@ -1,10 +1,10 @@
 # The node image: Python, the packet filter tools, and lockd with its libraries.
 # `fencepost image build` provides the directories "libraries" and "sources" and chooses the base: an official Python
-# image, or one built from Debian packages that already has the tools.
+# image, or one built here that already has a packet filter.
 ARG BASE=python:3.11-slim-bookworm
 FROM ${BASE}
 
-RUN { command -v ip && command -v nft && command -v iptables; } >/dev/null || { \
+RUN { command -v nft || command -v iptables; } >/dev/null || { \
       apt-get update && \
       apt-get install -y --no-install-recommends iproute2 iptables nftables && \
       rm -rf /var/lib/apt/lists/*; }

@@ -5,7 +5,7 @@ FROM ${BASE}
 COPY sources /
 
 # Official Python images have no bytecode. Without the import, every agent would compile the standard library again.
-RUN { command -v nft && command -v iptables; } >/dev/null || { \
+RUN { command -v nft || command -v iptables; } >/dev/null || { \
       apt-get update && \
       apt-get install -y --no-install-recommends iptables nftables && \
       rm -rf /var/lib/apt/lists/*; } && \

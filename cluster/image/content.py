@@ -84,6 +84,9 @@ class Content:
         for path, source in self.sources.items():
             (sources / path).parent.mkdir(parents=True, exist_ok=True)
             (sources / path).write_bytes(source)
+        # COPY keeps the modes that the umask gave, but makes root the owner, and nodes run as another user.
+        for entry in folder.rglob("*"):
+            entry.chmod(0o755 if entry.is_dir() else 0o644)
 
 
 def read(also: Iterable[str] = (), without: Collection[str] = ()) -> Content:

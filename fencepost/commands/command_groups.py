@@ -13,6 +13,12 @@ from cluster.cli_common import RootGroup
 from fencepost import option_defaults
 from fencepost.exits import UserError
 
+START = """\
+See a cluster fail:  fencepost run split-brain
+Test your cluster:   fencepost new service my-lock && fencepost test my_lock
+Test your library:   fencepost new library my-lock && fencepost test my_lock
+"""
+
 #: By section of the help: each command's name, the module whose `app` defines it, and its summary.
 SECTIONS = {
     "Test a lock": [
@@ -125,7 +131,7 @@ class LazyGroup(RootGroup):
             return
         summaries = {name: summary for rows in SECTIONS.values() for name, _, summary in rows}
         self.format_usage(ctx, formatter)
-        formatter.write(f"\n{self.help}\n\nStart: fencepost new library my-lock && fencepost test my_lock\n")
+        formatter.write(f"\n{self.help}\n\n{START}")
         for group in FIRST_DAY:
             formatter.write("\n" + "".join(f"  {name:<9}{summaries.pop(name)}\n" for name in group))
         formatter.write(f"\n{len(summaries)} more commands, and the options: fencepost {HELP_ALL}\n{self.epilog}\n")

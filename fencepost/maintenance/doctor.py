@@ -206,15 +206,12 @@ def _image() -> Check:
         return Check("image", False, str(problem), use, "install and start Docker")
     if bases:
         return Check("image", True, f"not built yet; can be built on {bases[0]}", use)
-    if shutil.which("mmdebstrap"):
-        return Check("image", True, "not built yet; can be built from a registry or from Debian packages", use)
-    detail = "not built yet; the build will show whether a registry is reachable"
-    return Check("image", True, detail, use)
+    return Check("image", True, "not built yet; the first run builds it, with or without a registry", use)
 
 
 def _mmdebstrap() -> Check:
     found = shutil.which("mmdebstrap")
-    use, remedy = "needed to build the node image without a registry", "apt-get install mmdebstrap"
+    use, remedy = "needed to run Debian's servers, such as etcd, in Docker", "apt-get install mmdebstrap"
     return Check("mmdebstrap", found is not None, found or "not installed", use, remedy)
 
 

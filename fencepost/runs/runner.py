@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import logging
 import shutil
+import sys
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -24,6 +25,7 @@ from cluster.errors import DeploymentError, PlaceError
 from cluster.quantities import parse_duration_ns
 from cluster.redaction import mask, redact
 from cluster.registry import UnknownNameError
+from fencepost import command_hints
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import DISK_FULL_ERRORS, unwritable, write_json, write_text
 from fencepost.console.progress import Progress, shown
@@ -58,7 +60,7 @@ from fencepost.runs.results import (
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.violation_watch import ViolationWatch
-from fencepost.scenario import Scenario, adapters, container_fields, hosts_file, shipped, story
+from fencepost.scenario import Scenario, adapters, container_fields, hosts_file, shipped, story, suite_file
 from fencepost.scenario.writer import dump_repro
 from fencepost.store import layout, server_data
 from nemesis.spec import FaultSpec
@@ -345,8 +347,19 @@ def _prepare_place(scenario: Scenario, console: Console, accept_new_host_keys: b
         raise UserError(str(problem)) from problem
     except (PlaceError, venvs.InstallError) as problem:
         logger.error("the place could not be prepared: %s", problem)
-        return str(problem)
+        return str(problem) + (_without_docker(scenario) if isinstance(problem, PlaceError) else "")
     return None
+
+
+def _without_docker(scenario: Scenario) -> str:
+    """Return a line with the command that runs a scenario for Docker at another place; "" if there is none."""
+    if scenario.place != "docker" or scenario.path is None or suite_file.is_suite(scenario.path):
+        return ""
+    for place in ("local", "sim") if sys.platform == "linux" else ("sim",):
+        with contextlib.suppress(scenarios.ScenarioError):
+            scenarios.override(scenario, place=place)
+            return f"\nWithout Docker: {command_hints.command(['run', str(scenario.path), '--place', place])}"
+    return ""
 
 
 @dataclass(frozen=True, slots=True)

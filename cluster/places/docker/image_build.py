@@ -1,7 +1,8 @@
 """Builds Fencepost's images, and their base if no registry is reachable.
 
-The base is the first available of: one that the engine has, an official Python image that can be pulled, and one that
-mmdebstrap builds from Debian packages. Images are tagged with a digest of their content, so each is built once.
+The base is the first available of: one that the engine has, an official Python image that can be pulled, one that
+mmdebstrap builds from Debian packages, and a copy of this machine's Python and tools. The copy comes last, because it
+has no package manager. Images are tagged with a digest of their content, so each is built once.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ import shlex
 import shutil
 import signal
 import subprocess
+import sys
 import tarfile
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
@@ -26,7 +28,7 @@ import requests
 from docker.errors import BuildError, DockerException
 
 from cluster.errors import PlaceError
-from cluster.image import content
+from cluster.image import content, host_root
 from cluster.image.content import Target
 from cluster.places.docker.engine import error_text, explained, has_image
 from cluster.venvs import cache
@@ -91,16 +93,14 @@ def _one_builder(image: str) -> Iterator[None]:
 def build(client: docker.DockerClient, say: Notify, kind: Kind = NODES, *, from_packages: bool = False) -> str:
     """Build the image and return its name. Raises PlaceError.
 
-    The base image is made from Debian packages if that is requested or no other base is available.
+    With `from_packages`, only a base from Debian packages will do.
     """
     parts = kind.read()
     image = f"{kind.repository}:{parts.digest()}"
     base, python = _base(client, say, from_packages)
-    with explained("the Docker engine did not report its architecture"):
-        machine = content.machine_name(str(client.info()["Architecture"]))
     say(f"building {image} on {base}")
     with tempfile.TemporaryDirectory(prefix="fencepost-image-") as folder:
-        parts.write(Path(folder), Target(python, machine))
+        parts.write(Path(folder), Target(python, _machine(client)))
         try:
             client.images.build(
                 path=folder,
@@ -142,19 +142,48 @@ def tag_base(client: docker.DockerClient, tag: str, say: Notify) -> None:
 
 def _base(client: docker.DockerClient, say: Notify, from_packages: bool) -> tuple[str, tuple[int, int]]:
     """Obtain a base image, and return its name and Python version."""
-    official = _official()
-    here = Target.here().python
-    if not from_packages:
-        if present := bases(client):
-            return present[0], here if present[0] == official else DEBIAN_PYTHON
-        say(f"pulling {official}")
+    if from_packages:
+        return from_packages_only(client, say, PACKAGES), DEBIAN_PYTHON
+    official, here = _official(), Target.here().python
+    if present := bases(client):
+        return present[0], here if present[0] == official else DEBIAN_PYTHON
+    say(f"pulling {official}")
+    try:
+        client.images.pull(official)
+    except (DockerException, requests.RequestException) as problem:
+        say(f"{official} can't be pulled, so the base is built here ({error_text(problem)})")
+    else:
+        return official, here
+    if shutil.which("mmdebstrap"):
         try:
-            client.images.pull(official)
-        except (DockerException, requests.RequestException) as problem:
-            say(f"{official} can't be pulled ({error_text(problem)}): building the base from Debian packages instead")
-        else:
-            return official, here
-    return from_packages_only(client, say, PACKAGES), DEBIAN_PYTHON
+            return from_packages_only(client, say, PACKAGES), DEBIAN_PYTHON
+        except PlaceError as problem:  # it needs a mirror, and root or user namespaces
+            say(str(problem))
+    try:
+        return _from_host(client, say), here
+    except PlaceError as problem:
+        raise PlaceError(f"there is no base image: {problem}. Let Docker pull {official}, or load it") from problem
+
+
+def _from_host(client: docker.DockerClient, say: Notify) -> str:
+    """Build an image of this machine's Python and tools if it is missing, and return its name. Raises PlaceError."""
+    if sys.platform != "linux" or _machine(client) != Target.here().machine:
+        raise PlaceError("this machine's programs cannot run in the engine's containers")
+    tag = "host-" + hashlib.sha256(sys.version.encode() + Path(host_root.__file__).read_bytes()).hexdigest()[:8]
+    base = f"{BASE_REPOSITORY}:{tag}"
+    with _one_builder(base), tempfile.TemporaryDirectory(prefix="fencepost-base-") as folder:
+        if not has_image(client, base):
+            say(f"building {base} from this machine's Python and tools")
+            host_root.write(archive := Path(folder, "base.tar"))
+            changes = [f"ENV {variable}={shlex.quote(value)}" for variable, value in host_root.environment().items()]
+            with explained("the base image could not be imported"):
+                client.api.import_image_from_file(str(archive), repository=BASE_REPOSITORY, tag=tag, changes=changes)
+    return base
+
+
+def _machine(client: docker.DockerClient) -> str:
+    with explained("the Docker engine did not report its architecture"):
+        return content.machine_name(str(client.info()["Architecture"]))
 
 
 def _official() -> str:
@@ -180,10 +209,7 @@ def _import_packages(
     client: docker.DockerClient, say: Notify, base: str, packages: Sequence[str], release: str
 ) -> None:
     if shutil.which("mmdebstrap") is None:
-        raise PlaceError(
-            "building the base image from Debian packages needs mmdebstrap, which is not installed:"
-            " apt-get install mmdebstrap, or give Docker access to a registry or mirror"
-        )
+        raise PlaceError(f"an image of Debian's {', '.join(packages)} needs mmdebstrap: apt-get install mmdebstrap")
     say(f"building {base} from the Debian {release} packages {', '.join(packages)}; this takes about a minute")
     repository, _, tag = base.partition(":")
     with tempfile.TemporaryDirectory(prefix="fencepost-base-") as folder:

@@ -43,7 +43,8 @@ def outcome_table(outcome: Outcome, *, verbose: bool = False) -> RenderableType:
             line = verdicts.no_verdict_line(results, "UNKNOWN: interrupted")
         else:
             line = verdicts.verdict_line(results)
-            parts.append(Text.from_ansi(verdicts.summary_line(results)))
+            if verbose or not _shows_planted_bug(outcome):
+                parts.append(Text.from_ansi(verdicts.summary_line(results)))
         parts.append(Text.from_ansi("\n".join([*_details(outcome, results, verbose=verbose), "", line])))
     if outcome.scenario.expect.invalid:
         expected = ", ".join(outcome.scenario.expect.invalid)
@@ -68,6 +69,11 @@ def outcome_table(outcome: Outcome, *, verbose: bool = False) -> RenderableType:
     return Group(*parts)
 
 
+def _shows_planted_bug(outcome: Outcome) -> bool:
+    """Return whether an entry explains a mutant's one bug, from which its nodes' assertions and exits follow."""
+    return bool(outcome.scenario.mutant) and any(entry.is_diagnosed for entry in bug_entry.read(outcome.folder.path))
+
+
 def _details(outcome: Outcome, results: Results, *, verbose: bool) -> Iterator[str]:
     """Yield the diagnosed bugs and what else failed; without such a bug, the table of all checks."""
     entries = [entry for entry in bug_entry.read(outcome.folder.path) if entry.is_diagnosed]
@@ -75,7 +81,8 @@ def _details(outcome: Outcome, results: Results, *, verbose: bool) -> Iterator[s
         yield from verdicts.results_lines(results, outcome.scenario.coverage)
     for entry in entries:
         yield from ("", *entry.lines(verbose=verbose))
-    if entries and not verbose and (others := list(verdicts.brief_lines(results, {one.claim for one in entries}))):
+    explained = results.violated if _shows_planted_bug(outcome) else {entry.claim for entry in entries}
+    if entries and not verbose and (others := list(verdicts.brief_lines(results, explained))):
         yield from ("", *others)
 
 

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import io
+import os
 import subprocess
 import sys
 import tarfile
 from dataclasses import replace
 from pathlib import Path
+from unittest import mock
 
 import pytest
+from docker.errors import DockerException
 
 from cluster.errors import PlaceError
-from cluster.image import content
+from cluster.image import content, host_root
 from cluster.image.content import Content, Target
 from cluster.places.docker import image_build
 from cluster.places.docker.engine import RUN_LABEL
@@ -101,18 +104,37 @@ def test_the_image_runs_every_part_of_a_node() -> None:
     assert len(tools.splitlines()) == 4
 
 
-@pytest.mark.containers
-def test_a_base_that_can_be_had_nowhere_is_told_of(monkeypatch: pytest.MonkeyPatch) -> None:
-    said = list[str]()
-    monkeypatch.setattr(image_build, "bases", lambda _: [])
-    monkeypatch.setattr(image_build, "_official", lambda: "localhost:1/python:none")
-    monkeypatch.setattr(image_build, "_from_packages", lambda *_: "fencepost/base:none")
-    monkeypatch.setattr(image_build.shutil, "which", lambda _: None)
-    with pytest.raises(PlaceError, match="apt-get install mmdebstrap, or give Docker access to a registry"):
-        image_build.build(engine(), said.append)
-    assert said[0] == "pulling localhost:1/python:none"
-    assert "can't be pulled" in said[1]
-    assert "from Debian packages instead" in said[1]
+@pytest.fixture
+def offline(monkeypatch: pytest.MonkeyPatch) -> mock.Mock:
+    """An engine without images or a registry, on a machine where mmdebstrap fails."""
+    client = mock.Mock(**{"images.pull.side_effect": DockerException("no registry")})
+    client.info.return_value = {"Architecture": Target.here().machine}
+    monkeypatch.setattr(image_build, "has_image", lambda *_: False)
+    monkeypatch.setattr(image_build, "_mmdebstrap", mock.Mock(side_effect=PlaceError("no mirror")))
+    return client
+
+
+@pytest.mark.parametrize("mmdebstrap", [None, "/bin/mmdebstrap"])
+def test_the_last_base_is_this_machines_python(offline, mmdebstrap, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(image_build.shutil, "which", lambda _: mmdebstrap)
+    monkeypatch.setattr(host_root, "write", Path.touch)
+    image_build.build(offline, print, image_build.AGENTS)
+    assert offline.images.build.call_args.kwargs["buildargs"]["BASE"].startswith("fencepost/base:host-")
+
+
+def test_an_engine_of_another_architecture_must_pull_its_base(offline) -> None:
+    offline.info.return_value = {"Architecture": "s390x"}
+    with pytest.raises(PlaceError, match="pull python:3"):
+        image_build.build(offline, print, image_build.AGENTS)
+
+
+def test_any_user_can_read_the_image_whatever_the_umask(tmp_path: Path) -> None:
+    usual = os.umask(0o077)
+    try:
+        content.of_agents().write(tmp_path, Target.here())
+    finally:
+        os.umask(usual)
+    assert {(path.is_dir(), path.stat().st_mode & 0o7) for path in tmp_path.rglob("*")} == {(True, 5), (False, 4)}
 
 
 def test_an_image_of_packages_says_which_versions_it_has(tmp_path: Path) -> None:
