@@ -6,6 +6,8 @@ process, because they can surface anywhere: in a server's log, in a library's ex
 Text is masked twice. `redact` and `StreamRedactor` take what other programs say, before it is shortened or wrapped,
 which could make a secret unrecognizable. `mask` and `mask_document` take all that Fencepost stores or prints, whatever
 its origin. They leave a registered secret such as "redis" alone, because there it is also the name of a system.
+
+Neither masks a registered secret inside one of the `public_names`. Its form still masks it, as in `password=NAME`.
 """
 
 from __future__ import annotations
@@ -20,7 +22,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 from urllib.parse import quote, quote_plus
 
-from cluster import secret_forms, secret_spans
+from cluster import public_names, secret_forms, secret_spans
 from cluster.secret_forms import UNIQUE_LENGTH_MIN, WORD_LENGTH_MAX
 from cluster.secret_spans import Span
 
@@ -51,7 +53,7 @@ _aliases: dict[str, dict[str, int]] = {}
 
 def is_secret(name: str, value: str) -> bool:
     """Return whether an environment variable looks like a credential, and not like ALLOW_EMPTY_PASSWORD=yes."""
-    return _SECRET_NAME.search(name) is not None and value.lower() not in _SWITCHES
+    return bool(_SECRET_NAME.search(name)) and value.lower() not in _SWITCHES and secret_forms.is_suspect(name, value)
 
 
 def register(secret: str, *, suspected: bool = False) -> None:
@@ -87,9 +89,9 @@ def _secrets_in(variables: tuple[tuple[str, str], ...]) -> tuple[str, ...]:
     return tuple(secret_forms.in_environment(dict(variables)))
 
 
-def redact(text: str) -> str:
-    """Return another program's output or message with every secret masked."""
-    return _replaced(text, [*_registered_in(text, _spellings), *secret_spans.find_in_output(text)])
+def redact(text: str, *, in_names: bool = False) -> str:
+    """Return another program's output or message with every secret masked; with `in_names`, also inside a name."""
+    return _replaced(text, [*_registered_in(text, _spellings, in_names=in_names), *secret_spans.find_in_output(text)])
 
 
 def mask(text: str, *, runnable: bool = False) -> str:
@@ -97,8 +99,15 @@ def mask(text: str, *, runnable: bool = False) -> str:
 
     A text that is `runnable`, such as a scenario, keeps a default password such as that of postgres:postgres@db.
     """
-    registered = _registered_in(text, (spelling for spelling in _spellings if spelling.distinctive))
+    present = (spelling for spelling in _spellings if spelling.distinctive and spelling.text in text)
+    registered = _registered_in(text, (spelling for spelling in present if not public_names.include(spelling.text)))
     return _replaced(text, [*registered, *(_in_runnable(text) if runnable else secret_spans.find(text))])
+
+
+def formerly_masked(name: str) -> str:
+    """Return a name as it was stored by the release that masked names too."""
+    distinctive = (spelling for spelling in _spellings if spelling.distinctive)
+    return _replaced(name, [*_registered_in(name, distinctive, in_names=True)])
 
 
 def mask_document(value: Any, *, runnable: bool = False, identifying: bool = False) -> Any:
@@ -142,13 +151,15 @@ def _in_runnable(text: str) -> list[Span]:
     return [span for span in certain if secret_forms.is_distinctive(text[span.start : span.end])]
 
 
-def _registered_in(text: str, spellings: Iterable[_Spelling]) -> Iterator[Span]:
+def _registered_in(text: str, spellings: Iterable[_Spelling], *, in_names: bool = False) -> Iterator[Span]:
     for spelling in spellings:
         if spelling.text in text:
             form = re.escape(spelling.text)
             if spelling.as_word:
                 form = rf"(?<![A-Za-z0-9]){form}(?![A-Za-z0-9])"
-            yield from (Span(*match.span()) for match in re.finditer(form, text))
+            names = [] if in_names else public_names.around(text, spelling.text)
+            in_a_name = {offset for start, end in names for offset in range(start, end - len(spelling.text) + 1)}
+            yield from (Span(*match.span()) for match in re.finditer(form, text) if match.start() not in in_a_name)
 
 
 def _replaced(text: str, spans: list[Span]) -> str:
@@ -181,14 +192,17 @@ def discloses(data: bytes) -> bool:
     """Return whether a file's content gives away a registered secret.
 
     A password such as "redis" is also an ordinary word. It counts only on a line of its own, in a URL, or after a name
-    like `password`.
+    like `password`. One that is part of a public name may even have a line of its own.
     """
     for spelling, encoded, *_ in _spellings:
         if encoded not in data:
             continue
         secret = re.escape(encoded)
+        as_password = rb":%b@|(?i:pass|pwd|secret|auth)\w*[\"']?[ =:]+[\"']?%b\b" % (secret, secret)
         if len(spelling) < WORD_LENGTH_MAX and (spelling.isalpha() or len(spelling) < UNIQUE_LENGTH_MIN):
-            secret = rb"^\W{0,3}%b\s*$|:%b@|(?i:pass|pwd|secret|auth)\w*[\"']?[ =:]+[\"']?%b\b" % ((secret,) * 3)
+            secret = rb"^\W{0,3}%b\s*$|%b" % (secret, as_password)
+        elif public_names.include(spelling):
+            secret = as_password
         if re.search(secret, data, re.MULTILINE):
             return True
     return False

@@ -8,6 +8,7 @@ are full of keys and tokens that are no secrets, in a lock service above all, so
 from __future__ import annotations
 
 import html
+import os
 import re
 from collections.abc import Iterator, Mapping
 from urllib.parse import unquote
@@ -17,9 +18,16 @@ CLEAR_LENGTH_MIN = 6
 #: A secret may occur in a file by chance if it is very short, or if it is a plain word.
 UNIQUE_LENGTH_MIN, WORD_LENGTH_MAX = 7, 12
 
-_SUSPECT_NAME = re.compile(
-    "pass|pwd|pw(?![a-z])|secret|token|key|auth|cred|salt|private|cookie|licen[cs]e|signature|encrypt|dsn"
+_SUSPECT_NAME = re.compile("pass|pwd|pw(?![a-z])|secret|auth|cred|salt|private|cookie|licen[cs]e|signature|encrypt|dsn")
+#: "Key" and "token" are a lock service's everyday words. Only at the end of a name do they say what the value is.
+_KEY_WORD = re.compile("key|token")
+_KEY_NAME = re.compile(r"(?:key|token)s?(?:[_.-]?(?:\d+|b64|base64|hex|pem|value|data))?$")
+_DATA_KEY_NAME = re.compile(
+    r"^-*keys?$|(?<![a-z])(?:lock|mutex|lease|fence|fencing|owner|leader|election|resource|counter|job|queue|cache|hot"
+    r"|redis|partition|routing|shard|sort|idempotency|first|next|last|min|max)[_.-]?(?:key|token)s?(?:_?\d+)?$"
 )
+#: Unlike `orders-2024`, `sha256` or `WallClock`: a digit inside a word, capitals and digits, or a very long word.
+_GENERATED = re.compile(r"(?=[^\W_]{7})(?:\d*[A-Za-z]+\d+[A-Za-z]|[a-z]*[A-Z][A-Za-z]*\d|[^\W_]{16})|-[\da-f]{12}")
 _CLEAR_NAME = re.compile(
     r"(?:password|passwd|passphrase|(?<![a-z])pass|requirepass|masterauth|[_.-]pwd?|secret|secret_key_base|cli_auth"
     r"|(?:api|access|secret|private|encryption|signing|master|license)[_.-]?key"
@@ -70,14 +78,26 @@ def is_suspect(name: str, value: str) -> bool:
     if is_clear(name, value):
         return True
     words = _HARMLESS_WORDS.sub("", name.lower())
-    named = _SUSPECT_NAME.search(words) and not _SETTING_NAME.search(words)
+    named = (_SUSPECT_NAME.search(words) or _is_secret_key(words, value)) and not _SETTING_NAME.search(words)
     return bool(named and is_value(value) and not _QUANTITY.fullmatch(value))
 
 
 def is_clear(name: str, value: str) -> bool:
     """Return whether the name leaves no doubt that the value is a secret."""
     variable = _CLEAR_VARIABLE.fullmatch(name) and not (name.endswith("CLUSTER_TOKEN") or _QUANTITY.fullmatch(value))
-    return bool((variable or names_credential(name)) and is_value(value))
+    return bool((names_credential(name) or (variable and _is_secret_key(name.lower(), value))) and is_value(value))
+
+
+def may_be_clear(name: str) -> bool:
+    """Return whether `is_clear` accepts this name with some value."""
+    return names_credential(name) or _CLEAR_VARIABLE.fullmatch(name) is not None
+
+
+def _is_secret_key(name: str, value: str) -> bool:
+    """Return whether a lower-case name and its value are as in gossip_key=x, unlike lock_key=k1 or key_clock=wall."""
+    if _KEY_NAME.search(name) and not _DATA_KEY_NAME.search(name):
+        return True
+    return bool(_KEY_WORD.search(name) and _GENERATED.search(value))
 
 
 def names_credential(name: str) -> bool:
@@ -137,7 +157,8 @@ def in_output(text: str) -> Iterator[str]:
 
 def is_value(text: str) -> bool:
     """Return whether a text can be a secret, unlike a switch, a path or a placeholder."""
-    return not (_SWITCH.fullmatch(text) or _PATH.fullmatch(text) or _PLACEHOLDER.fullmatch(text))
+    is_path = _PATH.fullmatch(text) or (text.startswith("/") and os.path.exists(text))
+    return not (_SWITCH.fullmatch(text) or is_path or _PLACEHOLDER.fullmatch(text))
 
 
 def _in_logins(text: str) -> Iterator[str]:

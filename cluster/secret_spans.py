@@ -149,7 +149,7 @@ def _after(found: re.Match[str]) -> Span | None:
     """Return the span of the value that follows a name, if the name is that of a secret."""
     name, text = found[0], found.string
     in_connection_string = name.lower() == "pwd" and (name in _ODBC_NAMES or text.endswith(";", 0, found.start()))
-    if not (in_connection_string or secret_forms.is_clear(name, "any value")):
+    if not (in_connection_string or secret_forms.may_be_clear(name)):
         return None
     takes_argument = name.startswith("-") or name in _DIRECTIVES
     forms = {**_AFTER_NAME, "argument": _AFTER_OPTION} if takes_argument else _AFTER_NAME

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import importlib
+import re
 from typing import Any
 
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from cluster import linux_only
+from cluster import linux_only, public_names
 from cluster.cli_common import RootGroup
 from fencepost import option_defaults
 from fencepost.exits import UserError
@@ -69,6 +70,8 @@ FIRST_DAY = (
     ("suite", "audit", "check", "doctor", "docs"),
 )
 HELP_ALL = "--help-all"
+#: No option takes a password, except inside a URL or a command.
+_NAME_OR_PATH = re.compile(r"(?:--[\w-]+=)?([\w./-]+)")
 HIDDEN = {"field": "findings_page"}
 #: These only manage real processes. For commands that can also simulate, the place reports an unsupported platform.
 NEED_PROCESSES = {"test", "try", "doctor", "heal", "clean", "image"}
@@ -110,6 +113,7 @@ class LazyGroup(RootGroup):
         if (name := args[0]) in MODULES:
             if name in NEED_PROCESSES and (problem := linux_only.refusal(f"`{name}`")):
                 raise UserError(problem)
+            public_names.add(*(found[1] for word in args if (found := _NAME_OR_PATH.fullmatch(word))))
             command = load(name)
             if isinstance(command, TyperCommand):
                 options = _options(command)

@@ -15,6 +15,7 @@ from typing import Any
 from checker.claims.catalog import EXCLUSION, of_family
 from checker.claims.claim import Family
 from checker.severity import is_safety
+from cluster.redaction import formerly_masked
 from cluster.wire.fallback_decoder import UNLABELLED
 from fencepost.findings.signature import TEST_FAILURE, Signature
 from nemesis.kinds import RANDOM
@@ -26,6 +27,15 @@ _UNSEEN = ("fcntl ", "getlk ", "fstat ", "access ", "chmod ", "getxattr ", "setx
 def ids(signatures: Iterable[Signature]) -> list[str]:
     """Return the IDs of the signatures, each followed by its ID from before signatures included the library."""
     return list(dict.fromkeys(one.id for old in signatures for one in (old, replace(old, library=""))))
+
+
+def with_masked_names(signatures: Iterable[Signature]) -> list[Signature]:
+    """Return the other signatures that these had in the release that masked a name which contained a password."""
+    pairs = (
+        (now, replace(now, system=formerly_masked(now.system), library=formerly_masked(now.library)))
+        for now in signatures
+    )
+    return [then for now, then in pairs if then != now]
 
 
 def with_fewer_faults(signatures: Iterable[Signature]) -> list[Signature]:

@@ -59,6 +59,7 @@ def identify(
             others.append(replace(one, request=request))
     whole_runs = (former_ids.of_whole_run(document(run.results), system, library) for run in runs)
     others += former_ids.of_cases(claim, whole_runs, faultless=trigger.situation.startswith(NO_FAULT))
+    others += former_ids.with_masked_names([own, *others])
     return Violation(own, tuple(others))
 
 

@@ -14,6 +14,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from cluster import public_names
 from fencepost.report import explanation
 from fencepost.run_folder import RunFolder
 from nemesis.kinds import RANDOM
@@ -96,6 +97,7 @@ def lock_of(run: RunFolder) -> tuple[str, str]:
     system = str(run.section("system").get("name", ""))
     library, subject = run.section("library"), run.subject()
     adapter = str(library.get("adapter") or library.get("name") or "")
+    public_names.add(system, adapter, subject.name if subject else None)  # another process may have made the run
     if subject is None or subject.kind in ("file", "server") or not (adapter or subject.kind == "image"):
         return system, adapter
     return system, f"{subject.name} via {adapter}" if adapter else subject.name

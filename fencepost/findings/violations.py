@@ -71,6 +71,7 @@ def of_run(results: Mapping[str, Any], events: Sequence[Event], system: str, lib
         call, request = _targeted(evidence, timeline, events)
         signature = replace(own, situation=_situation(own, evidence, timeline), call=call, request=request)
         former, run = former_ids.of_violation(own, whole_run)
+        former = (*former, *former_ids.with_masked_names([signature]))
         follows = next((one.signature.claim for one in found if _explains(one, claim, evidence)), None)
         found.append(Violation(signature, former, evidence, follows is not None, follows, run))
     faultless = {one.signature for one in found if one.signature.situation == NO_FAULT}

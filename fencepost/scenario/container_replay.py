@@ -26,14 +26,19 @@ _VARIABLE = re.compile(r"""(?m)\$\{?([A-Za-z_]\w*)|^\s*(?:- *["']?([A-Z_][A-Z0-9
 _OF_THE_MACHINE = ("HOME", "PWD", "PATH", "USER", "UID", "GID", "HOSTNAME", "TMPDIR")
 
 
-def set_variables(deployment: Deployment) -> set[str]:
-    """Return the names of the environment's variables that the deployment uses."""
+def _texts(deployment: Deployment) -> list[str]:
+    """Return the texts in which Compose expands variables."""
     from cluster.places.docker.compose import project  # the Docker SDK is slow to import
 
     texts = [deployment.image or "", *deployment.command, *(value for _, value in deployment.environment)]
     for file in project.with_override(deployment.files) if deployment.files else ():
         texts.append(Path(file).read_text(errors="replace"))
-    found = _VARIABLE.findall("\n".join(texts).replace("$$", ""))
+    return texts
+
+
+def set_variables(deployment: Deployment) -> set[str]:
+    """Return the names of the environment's variables that the deployment uses."""
+    found = _VARIABLE.findall("\n".join(_texts(deployment)).replace("$$", ""))
     return {"COMPOSE_PROFILES", *map("".join, found)}.intersection(os.environ).difference(_OF_THE_MACHINE)
 
 
@@ -48,7 +53,11 @@ def with_variables(deployment: Deployment, resolved: dict[str, Any] | None = Non
         environment = {name: os.path.expandvars(value) for name, value in deployment.environment}
         service = {"command": [*map(os.path.expandvars, deployment.command)], "environment": environment}
         resolved = {"services": {"image": service}}
-    secrets = set(masking.secrets(resolved))
+    texts = _texts(deployment)
+    # No other variable is a part of a password that is written out, or that has a variable of its own.
+    visible = masking.register_variables(deployment.files, texts, deployment.compose_environment())
+    whole = {value for name, value in visible.items() if secret_forms.is_suspect(name, value)}
+    secrets = {secret for secret in masking.secrets(resolved) if secret not in whole and secret not in "".join(texts)}
     variables = dict(deployment.variables)
     for name in set_variables(deployment):
         value = variables[name] = os.environ[name]

@@ -30,6 +30,7 @@ from fencepost.scenario import (
     replay_code_lookup,
     reproduces,
     story,
+    unmasked_names,
 )
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.model import (
@@ -292,6 +293,7 @@ def override(
 
 def _validate(scenario: Scenario, document: Document, *, with_hosts: bool = True) -> None:
     """Validate the scenario as a whole, skipping rules that depend on an unreadable field."""
+    unmasked_names.register(scenario)
     justified = [
         complaint
         for complaint in rule_violations(scenario)

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 
+from cluster import public_names
 from cluster.redaction import MaskingFormatter
 from fencepost import audit_folder
 from fencepost.atomic_files import unwritable
@@ -39,6 +40,7 @@ def create(store: Path, scenario: str, now: datetime | None = None, *, link: boo
     """
     stamp = (now or datetime.now(UTC)).strftime(STAMP)
     parent = store / folder_name(scenario)
+    public_names.add(parent.absolute())
     try:
         ensure(store)
         parent.mkdir(exist_ok=True)

@@ -33,6 +33,10 @@ def of_failure(failure: Found, all_found: Sequence[Found]) -> list[Named]:
     if cause.panic:  # all exits with one code had one ID
         without_panic = triggers.details(cause._replace(panic=""))
         named.insert(0, (cause.claim, triggers.with_details(failure.plain_trigger, *without_panic)))
+    if cause.circumstance.startswith("fault at the "):  # the nodes had no roles while their leader was unknown
+        unaimed = cause._replace(circumstance="after the fault began")
+        for earlier in dict.fromkeys((unaimed, unaimed._replace(panic=""))):
+            named.append((cause.claim, triggers.with_details(failure.plain_trigger, *triggers.details(earlier))))
     return named
 
 

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from cluster import code_identity, registry, venvs
+from cluster import code_identity, public_names, registry, venvs
 from cluster.code_identity import Subject, SupportsSubjects
 from cluster.libraries.adapter_metadata import Adapter
 from cluster.libraries.clients import preferred_modules
@@ -53,6 +53,7 @@ class Provenance:
 
     def add_library(self, adapter: Adapter, environment: venvs.Environment) -> dict[str, Any]:
         """Store the adapter and its packages. Return the `library` section of versions.json. Raises OSError."""
+        public_names.add(adapter.file, f"{adapter.module}:{adapter.class_name}", *adapter.packages)
         if adapter.program is not None:
             return self._add_program(adapter, adapter.program)
         installed = venvs.installed(environment.python)
@@ -153,6 +154,7 @@ class Provenance:
         reported = place.subjects() if isinstance(place, SupportsSubjects) else ()
         parts = [server, *self._clients] if self._system_files else [*self._clients, server]
         components = [self._as_first_recorded(one) for one in (*parts, *reported, *self._system_files)]
+        public_names.add(*(component.name for component in components))
         chosen = next(one for kinds in _PRECEDENCE for one in components if one.kind in kinds)
         listed = [one.to_dict() for one in components]
         return {

@@ -12,11 +12,12 @@ from dataclasses import replace
 import msgspec
 
 import checker
+from cluster import public_names
 from cluster.places.ownership_markers import Harness
 from fencepost.atomic_files import write_json
 from fencepost.exits import UserError
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import Scenario
+from fencepost.scenario import Scenario, unmasked_names
 
 #: Incremented when an earlier version would misread the file. A new field with a default needs no new format.
 FORMAT = 1
@@ -50,6 +51,9 @@ class _Format(msgspec.Struct):
 
 def write(folder: RunFolder, scenario: Scenario, rules: Rules | None = None) -> None:
     """Write the record of a run that this process performs. Raises OSError."""
+    # Another process may have loaded the scenario and created the directory.
+    unmasked_names.register(scenario)
+    public_names.add(folder.path.parent.absolute())
     if rules is not None:  # the nodes' evidence has its own files
         rules = Rules(rules.claims, replace(rules.options, evidence=None))
     record = Record(FORMAT, scenario.name, scenario.system, scenario.seed, str(Harness.this()), rules)

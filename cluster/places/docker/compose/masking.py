@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from cluster import redaction, secret_forms
+from cluster import public_names, redaction, secret_forms
 from cluster.places.docker.compose.compose_cli import Document
 
 #: A larger file is data, not a secret or a configuration.
@@ -23,6 +23,9 @@ FILE_BYTES_MAX = 256_000
 MOUNTED_FILES_MAX = 200
 #: A shorter line of a secret, such as a brace, says nothing by itself.
 LINE_LENGTH_MIN = 8
+
+#: The fields that name something. The others hold values, in which a password is masked even if it equals a name.
+_NAMING_FIELDS = ("image", "name", "container_name", "hostname", "aliases", "source", "target", "context", "file")
 
 _SETTINGS_FILE = re.compile(r"(?i).*\.(conf|cnf|cfg|config|ini|env|hcl|json|properties|toml|ya?ml)|\.env\..*")
 _PASSWORD_FILE = re.compile(r"(?i)(.*[._-])?(password|passphrase|secret|token)(\.txt)?")
@@ -52,6 +55,7 @@ def register_variables(files: Sequence[str], texts: Iterable[str], environment: 
 
 def register(project: Document, variables: Mapping[str, str]) -> None:
     """Register the secrets of a resolved project. `variables` are those that Compose could see."""
+    public_names.add(*_names(project))
     _register(secrets(project))
     # A variable may also have come in through an included file or an `env_file`.
     values = "\n".join(_strings(project)).replace("$$", "$")
@@ -72,14 +76,14 @@ def masked(project: Document) -> Document:
     """Return a copy of the project without its secrets and extension fields."""
     _register(secrets(project))
 
-    def copy(value: Any) -> Any:
+    def copy(value: Any, field: str = "") -> Any:
         if isinstance(value, dict):
-            return {key: copy(one) for key, one in value.items() if not str(key).startswith("x-")}
+            return {key: copy(part, key) for key, part in value.items() if not str(key).startswith("x-")}
         if isinstance(value, list):
-            return [copy(one) for one in value]
+            return [copy(part, field) for part in value]
         if value is None or isinstance(value, bool):
             return value
-        text = redaction.redact(str(value))
+        text = redaction.redact(str(value), in_names=field not in _NAMING_FIELDS)
         return value if text == str(value) else text
 
     result: Document = copy(project)
@@ -117,6 +121,12 @@ def secrets(project: Document) -> Iterator[str]:
                     yield value
     for volume in filter(None, (project.get("volumes") or {}).values()):
         yield from secret_forms.in_settings(_literal((volume.get("driver_opts") or {}).get("o")))
+
+
+def _names(project: Document) -> Iterator[str | None]:
+    for name, service in project["services"].items():
+        yield from (name, service.get("image"))
+        yield from (_literal(mount.get("source")) for mount in service.get("volumes", ()))
 
 
 def _register(values: Iterable[str]) -> None:
