@@ -111,7 +111,8 @@ class Service:
         if not ready.complete:
             problems = [f"the cluster did not become ready: {ready.describe()}", *self.contract.breaches()]
             slow = ready.seconds >= ready_budget_s(self._scenario)
-            raise PhaseError("; ".join(problems) + (await self._remedy(ready.missing) if slow else ""))
+            remedy = await self._remedy(ready.missing) if slow else ""
+            raise PhaseError("; ".join(problems) + remedy + _which_nodes(self._scenario, ready.missing))
         if self.owns_nodes and isinstance(self.place, SupportsSetupJobs):
             for job in await self.place.await_jobs(ready_budget_s(self._scenario) - ready.seconds):
                 remedy = "raise `ready_timeout`, or give it `restart: unless-stopped` if it never ends"
@@ -207,6 +208,18 @@ class Service:
             except (PlaceError, PhaseError) as problem:
                 problems.append(str(problem))
         return problems
+
+
+def _which_nodes(scenario: Scenario, unready: Collection[str]) -> str:
+    """Ask whether the services that exited or never listened are nodes. Leaving them out unasked could hide a bug."""
+    if scenario.deployment is None or not scenario.deployment.files:
+        return ""
+    entries = zip(scenario.node_names(), scenario.deployment.services, strict=False)
+    serving = [entry for node, entry in entries if node not in unready]
+    if not serving and not scenario.deployment.other_services():
+        return ""
+    setting = f"`compose: {{file: FILE, services: [{', '.join(serving) or 'NAME, ...'}]}}`"
+    return f"\nif {' or '.join(unready)} is a job or a client, list only the lock servers: {setting}"
 
 
 def _create_place(scenario: Scenario, folder: RunFolder) -> tuple[Place, Contract]:

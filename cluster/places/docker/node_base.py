@@ -132,12 +132,6 @@ class ContainerNode:
             self._running_after = changes
         return state
 
-    async def has_finished(self) -> bool:
-        """Return whether the container has exited with code 0."""
-        assert self._container is not None
-        state = await self._containers.inspect(self._container)
-        return bool(state["Status"] == "exited" and state["ExitCode"] == 0)
-
     async def process_id(self) -> int | None:
         """Return the ID of the container's first process; None if it has ended, or is not visible on this machine."""
         if self._container is None or self._doomed:

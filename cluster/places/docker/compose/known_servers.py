@@ -11,7 +11,7 @@ from collections.abc import Iterable
 
 from cluster import systems
 from cluster.container_spec import split_reference
-from cluster.places.docker.compose import tiers
+from cluster.places.docker.compose import programs
 from cluster.places.docker.compose.compose_cli import Document
 from cluster.places.docker.compose.leader_probe import by_node
 from cluster.systems.base import Address, NodeStatus, NodeUnreachable, System
@@ -34,10 +34,10 @@ def recognize(nodes: Iterable[Document]) -> str | None:
 
 def _system_of(service: Document) -> str | None:
     image = split_reference(service.get("image", ""))[0].rpartition("/")[2]
-    program = next(iter(tiers.main_command(service)), "").rpartition("/")[2]
-    for system, images, programs in _SERVERS:
+    program = next(iter(programs.main_command(service)), "").rpartition("/")[2]
+    for system, images, executables in _SERVERS:
         # An image also has the server's tools, and may be the base of the team's own code.
-        if re.fullmatch(programs, program) or (re.fullmatch(images, image) and program in ("", "agent")):
+        if re.fullmatch(executables, program) or (re.fullmatch(images, image) and program in ("", "agent")):
             return system
     return None
 

@@ -35,6 +35,7 @@ from cluster.places.docker.compose import (
     tiers,
     upgrades,
 )
+from cluster.places.docker.compose.clients import Clients
 from cluster.places.docker.compose.compose_cli import Document
 from cluster.places.docker.compose.dead_names import DeadNames
 from cluster.places.docker.compose.directory import Host, directory_of
@@ -98,7 +99,8 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         self._node_services = tuple(self._services.values())
         found = tiers.of(self._project["services"], self._node_services, system.name)
         jobs = (name for tier in found if tier.role is Role.JOB for name in tier.services)
-        self._jobs = setup_jobs.SetupJobs(self._project["services"], jobs)
+        possible_jobs = Clients(self._project["services"], system.name).others
+        self._jobs = setup_jobs.SetupJobs(self._project["services"], jobs, possible_jobs)
         #: The tiers whose services have an agent as the nodes do, so that faults can name them.
         self.tiers = tuple(tier for tier in found if tier.takes_faults)
         self._services |= {name: name for tier in self.tiers for name in tier.services}
@@ -377,8 +379,6 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         # At the first start only: a check's interval, 30 s by default, must not count as recovery time.
         if node in self._healthy:
             return None
-        if len(self.nodes) > 1 and await self._node(node).has_finished():
-            return "if it is a one-shot job, leave it out by listing the lock servers in `services`"
         problem = self._checks.problem(self._services[node]) or await self._node(node).unhealthy()
         if problem is None and node == self.nodes[0]:
             problem = await self._unhealthy_service()

@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Iterable
 from typing import Any
 
-from cluster.places.docker.compose import images, tiers
+from cluster.places.docker.compose import images, programs
 from cluster.places.docker.compose.compose_cli import Document
 
 #: By a system's usual port: its usual ports for peers and monitoring, which a project may publish alone.
@@ -25,9 +25,9 @@ _REDIS_PORT = 6379
 
 def infer(service: Document, exposed: Collection[str], usual: int | None, name: str = "") -> int | None:
     """Return the client port, given the ports that the image exposes and the system's usual one; None if in doubt."""
-    if usual == _REDIS_PORT and tiers.is_sentinel(name, service):
-        usual, exposed = tiers.SENTINEL_PORT, ()
-    option = re.search(r"--port[= ](\d+)", " ".join(tiers.command_line(service)))
+    if usual == _REDIS_PORT and programs.is_sentinel(name, service):
+        usual, exposed = programs.SENTINEL_PORT, ()
+    option = re.search(r"--port[= ](\d+)", " ".join(programs.command_line(service)))
     if option and usual is not None and int(option[1]) in (declared(service) or [int(option[1])]):
         return int(option[1])
     for ports in (declared(service), _tcp_ports(service.get("ports", ())), _tcp_ports(exposed)):

@@ -18,6 +18,7 @@ from cluster.places.docker.compose import (
     masking,
     ports,
     profiles,
+    programs,
     recorded_project,
     tiers,
 )
@@ -159,7 +160,7 @@ def node_services(project: Document, listed: Sequence[str], system: str) -> tupl
             raise PlaceError(f"there is no service {name}; the project has {', '.join(services)}")
         if names.count(name) > 1:
             raise PlaceError(f"the service {name} is listed twice")
-        if tiers.scale(services[name]) != 1:
+        if programs.scale(services[name]) != 1:
             raise PlaceError(f"the service {name} has no replicas")
         if services[name].get("network_mode", "bridge") != "bridge":
             raise PlaceError(f"the service {name} has network_mode, but a node needs its own address")
@@ -189,14 +190,14 @@ def _which_nodes(services: Mapping[str, Document], system: str) -> str:
 def _split_replicas(services: dict[str, Document]) -> None:
     """Replace each service that has replicas by NAME-1, NAME-2, ..., which all answer to NAME, as its replicas did."""
     for name in services:
-        if tiers.scale(services[name]) > REPLICAS_MAX:
+        if programs.scale(services[name]) > REPLICAS_MAX:
             raise PlaceError(
-                f"the service {name} has {tiers.scale(services[name]):,} replicas; the limit is {REPLICAS_MAX}"
+                f"the service {name} has {programs.scale(services[name]):,} replicas; the limit is {REPLICAS_MAX}"
             )
-    if (total := sum(max(1, tiers.scale(service)) for service in services.values())) > CONTAINERS_MAX:
+    if (total := sum(max(1, programs.scale(service)) for service in services.values())) > CONTAINERS_MAX:
         raise PlaceError(f"the Compose project has {total:,} containers; the limit is {CONTAINERS_MAX}")
-    for name in [name for name, service in services.items() if tiers.scale(service) > 1]:
-        names = [f"{name}-{number}" for number in range(1, tiers.scale(services[name]) + 1)]
+    for name in [name for name, service in services.items() if programs.scale(service) > 1]:
+        names = [f"{name}-{number}" for number in range(1, programs.scale(services[name]) + 1)]
         if taken := services.keys() & names:
             raise PlaceError(f"a replica of {name} would have the name of the service {min(taken)}")
         service = services.pop(name)

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from cluster.errors import PlaceError
 from cluster.places.base import ProcessState
-from cluster.places.docker.compose import tiers
+from cluster.places.docker.compose import programs
 from cluster.places.docker.compose.compose_cli import Document
 from cluster.places.docker.node_base import ContainerNode
 from cluster.probe_pauses import pause_s
@@ -24,6 +24,9 @@ from cluster.redaction import redact
 
 #: The usual ways to keep a container for `docker exec`.
 _IDLES = re.compile(r"\bsleep (inf|\d{4}|\d+[hd])|\btail -[fF]|\bwhile (true|:); ?do sleep \w+; ?done")
+
+#: How long clients wait for a service that may be a job, or may run for good.
+POSSIBLE_JOB_S = 10.0
 
 logger = logging.getLogger(__name__)
 
@@ -46,22 +49,28 @@ overdue = Overdue()
 atexit.register(overdue.path.unlink, missing_ok=True)
 
 
-def awaited(services: tiers.Services, jobs: Iterable[str]) -> list[str]:
+def awaited(services: programs.Services, jobs: Iterable[str]) -> list[str]:
     """Return the jobs that can be expected to exit by themselves."""
     return [name for name in jobs if ends(services[name])]
 
 
 def ends(service: Document) -> bool:
     """Return whether a job can be expected to exit by itself."""
-    return not service.get("stdin_open") and not _IDLES.search(" ".join(tiers.command_line(service)))
+    return not service.get("stdin_open") and not _IDLES.search(" ".join(programs.command_line(service)))
 
 
 class SetupJobs:
-    """The jobs of one cluster. `notices` describes the optional ones that have failed."""
+    """The jobs of one cluster. `notices` describes the optional ones that have failed.
 
-    def __init__(self, services: tiers.Services, jobs: Iterable[str]) -> None:
-        self._digests = {name: _digest(name, services[name]) for name in awaited(services, jobs)}
-        self._optional = {name for name in self._digests if _is_optional(name, services)}
+    The `possible` jobs serve nothing, but only running them shows whether they exit.
+    """
+
+    def __init__(self, services: programs.Services, jobs: Iterable[str], possible: Iterable[str] = ()) -> None:
+        self._possible = {
+            name for name in possible if services[name].get("restart") not in ("always", "unless-stopped")
+        }
+        self._digests = {name: _digest(name, services[name]) for name in awaited(services, {*jobs, *self._possible})}
+        self._optional = {name for name in self._digests if _is_optional(name, services)} | self._possible
         self.notices: list[str] = []
 
     async def wait(self, containers: Mapping[str, ContainerNode], budget_s: float) -> list[str]:
@@ -77,12 +86,13 @@ class SetupJobs:
         while True:
             running = [name for name in running if not await self._has_ended(name, containers[name])]
             expected = [name for name in running if self._digests[name] not in overdue]
-            if not expected or time() - started_s >= budget_s:
+            limit_s = min(budget_s, POSSIBLE_JOB_S) if self._possible.issuperset(expected) else budget_s
+            if not expected or time() - started_s >= limit_s:
                 break
             await asyncio.sleep(pause_s(time() - started_s))
         for name in expected:
             overdue.add(self._digests[name])
-        return running
+        return [name for name in running if name not in self._possible]
 
     async def _has_ended(self, name: str, job: ContainerNode) -> bool:
         if await job.state() is not ProcessState.DEAD:
@@ -98,7 +108,7 @@ class SetupJobs:
         return True
 
 
-def _is_optional(job: str, services: tiers.Services) -> bool:
+def _is_optional(job: str, services: programs.Services) -> bool:
     """Return whether services depend on the job, and all of them with `required: false`."""
     dependencies = [one["depends_on"][job] for one in services.values() if job in one.get("depends_on", ())]
     return bool(dependencies) and all(one.get("required") is False for one in dependencies)

@@ -67,6 +67,14 @@ async def test_no_later_cluster_waits_for_a_job_that_did_not_end(monkeypatch):
     assert endless.state.await_count == 3
 
 
+@pytest.mark.parametrize(("grace_s", "polls"), [(PATIENCE_S, 3), (0, 1)])
+async def test_a_possible_job_is_awaited_briefly_and_may_go_on(grace_s, polls, monkeypatch):
+    monkeypatch.setattr(setup_jobs, "POSSIBLE_JOB_S", grace_s)
+    container = job(2)
+    assert await setup_jobs.SetupJobs({"a": {}}, (), ["a"]).wait({"a": container}, PATIENCE_S) == []
+    assert container.state.await_count == polls
+
+
 def test_the_awaited_jobs_are_named_before_the_start():
     services = {"store": {}, "seed": {}, "tools": {"stdin_open": True}}
     tiers = (Tier(Role.NODES, ("store",)), Tier(Role.JOB, ("seed", "tools")))
@@ -124,3 +132,19 @@ def test_a_run_passes_beside_a_failed_optional_job_and_an_endless_one(tmp_path, 
     (tmp_path / "s.yaml").write_text(f"library: redis-py\ncompose: compose.yaml\ntime_limit: 3s\n{team.WORKLOAD}")
     code, output = team.fencepost(tmp_path, "run", "s.yaml")
     assert (code, "optional job failed: seed" in output, "the job job-worker" in output) == (0, True, False)
+
+
+@pytest.mark.containers
+@pytest.mark.slow
+def test_a_job_that_looks_like_a_node_is_found_out_and_the_answer_runs(tmp_path):
+    node = {"image": team.redis_image(), "command": ["--protected-mode", "no", "--save", ""]}
+    services = {"store1": node, "store2": node | {"command": ["--version"]}}
+    (tmp_path / "compose.yaml").write_text(yaml.safe_dump({"services": services}))
+    scenario = f"library: redis-py\ntime_limit: 3s\n{team.WORKLOAD}\n"
+    (tmp_path / "s.yaml").write_text(f"{scenario}compose: compose.yaml")
+    answer = "compose: {file: FILE, services: [store1]}"
+    code, output = team.fencepost(tmp_path, "run", "s.yaml")
+    assert (code, answer in output) == (255, True), output
+    (tmp_path / "s.yaml").write_text(scenario + answer.replace("FILE", "compose.yaml"))
+    code, output = team.fencepost(tmp_path, "run", "s.yaml")
+    assert code == 0, output

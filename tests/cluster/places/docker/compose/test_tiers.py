@@ -6,6 +6,7 @@ import pytest
 import yaml
 
 from cluster import systems
+from cluster.container_spec import Role
 from cluster.errors import DeploymentError
 from cluster.places.docker.compose import images, project, tiers
 from cluster.systems.base import client_nodes
@@ -113,6 +114,14 @@ def resolved(text):
         ("postgresql", SIBLINGS, "nodes db, one-shot job grant-rights init-schema"),
         ("postgresql", SIBLINGS + "fill: {image: postgres, command: psql, depends_on: [grant-rights]}", SQL_JOBS),
         ("tcp", OWN_CLIENT, "nodes roach1 roach2, one-shot job init-schema rights"),
+        (
+            "redis",
+            "{r: {image: redis}, migration-api: {image: y, healthcheck: {test: up}}}",
+            "nodes r, other service migration-api",
+        ),
+        ("tcp", "{a: &a {image: x, expose: [1]}, init: {<<: *a, command: fill}}", "nodes a, one-shot job init"),
+        ("mysql", "{a: {image: percona}, b: {image: mysql, command: /fill.sh a}}", "nodes a, other service b"),
+        ("mysql", "{db1: {image: mysql, ports: [1]}, db2: {image: mysql, command: /follow.sh db1}}", "nodes db1 db2"),
         ("tcp", AGENTS, "nodes consul-bootstrap peer"),
         ("redis", WORKER, "nodes redis, other service job-worker, one-shot job seed"),
         ("tcp", "{lock: {image: x}, job_queue: {image: y}}", "nodes lock, other service job_queue"),
@@ -161,3 +170,31 @@ def test_an_unknown_port_is_asked_for_with_the_images_ports():
 def test_clients_connect_to_the_services_that_are_named_sentinels():
     nodes = ["redis-master", "redis-sentinel-1", "redis-slave-1", "redis-slave-2"]
     assert client_nodes(systems.create("redis-sentinel"), nodes) == ["redis-sentinel-1"]
+
+
+MYSQL = "db1: {image: mysql, ports: [3306]}"
+MONGO = "db1: {image: mongo, command: mongod --replSet rs}\ndb2: {image: mongo, command: --replSet rs}"
+OWN = "db1: &node {image: x, command: python server.py, expose: [80]}\ndb2: *node"
+
+
+@pytest.mark.parametrize("name", ["init-schema", "enable-auth", "db3", "db-replica", "mysql"])
+@pytest.mark.parametrize(
+    ("system", "servers", "client", "role"),
+    [
+        ("mysql", MYSQL, "image: mysql, command: mysql -h db1 -e create, restart: on-failure", Role.JOB),
+        ("mysql", MYSQL, "image: mysql, command: [sh, -c, 'sleep 5; mysql <schema.sql']", Role.JOB),
+        ("mysql", MYSQL, "image: mysql, command: mysql -h db1, restart: always", Role.OTHER),
+        ("mysql", "db1: {build: {context: .}}", "image: mysql, command: mysql -h db1", Role.JOB),
+        ("mongodb", MONGO, "image: mongo, command: mongo --host db1", Role.JOB),
+        ("etcd", "db1: {image: etcd}", "image: etcd, command: etcdctl auth enable", Role.JOB),
+        ("tcp", "db1: {image: lock}", "image: lock, command: lock --host=db1:80", Role.JOB),
+        ("tcp", OWN, "<<: *node, command: curl db1", Role.JOB),
+        ("tcp", OWN, "image: x, command: [sh, -c, 'until curl db1; do sleep 1; done']", Role.JOB),
+        ("tcp", OWN, "image: x, command: python warm.py", None),  # it may or may not exit
+    ],
+)
+def test_a_client_is_no_node_whatever_its_name(system, servers, client, role, name):
+    document = resolved(f"{servers}\n{name}: {{{client}}}")
+    nodes, rest = tiers.of(document["services"], project.node_services(document, (), system), system)
+    assert (nodes.services, rest.services) == (tuple(yaml.safe_load(servers)), (name,))
+    assert role in (None, rest.role)
