@@ -29,6 +29,9 @@ NO_PEER = struct.pack(">qqi", -65536, 0, -1)
 #: Nodes live for about a minute, too briefly for the optimizing compiler or a parallel collector to pay off.
 SHORT_LIVED = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData")
 
+#: Otherwise each status probe adds a line to the log.
+_QUIET_PROBES = "-Dorg.slf4j.simpleLogger.log.org.apache.zookeeper.server.NIOServerCnxn=warn"
+
 DEBIAN_JAR = "/usr/share/java/zookeeper.jar"
 
 #: $4 is the jar. Debian's lists its dependencies in its manifest; an Apache distribution has them all in lib/.
@@ -75,7 +78,7 @@ class ZooKeeper(Server):
         if node.peers:
             for name, address in {**peer.peers, node.id: peer.advertise or peer.listen}.items():
                 config += f"server.{name.lstrip('n')}={address}:{elections[name].port}\n"
-        command = [self.program, self.memory, *SHORT_LIVED]
+        command = [self.program, self.memory, *SHORT_LIVED, _QUIET_PROBES]
         command += ["org.apache.zookeeper.server.quorum.QuorumPeerMain", str(data / "zoo.cfg")]
         return shell(START, data, node.id.lstrip("n"), config, self.classes, *command)
 

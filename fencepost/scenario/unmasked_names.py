@@ -15,6 +15,7 @@ def register(scenario: Scenario) -> None:
     public_names.add(scenario.version, scenario.server_version, scenario.path and os.path.abspath(scenario.path))
     public_names.add(auth.user, auth.password, auth.password_file)  # the password is a variable's name here
     public_names.add(*(step.id for step in scenario.workload.steps or ()), *(fault.id for fault in scenario.nemesis))
+    public_names.add(*scenario.roles)
     if tls is not None:
         public_names.add(tls.ca, tls.cert, tls.key, tls.name)
     if deployment is not None:
