@@ -17,6 +17,10 @@ GRACE_NS = NANOSECONDS
 EARLY_NS = NANOSECONDS // 10
 #: A client pause up to this long, such as a garbage collection, exempts a delay of the same length and nothing more.
 SHORT_PAUSE_NS = 2 * NANOSECONDS
+#: How long a service and its clients may take to recover from a fault, unless the scenario states a bound.
+RECOVERY_NS = 30 * NANOSECONDS
+#: A failover that the history does not show may take this long: twice the longest common failure detector.
+FAILOVER_NS_MAX = 120 * NANOSECONDS
 
 #: How long a free key may be refused: waiters poll, and a busy service answers late.
 FREE_NS = 3 * NANOSECONDS

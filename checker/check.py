@@ -28,6 +28,7 @@ from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder, short
 from checker.faults import unseen_syncs
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import Exemptions
+from checker.faults.fault_scope import nanoseconds
 from checker.faults.known_limits import STATE_LOSSES, declaration
 from checker.history import Event, History, Operation, paused_collector, read
 from checker.lock import overlaps, precedence
@@ -41,7 +42,7 @@ from checker.verdict import COVERAGE, ClaimResult, Finding, Results, Verdict
 if TYPE_CHECKING:
     import networkx as nx
 
-_CHECKS = {claim.name: claim.check for claim in CATALOG.values() if claim.check is not None}
+_CHECKS = {claim.name: claim.check for claim in CATALOG.values()}
 
 #: Every claim that can be checked.
 CLAIMS = tuple(_CHECKS)
@@ -108,7 +109,7 @@ def check(
         warnings = (*history.warnings, *_exempted_overlaps(results, promises))
         warnings += (*unexpected_exceptions.warnings(results.get(unexpected_exceptions.CLAIM)),)
         if node_exits.CLAIM in wanted:
-            warnings += (*node_exits.notes(history.events, timeline),)
+            warnings += (*node_exits.notes(history.events, timeline, options.recovery_s_max),)
         if replica_digests.CLAIM in wanted and options.evidence is None:
             warnings += (*replica_digests.warnings(history.events),)
         if options.plan is not None:
@@ -133,6 +134,7 @@ def exemptions_of(operations: Sequence[Operation], timeline: Timeline, options: 
         abandons=options.outlive,
         fails_over=options.fails_over,
         writes=options.writes,
+        recovery_ns=nanoseconds(options.recovery_s_max),
     )
 
 

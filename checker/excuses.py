@@ -5,7 +5,7 @@ its calls reach into the fault's period from both sides, and its symptom's own r
 findings for this, and are cut afterwards, so that excused ones cannot crowd out a violation.
 
 Most lost grants never become findings: `checker.faults.exemptions` shortens those grants beforehand. The exception is a
-fixed lease under a clock jump. `checker.claims.node_exits` applies the rows about exits.
+server's clock jump. `checker.claims.node_exits` applies the rows about exits.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
 
-from checker.bounds import FREE_NS, GRACE_NS
-from checker.claims import fencing
+from checker.bounds import FREE_NS, GRACE_NS, OVERRUN_NS
+from checker.claims import fencing, leases, sole_holder
 from checker.claims.catalog import EXCLUSION
-from checker.faults.exemptions import NO_EXPIRY, Exemptions, Threat, doubted, latest_expiry_ns
+from checker.faults.exemptions import NO_EXPIRY, OTHER_CLOCK, Exemptions, Threat, doubted, latest_expiry_ns
 from checker.faults.fault_scope import FOREVER, nanoseconds
 from checker.faults.known_limits import LEFTOVER, LIMITS, SERVER_CLOCK, Symptom
 from checker.history import History, Operation
@@ -30,7 +30,7 @@ from checker.verdict import ClaimResult, Finding, Verdict
 
 #: The symptom that a finding is, by its claim and its kind. None stands for any kind.
 _SYMPTOMS: dict[tuple[str, str | None], Symptom] = {
-    **{(claim, None): Symptom.LOST_GRANT for claim in EXCLUSION},
+    **{(claim, None): Symptom.LOST_GRANT for claim in EXCLUSION if claim != sole_holder.CLAIM},
     ("fencing", "duplicate"): Symptom.STALE_TOKEN,
     ("fencing", "order"): Symptom.STALE_TOKEN,
     ("linearizable", None): Symptom.FORGOTTEN_CALL,
@@ -100,22 +100,46 @@ class Excuses:
             since = self._first_possible_holder(calls[0]).invoke.time
         doubtful = None
         # The latest fault explains for the longest.
-        for threat in self._threats.latest_first(since, max(call.last_time for call in calls)):
-            if symptom in LIMITS[threat.reason].symptoms and self._still_explains(threat, symptom, calls):
-                if symptom is Symptom.LINGERING_GRANT and self._promises.lease == "never":
-                    return threat._replace(doubt=NO_EXPIRY)  # as a limit, it would never end
-                if threat.doubt is None:
-                    return threat
-                doubtful = threat
+        for fault in self._threats.latest_first(since, max(call.last_time for call in calls)):
+            if symptom not in LIMITS[fault.reason].symptoms or not self._still_explains(fault, symptom, calls):
+                continue
+            threat = self._by_clock(fault, symptom, finding) if fault.reason == SERVER_CLOCK else fault
+            if threat is None:
+                continue
+            if symptom is Symptom.LINGERING_GRANT and self._promises.lease == "never":
+                return threat._replace(doubt=NO_EXPIRY)  # as a limit, it would never end
+            if threat.doubt is None:
+                return threat
+            doubtful = threat
         return doubtful
+
+    def _by_clock(self, threat: Threat, symptom: Symptom, finding: Finding) -> Threat | None:
+        """Return a clock jump if one of its size and direction, on its servers, can produce the finding; else None."""
+        calls = self._calls(finding)
+        if symptom is Symptom.LINGERING_GRANT:
+            return threat  # its end has allowed for the size
+        ended_early = finding.claim == leases.CLAIM and "late_s" not in finding.data
+        if ended_early or (symptom is Symptom.LOST_GRANT and not finding.data.get("stale_token")):
+            return self._exemptions.ended_by_clock(threat, calls)
+        last = max(call.last_time for call in calls)
+        shifts = self._exemptions.shifts.overlapping(min(threat.start, calls[0].invoke.time), last)
+        mistimed_ns = nanoseconds(abs(finding.data.get("late_s") or 0))
+        if mistimed_ns > OVERRUN_NS + sum(shift.size_ns for shift in shifts):
+            return None
+        involved = self._exemptions.involved(calls)
+        if involved is None or any(shift.nodes & involved for shift in shifts):
+            return threat
+        # Another server can only have ended a lease, and with it the lock's record.
+        ended = any(shift.can_shorten(last, last, involved) for shift in shifts)
+        return threat._replace(doubt=OTHER_CLOCK) if ended else None
 
     def _still_explains(self, threat: Threat, symptom: Symptom, calls: Sequence[Operation]) -> bool:
         if symptom is Symptom.LOST_GRANT:
             # `Exemptions` has judged all other losses, and would have shortened the grant.
-            return threat.reason == SERVER_CLOCK and self._exemptions.may_have_ended(threat, calls)
+            return threat.reason == SERVER_CLOCK
         life = latest_expiry_ns(self._promises, calls[0].lease_ns)
         if symptom is Symptom.WRONG_ANSWER:
-            return calls[-1].invoke.time <= threat.end + life
+            return calls[-1].invoke.time <= threat.end + (life if life < FOREVER else self._exemptions.recovery_ns)
         if symptom is Symptom.LINGERING_GRANT:
             expired = self._exemptions.expires_by(calls[0], max(threat.end, threat.resumed), life)
             serves = self._last_grant >= min(threat.end, calls[-1].last_time)

@@ -114,6 +114,8 @@ def _proof(case: _Case, claim: str, result: ClaimResult) -> Proof:
         raise NoProofError("the history does not exercise this claim")
     if claim == mutual_exclusion.CLAIM and not _has_tokens(case):
         raise NoProofError("a proof needs tokens, expiring leases and the promise to survive every server fault")
+    if result.verdict is Verdict.VALID and result.excused:
+        raise NoProofError("the verdict rests on a known limit, which the verifier does not accept")
     if claim == mutual_exclusion.CLAIM and not holders.provable(case.judged):
         raise NoProofError(holders.UNPROVABLE)
     if claim == "fencing" and result.verdict is Verdict.VALID and any(map(reentries, case.recorded.by_key.values())):

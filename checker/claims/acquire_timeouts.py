@@ -1,8 +1,8 @@
 """The claim `timely`: an acquire waits for as long as it was asked to.
 
 An acquire violates it by exceeding its `wait_ms` by more than `OVERRUN_NS`, by raising in the middle of its wait, or by
-giving up a wait without a limit. (A library that refuses by raising does so at once or at the end.) A call is judged
-until a fault disturbs it. Short client pauses and stalls extend the limit.
+giving up a wait without a limit. (A library that refuses by raising does so at once or at the end.) The limit is
+extended by stalls, and by the time that faults explain (`checker.faults.open_calls`).
 """
 
 from __future__ import annotations
@@ -12,7 +12,8 @@ from collections import Counter
 from checker.bounds import MIDDLE_NS, OVERRUN_NS
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder, make_room
-from checker.faults.disturbed_time import DisturbedTime
+from checker.faults import open_calls
+from checker.faults.disturbed_time import DisturbedTime, covered_ns
 from checker.faults.faults_during_calls import DISTURBED
 from checker.history import History, Operation
 from checker.operations import OPEN, refused, setup_ns, wait_end
@@ -36,7 +37,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
         asked = one.value
         if "abandon_ms" in asked or not isinstance(asked.get("wait_ms"), _NUMBER):
             continue
-        if (faulty_ns := calm.disturbed_ns(one)) is None:
+        if (faulty_ns := _faulty_ns(one, time)) is None:
             exempted[DISTURBED] += 1
             continue
         began, end = one.invoke.time, one.completion.time
@@ -60,6 +61,17 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
     numbers = {"acquires": judged, "violations": violations, "latest_s": round(longest_ns / NANOSECONDS, 3)}
     verdict = Verdict.INVALID if violations else Verdict.VALID
     return ClaimResult(verdict, tuple(findings), numbers, judged, dict(exempted))
+
+
+def _faulty_ns(call: Operation, time: DisturbedTime) -> int | None:
+    """Return how much (ns) of the call's duration faults explain; None if they explain all of it."""
+    if time.faults.is_within_outage(call, time.exemptions.recovery_ns):
+        return None
+    faults = time.faults.during(call)
+    if (paused_ns := open_calls.short_pauses_ns(faults)) is not None:
+        return paused_ns
+    faulty_ns = covered_ns(open_calls.explained(call, faults, time.exemptions), call.invoke.time, call.last_time)
+    return faulty_ns if faulty_ns < call.last_time - call.invoke.time else None
 
 
 def _gave_up_early(one: Operation, *, stalled: bool) -> bool:

@@ -9,7 +9,8 @@ free, or a semaphore had a permit left. The claim is violated if, within such ga
 
 Only undisturbed time counts as waiting (`checker.faults.disturbed_time`). That excludes the first lease of a
 candidate that wins an election: it may have to watch an abandoned lease for its whole duration.
-`checker.claims.reacquire_after_heal` adds the rules for calls that keep failing and for the final phase.
+`checker.claims.reacquire_after_heal` adds the rules for calls that keep failing and for the final phase, and
+`checker.claims.minority_outages` those for faults that the lock promises to survive.
 """
 
 from __future__ import annotations
@@ -21,13 +22,14 @@ from itertools import zip_longest
 from typing import NamedTuple
 
 from checker.bounds import FREE_NS, ISOLATED_NS, LONG_NS, REFUSALS_MIN, RELEASED_NS, SETTLE_NS
-from checker.claims import reacquire_after_heal
+from checker.claims import minority_outages, reacquire_after_heal
 from checker.claims.possible_holds import Span, by_period, spans_of_key
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder, make_room
+from checker.faults import open_calls
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.fault_scope import FOREVER
-from checker.faults.faults_during_calls import DISTURBED, FaultWindows
+from checker.faults.faults_during_calls import DISTURBED
 from checker.history import History, Operation
 from checker.operations import OPEN, refused, wait_end, was_leading
 from checker.options import Options
@@ -51,7 +53,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, optio
     permits = time.exemptions.promises.permits
     findings: list[Finding] = []
     violations = 0
-    attempts, served, disturbed = time.once("attempts", lambda: _attempts(history, time.faults))
+    attempts, served, disturbed = time.once("attempts", lambda: _attempts(history, time))
     unserved = sum(map(len, attempts.values()))
     for key, calls in attempts.items():
         operations = history.by_key[key]
@@ -66,6 +68,10 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, optio
         for asked, free, last in found:
             if make_room(findings, key, narrator.findings_max):
                 findings.append(_finding(asked, free, last, narrator, permits))
+    for finding in minority_outages.findings(CLAIM, history, narrator, time, options):
+        violations += 1
+        if make_room(findings, finding.key, narrator.findings_max):
+            findings.append(finding)
     numbers = {"in_vain": unserved, "violations": violations}
     verdict = Verdict.INVALID if violations else Verdict.VALID
     result = ClaimResult(
@@ -74,7 +80,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, optio
     return reacquire_after_heal.add(result, CLAIM, history, narrator, time, options, history.by_key)
 
 
-def _attempts(history: History, calm: FaultWindows) -> tuple[dict[str, list[AcquireAttempt]], int, int]:
+def _attempts(history: History, time: DisturbedTime) -> tuple[dict[str, list[AcquireAttempt]], int, int]:
     """Return each key's undisturbed attempts, the number of prompt grants, and the number of disturbed attempts."""
     attempts: dict[str, list[AcquireAttempt]] = {}
     served = disturbed = 0
@@ -85,12 +91,18 @@ def _attempts(history: History, calm: FaultWindows) -> tuple[dict[str, list[Acqu
         if call.outcome == "ok" and not _waited(call):
             served += 1
         elif call.outcome == "ok" or _unserved(call):
-            if (since := calm.since(call)) is None:
+            if (since := _waiting_since(call, time)) is None:
                 disturbed += 1
             else:
                 attempt = AcquireAttempt(call, since)
                 attempts.setdefault(call.key, []).append(_after_watching(attempt) if election else attempt)
     return dict(sorted(attempts.items())), served, disturbed
+
+
+def _waiting_since(call: Operation, time: DisturbedTime) -> int | None:
+    if time.faults.is_within_outage(call, time.exemptions.recovery_ns):
+        return None
+    return open_calls.waiting_since(call, time.faults.during(call), time.exemptions)
 
 
 def _after_watching(attempt: AcquireAttempt) -> AcquireAttempt:

@@ -31,6 +31,7 @@ from checker.claims import (
     renewing_checks,
     replica_agreement,
     semaphore_permits,
+    sole_holder,
     unexpected_exceptions,
 )
 from checker.claims.claim import Case, Claim, Family, Severity
@@ -57,7 +58,8 @@ MEANING_WITHOUT_LEASE = ("Until the holder releases the lock, no other client ma
 def _mutual_exclusion(case: Case) -> ClaimResult:
     checks = renewing_checks.RenewingChecks(case.settled.history, case.timeline, case.promises)
     claim, history, ordered = mutual_exclusion, checks.history, case.promises.tokens != "none"
-    decide = partial(claim.check, history, case.narrator, case.timeline, ordered=ordered, prefilter=case.prefilter)
+    timeline = case.exemptions.overlap_timeline
+    decide = partial(claim.check, history, case.narrator, timeline, ordered=ordered, prefilter=case.prefilter)
     found = partial(overlaps.find_overlaps, ordered=ordered, prefilter=True)
     return checks.explained(claim.with_exemptions(history, case.exemptions, decide, found))
 
@@ -236,7 +238,9 @@ _RECORDS = (
     Claim(
         name=node_exits.CLAIM,
         check=lambda case: client_exits.add(
-            node_exits.check(case.history.events, case.timeline), case.history, case.exemptions
+            node_exits.check(case.history.events, case.timeline, case.options.recovery_s_max),
+            case.history,
+            case.exemptions,
         ),
         severity=Severity.AVAILABILITY,
         family=Family.LIVENESS,
@@ -267,7 +271,11 @@ _RECORDS = (
     Claim(
         name="order",
         check=lambda case: fairness.check(
-            case.history, case.narrator, case.timeline, margin_s=case.options.overtaking_s_min
+            case.history,
+            case.narrator,
+            case.timeline,
+            margin_s=case.options.overtaking_s_min,
+            recovery_ns=case.exemptions.recovery_ns,
         ),
         severity=Severity.AVAILABILITY,
         family=Family.FAIRNESS,
@@ -385,7 +393,9 @@ _RECORDS = (
     ),
     Claim(
         name="alone",
-        check=None,
+        check=lambda case: sole_holder.check(
+            case.history, case.narrator, case.exemptions.strict, case.promises.permits
+        ),
         severity=Severity.SAFETY,
         family=Family.EXCLUSION,
         rank=0,

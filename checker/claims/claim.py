@@ -64,7 +64,7 @@ class Case(msgspec.Struct, frozen=True):
 class Claim:
     """Everything that the checker and the reports know about one claim.
 
-    - `check` decides it. None: it is decided from recordings only (`checker.recordings`).
+    - `check` decides it.
     - `rank` orders violations for explanation, lowest first. Finding IDs depend on it, so released ranks never change.
     - `description` states what holds if it is valid. `harm` completes "unsafe: ..." or names the availability problem.
       `meaning` tells a newcomer why a violation matters.
@@ -74,7 +74,7 @@ class Claim:
     """
 
     name: str
-    check: Callable[[Case], ClaimResult] | None
+    check: Callable[[Case], ClaimResult]
     severity: Severity
     family: Family
     rank: int

@@ -3,36 +3,39 @@
 The arrival order of nearly simultaneous requests is unknown, so only a request sent more than a margin later counts. A
 waiter was overtaken if such a request got a smaller token, or was granted during a wait that then timed out.
 
-The queue lives in the leader's memory, and requests can be lost. A waiter is therefore exempt if a fault was active or
-the leader changed during its wait.
+The queue lives in the leader's memory, and requests can be lost. A waiter is therefore exempt if a fault hit a server
+or one of the two clients, or the leader changed, during its wait. It must queue again one recovery bound later.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from checker.bounds import RECOVERY_NS
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder
+from checker.faults.affected_clients import affected_by
 from checker.history import History, Operation
 from checker.operations import OPEN, wait_end
-from checker.timeline import NANOSECONDS, Timeline
+from checker.timeline import NANOSECONDS, Leader, Timeline
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "order"
 
 
-def check(history: History, narrator: FindingBuilder, timeline: Timeline, *, margin_s: float) -> ClaimResult:
+def check(
+    history: History, narrator: FindingBuilder, timeline: Timeline, *, margin_s: float, recovery_ns: int = RECOVERY_NS
+) -> ClaimResult:
     findings: list[Finding] = []
     waiters = overtaken = 0
     exempt: set[int] = set()
     timeline = timeline.with_attempts()
-    changes = [after.index for _, after in timeline.leader_changes()]
+    changes = [after for _, after in timeline.leader_changes()]
     for operations in history.by_key.values():
         waiting = [one for one in operations if one.f == "acquire" and one.value.get("wait_ms") and _waited(one)]
         waiters += len(waiting)
         for waiter, other in _overtaken(waiting, operations, int(margin_s * NANOSECONDS)):
-            end = max(waiter.end, other.end)
-            if timeline.active(waiter.index, end) or any(waiter.index <= change <= end for change in changes):
+            if _may_have_lost_place(waiter, other, timeline, changes, recovery_ns):
                 exempt.add(waiter.index)
                 continue
             overtaken += 1
@@ -41,6 +44,19 @@ def check(history: History, narrator: FindingBuilder, timeline: Timeline, *, mar
     verdict = Verdict.INVALID if findings else Verdict.VALID
     exempted = {"overtaken during a fault or leader change": len(exempt)} if exempt else {}
     return ClaimResult(verdict, tuple(findings[: narrator.findings_max]), numbers, waiters - len(exempt), exempted)
+
+
+def _may_have_lost_place(
+    waiter: Operation, other: Operation, timeline: Timeline, changes: Sequence[Leader], recovery_ns: int
+) -> bool:
+    end = max(waiter.end, other.end)
+    since_s = (other.invoke.time - recovery_ns) / NANOSECONDS
+    clients = {timeline.client(waiter.process), timeline.client(other.process)}
+    for fault in timeline.active(waiter.index, end):
+        touched = affected_by(fault) if timeline.clients else None
+        if (touched is None or touched & clients) and (fault.end_s is None or fault.end_s >= since_s):
+            return True
+    return any(waiter.index <= change.index <= end and change.time_s >= since_s for change in changes)
 
 
 def _waited(operation: Operation) -> bool:

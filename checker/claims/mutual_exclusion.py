@@ -6,7 +6,7 @@ release, renew or inspect also counts as a grant, with an unknown lease.
 
 A lease's length depends on the declared clock error. An overlap during a fault that breaks this assumption (its
 `breaks` names "clock_error") says nothing about the service, and makes the claim `unknown`. A slow clock is no
-exemption, because it ends no lease early.
+exemption, because it ends no lease early. Nor are jumps that are smaller than what was left of each lease.
 """
 
 from __future__ import annotations
@@ -18,7 +18,8 @@ from typing import Any, NamedTuple
 
 from checker.explain import renewals, two_op_cycles
 from checker.explain.finding_messages import FindingBuilder, make_room
-from checker.faults.exemptions import CLOCK_ERROR, Exemptions, broken_assumption
+from checker.faults.clock_shifts import CLOCK_ERROR, broken_assumption, jumped_ns
+from checker.faults.exemptions import Exemptions
 from checker.history import History, Operation
 from checker.lock import precedence
 from checker.lock.grant_intervals import PROOFS, LeaseTerms, calls_by_grant
@@ -119,13 +120,22 @@ class Tally:
             self._findings.append(Finding(self._claim, Verdict.UNKNOWN, headline, key, data={"kind": "undecided"}))
             return
         for clash in found:
-            holds = (clash.second, clash.first, *clash.waited_for, *clash.beside)
-            broken = broken_assumption(self._timeline, min(hold.asked[1] for hold in holds), clash.second.shown[1])
+            broken = self._broken_assumption(clash)
             self._exempt += broken is not None
             self._violations += broken is None
             if make_room(self._findings, key, self._narrator.findings_max):
                 found_by = _Cited(operations, whole or operations.__getitem__)
                 self._findings.append(finding(found_by, clash, broken, self._narrator, self._terms, self._claim))
+
+    def _broken_assumption(self, clash: Overlap) -> Fault | None:
+        """Return a clock fault that can have ended one of the overlap's leases in time; None if there is none."""
+        holds = (clash.second, clash.first, *clash.waited_for, *clash.beside)
+        asked = min(hold.asked[1] for hold in holds)
+        shown_ns, shown = max(hold.shown for hold in holds)
+        expiry_ns = min((since[0] + length for hold in holds for since, length in hold.leases), default=0)
+        if shown_ns + jumped_ns(self._timeline, asked, shown) < expiry_ns:
+            return None
+        return broken_assumption(self._timeline, asked, clash.second.shown[1])
 
     def result(self, grants: int, unmeasured: int) -> ClaimResult:
         """Return the claim's result, given the total number of `grants`, of which `unmeasured` have no known lease."""

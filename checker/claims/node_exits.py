@@ -3,7 +3,7 @@
 The runner writes the event "exit" when it finds a node dead that no fault holds down. The claim is checked whenever a
 history has such an event. These exits are known limits, unless the node died of a memory or arithmetic error:
 
-- a clean exit after a fault, if the service's restart policy starts the node again;
+- a clean exit within the recovery bound of a server's fault, if the service's restart policy starts the node again;
 - an exit after the node's files were damaged or it was removed from the cluster, since it should then refuse to serve;
 - an exit soon after its writes have failed or stalled, since a node may give up on such a disk.
 
@@ -17,7 +17,9 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
 from checker import panics
+from checker.bounds import RECOVERY_NS
 from checker.events import NEMESIS, Event
+from checker.faults.affected_clients import affected_by
 from checker.faults.known_limits import FAILED_DISK, GIVING_UP_S, RESTART_POLICY, UNFIT_NODE
 from checker.faults.traits import traits
 from checker.timeline import NANOSECONDS, Timeline
@@ -38,8 +40,8 @@ def exits(events: Iterable[Event]) -> list[Event]:
     return [one for one in events if one.f == EXIT and one.process == NEMESIS and "node" in (one.value or {})]
 
 
-def check(events: Sequence[Event], timeline: Timeline) -> ClaimResult:
-    judged = [(one, _exemption(one, events, timeline)) for one in exits(events)]
+def check(events: Sequence[Event], timeline: Timeline, recovery_s: float = RECOVERY_NS / NANOSECONDS) -> ClaimResult:
+    judged = [(one, _exemption(one, events, timeline, recovery_s)) for one in exits(events)]
     findings = tuple(_finding(one, timeline) for one, limit in judged if limit is None)
     excused = tuple(limit for _, limit in judged if limit is not None)
     numbers = {"exits": len(judged), "expected": len(excused)}
@@ -48,10 +50,10 @@ def check(events: Sequence[Event], timeline: Timeline) -> ClaimResult:
     return ClaimResult(verdict, findings, numbers, len(judged), exempted, excused)
 
 
-def notes(events: Sequence[Event], timeline: Timeline) -> Iterator[str]:
+def notes(events: Sequence[Event], timeline: Timeline, recovery_s: float = RECOVERY_NS / NANOSECONDS) -> Iterator[str]:
     """Yield a sentence for each exit that is no violation."""
     for one in exits(events):
-        if (excused := _exemption(one, events, timeline)) is not None:
+        if (excused := _exemption(one, events, timeline, recovery_s)) is not None:
             yield excused.message
 
 
@@ -105,7 +107,7 @@ def _served(node: str, events: Iterable[Event]) -> bool:
     return False
 
 
-def _exemption(event: Event, events: Sequence[Event], timeline: Timeline) -> Excused | None:
+def _exemption(event: Event, events: Sequence[Event], timeline: Timeline, recovery_s: float) -> Excused | None:
     value = event.value or {}
     if CRASH.search(str(value.get("says"))):
         return None
@@ -122,9 +124,16 @@ def _exemption(event: Event, events: Sequence[Event], timeline: Timeline) -> Exc
             continue
         end_s = None if limit == UNFIT_NODE or fault.end_s is None else fault.end_s + GIVING_UP_S
         return excused(limit, f"which it may after {fault.kind}", fault.start_s, end_s)
-    if value.get("clean") and value.get("restarted") and (faults or value.get("earlier_faults")):
-        why = "after a fault, and was restarted as its restart policy demands"
-        return excused(RESTART_POLICY, why, faults[-1].start_s if faults else 0)
+    if not (value.get("clean") and value.get("restarted")):
+        return None
+    # An earlier run's faults on the same cluster were healed before this one began.
+    periods: list[tuple[float, float | None]] = [(0, 0)] if value.get("earlier_faults") else []
+    periods += [(fault.start_s, fault.end_s) for fault in faults if affected_by(fault) is None]
+    for start_s, healed_s in reversed(periods):
+        end_s = None if healed_s is None else healed_s + recovery_s
+        if end_s is None or at_s <= end_s:
+            why = "after a fault, and was restarted as its restart policy demands"
+            return excused(RESTART_POLICY, why, start_s, end_s)
     return None
 
 

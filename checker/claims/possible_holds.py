@@ -13,7 +13,8 @@
   alive.
 - A refused acquire may occupy the key while a fault delays its client in the middle of the call: queue-based locks and
   Redlock first write an entry, and delete it on refusal. If the fault outlasts the call, the entry may too.
-  If the call stays open beyond its wait and well beyond a server's fault, the entry may stay until the call ends.
+  If the call stays open well beyond its wait after a server's fault, the entry may stay for as long as that fault
+  explains the open call (`checker.faults.open_calls`).
 - An acquire that raised during a fault may be delivered after it. Even if the exception is declared to have no effect,
   the service needs a moment to take back a grant that nobody is waiting for.
 """
@@ -25,6 +26,7 @@ from typing import NamedTuple
 
 from checker.bounds import GRACE_NS, SETTLE_NS
 from checker.error_reasons import Reason
+from checker.faults import open_calls
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import Exemptions, latest_expiry_ns
 from checker.faults.fault_scope import CLOCKS, FOREVER
@@ -99,8 +101,10 @@ def _held_up(acquire: Operation, exemptions: Exemptions) -> Iterator[Span]:
     if not refused(acquire) or end - since < SETTLE_NS:
         return
     felt = exemptions.impacts.affecting(acquire, acquire.invoke.time, end)
-    if any(one.clients is None and one.kind not in CLOCKS and one.end + SETTLE_NS < end for one in felt):
-        yield Span(since, end, acquire)
+    faults = [fault for fault in felt if fault.clients is None and fault.kind not in CLOCKS]
+    for start, recovered in open_calls.explained(acquire, faults, exemptions):
+        if recovered > since:
+            yield Span(max(since, start), min(end, recovered), acquire)
 
 
 def _delivered_late(acquire: Operation, exemptions: Exemptions, grace_ns: int) -> Iterator[Span]:

@@ -40,6 +40,8 @@ REGROUPING = "the majority needed a node that had not rejoined"
 
 #: The most cliques of nodes to examine. Real partitions have a handful.
 GROUPS_MAX = 1_000
+#: The start of a stand-in name for a node that the history does not mention.
+_UNNAMED = " node "
 
 
 class _Span(NamedTuple):
@@ -89,11 +91,13 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, *, se
             begun = asked[bisect_left(invoked, start_ns) : bisect_right(invoked, end_ns)]
             unanswered = [one for one in begun if _unanswered(one, start_ns, end_ns)]
             silent = {one.node for one in unanswered if one.node}
-            majority = span.connected(silent)
+            # A client of independent servers asks them all.
+            asks_all = time.exemptions.tolerated.independent and "minority" in time.exemptions.promises.survives
+            majority = span.connected(span.alive if asks_all else silent)
             if majority and time.exemptions.promises.quorum == "shrinks" and span.degraded:
                 majority = span.connected({node for node in silent if _has_rejoined(node, start_ns, asked, time)})
                 regrouping += not majority
-            own = [one for one in unanswered if one.node in majority]
+            own = [one for one in unanswered if asks_all or one.node in majority]
             silent_ns = max(map(_ended_ns, own), default=start_ns) - start_ns
             if own and time.running_ns(own[0], start_ns, start_ns + silent_ns) > seconds_max * NANOSECONDS:
                 findings.append(_finding(majority, own, silent_ns, seconds_max, narrator))
@@ -130,6 +134,8 @@ def _spans(history: History, timeline: Timeline) -> Iterator[_Span]:
     for fault in timeline.faults:
         moments |= {events[at].time for at in (fault.start, fault.end) if at is not None}
     nodes = _nodes(history, timeline)
+    # The nodes that the history does not mention had no fault.
+    nodes += [f"{_UNNAMED}{number}" for number in range(len(nodes), timeline.nodes or 0)]
     for start_ns, until_ns in pairwise(sorted(moment for moment in moments if moment <= end_ns)):
         middle_ns = (start_ns + until_ns) // 2
         active = timeline.during(middle_ns, middle_ns)
@@ -142,11 +148,8 @@ def _ends_load(process: object, f: str, value: object) -> bool:
     return process == NEMESIS and f == "phase" and isinstance(value, dict) and value.get("name") == "recovery"
 
 
-def _nodes(history: History, timeline: Timeline) -> Sequence[str]:
-    """Return the nodes that the history mentions.
-
-    Any other node had no fault, so leaving it out cannot cause a false alarm.
-    """
+def _nodes(history: History, timeline: Timeline) -> list[str]:
+    """Return the nodes that the history mentions."""
     named = {operation.node for operation in history.operations if operation.node}
     named |= {leader.node for leader in timeline.leaders}
     for fault in timeline.faults:
@@ -199,8 +202,10 @@ def _finding(
     narrator: FindingBuilder,
 ) -> Finding:
     silent_s = silent_ns / NANOSECONDS
+    named = sorted(node for node in majority if not node.startswith(_UNNAMED))
+    who = ", ".join(named) if len(named) == len(majority) else f"{len(majority)} nodes"
     headline = (
-        f"for {silent_s:.3f} s no client was served, although {', '.join(sorted(majority))} were alive and connected; "
+        f"for {silent_s:.3f} s no client was served, although {who} were alive and connected; "
         f"the limit is {seconds_max:g} s"
     )
     last = {one.node: one for one in sorted(unanswered, key=_ended_ns) if one is not unanswered[0]}
@@ -208,5 +213,5 @@ def _finding(
         (unanswered[0], "got no answer"),
         *((one, "the last unanswered call at this node") for one in last.values()),
     ]
-    data = {"kind": "no-progress", "seconds": silent_s, "seconds_max": seconds_max, "nodes": sorted(majority)}
+    data = {"kind": "no-progress", "seconds": silent_s, "seconds_max": seconds_max, "nodes": named}
     return narrator.finding(CLAIM, Verdict.INVALID, headline, roles, data=data)

@@ -6,10 +6,13 @@ Two answers violate it:
   succeeded but reported failure.
 - `ok` from a release after the lease expired, while another client must have held the lock.
 
-A library may report a lock as lost out of caution, so that answer is exempt after any fault since the grant. A release
-is exempt only if a fault disturbed the call itself, and not if that fault merely delayed or lost a message: a library
-that retries must recognise that its first attempt succeeded. No answer is judged after another release that may have
-worked. Releasing a session lock may succeed although the session is over; the claim `told` covers that case.
+A library may report a lock as lost out of caution, so that answer is exempt after a fault since the grant. That ends if
+the grant is confirmed a recovery bound later. Faults that touched nothing that the holder needs exempt no prompt answer
+about a fixed lease.
+
+A release is exempt only if a fault disturbed the call itself, and not if that fault merely delayed or lost a message: a
+library that retries must recognise that its first attempt succeeded. No answer is judged after another release that may
+have worked. Releasing a session lock may succeed although the session is over; the claim `told` covers that case.
 """
 
 from __future__ import annotations
@@ -26,7 +29,7 @@ from checker.faults.traits import Effect, kinds_with
 from checker.history import History, Operation
 from checker.lock.grant_intervals import LeaseTerms
 from checker.lock.token_order_exclusion import NEVER, Hold
-from checker.operations import LOST
+from checker.operations import LOST, confirms_hold
 from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
 
@@ -50,7 +53,7 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, te
             if session and answer.f == "release" and answer.outcome == "ok":
                 judged += terms.ends(grant) > (answer.invoke.time, answer.index)
                 continue
-            if _disturbed(grant, answer, exemptions):
+            if _disturbed(grant, calls, answer, exemptions):
                 disturbed += 1
                 continue
             if any(_may_have_worked(one, answer) for one in calls):
@@ -69,9 +72,16 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, te
     return ClaimResult(Verdict.INVALID if violations else Verdict.VALID, tuple(findings), numbers, judged, exempted)
 
 
-def _disturbed(grant: Operation, answer: Operation, exemptions: Exemptions) -> bool:
+def _disturbed(grant: Operation, calls: Sequence[Operation], answer: Operation, exemptions: Exemptions) -> bool:
     impacts = exemptions.impacts
-    since_grant = FaultWindows(impacts).during(answer, grant.invoke.time)
+    confirmations = (call for call in calls if confirms_hold(call) or (call.f, call.outcome) == ("renew", "ok"))
+    confirmed = max((call.invoke.time for call in confirmations if call.end < answer.index), default=0)
+    since_grant = FaultWindows(impacts).during(answer, max(grant.invoke.time, confirmed - exemptions.recovery_ns))
+    if since_grant and exemptions.promises.lease == "ends" and exemptions.tolerated.is_bystander(answer, since_grant):
+        # The service may stall until it has noticed the fault, and a library may then give up or retry.
+        earlier = (call for call in calls if call.index <= answer.index)
+        if all(call.outcome != "info" and call.last_time - call.invoke.time < EARLY_NS for call in earlier):
+            return False
     if answer.f != "release" or not since_grant or any(one.kind in CLOCKS for one in since_grant):
         return bool(since_grant)
     return bool(FaultWindows(impacts, _RETRIED | DELAYING_FAULTS).during(answer)) or FaultWindows(

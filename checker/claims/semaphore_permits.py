@@ -34,7 +34,7 @@ def judge(
         return in_any_order(by_time(operations, terms), policy)
 
     def decide(terms: LeaseTerms) -> ClaimResult:
-        tally = Tally(narrator, exemptions.timeline, terms, claim)
+        tally = Tally(narrator, exemptions.overlap_timeline, terms, claim)
         for key, operations in history.by_key.items():
             tally.add(key, operations, overlaps(operations, terms))
         return tally.result(*grant_counts(history, terms))

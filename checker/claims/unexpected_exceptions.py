@@ -1,9 +1,8 @@
 """The claim `errors`: while nothing has gone wrong, no call raises an exception that the adapter does not declare.
 
-Only calls that end before the run's first fault or leader change are judged. A fault can break a pooled connection or
-end a session, and a call may find that out at any later time; `available` judges calls that keep failing afterwards.
-A short delay is the exception. It loses no message, so it explains a timeout and what follows from one, but no other
-exception (`_Trouble`).
+A fault or leader change explains exceptions until their caller has recovered (`checker.faults.recovered_callers`);
+`available` judges calls that keep failing meanwhile. A short delay loses no message, so it explains a timeout and what
+follows from one, but no other exception (`_Trouble`).
 
 An exception is also a fair answer to a misuse, so these calls are not judged:
 
@@ -37,6 +36,7 @@ from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import STARVATION, Exemptions, doubted
 from checker.faults.fault_scope import DELAYING_FAULTS, FOREVER, nanoseconds
+from checker.faults.recovered_callers import recovered_calls
 from checker.history import History, Operation
 from checker.intervals import IntervalIndex
 from checker.lock.grant_intervals import calls_by_grant, is_handed_over
@@ -88,7 +88,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime) -> Cl
             elif _may_be_refusal(call) and key.holds.overlapping(call.invoke.time, call.last_time):
                 exempted[UNDECLARED_REFUSAL] += 1
             else:
-                finding = _finding(call, narrator, delayed=trouble.first <= call.completion.time)
+                finding = _finding(call, narrator, trouble.describe(call))
                 if not works:
                     finding = replace(finding, verdict=Verdict.UNKNOWN)
                 elif time.stalled_ns(call, key.proper[call.index] - SETTLE_NS, call.completion.time) >= DETECTION_NS:
@@ -137,6 +137,7 @@ class _Trouble:
         positions = {one.injected_at: one.id for one in timeline.logged}
         injected = {positions[event.index]: event.time for event in history.events if event.index in positions}
         self._client = exemptions.impacts.client
+        self._recovered = recovered_calls(history, exemptions)
         #: When each fault began, by how much it can have delayed a call, and the only clients that it reached.
         faults: list[tuple[int, int, frozenset[int] | None]] = [(one, FOREVER, None) for one, _ in exemptions.elections]
         for fault in (*timeline.faults, *timeline.attempts):
@@ -164,8 +165,18 @@ class _Trouble:
             for client in clients or (None,):
                 self._programming.setdefault(client, start)
 
+    def describe(self, call: Operation) -> str:
+        """Return why no fault explains the call's exception."""
+        if call.index in self._recovered:
+            return "its client had recovered from the last fault"
+        if self.first <= call.last_time:
+            return "no fault was more than a short delay for this client"
+        return "no fault had occurred"
+
     def explains(self, call: Operation) -> bool:
         """Return whether an earlier fault can explain that the call raised, or could have if it did not."""
+        if call.index in self._recovered:
+            return self._recovered[call.index] and not _is_programming_error(call)
         if call.last_time >= self._anything:
             return True
         if not _is_programming_error(call):
@@ -224,9 +235,8 @@ def _proper_calls(operations: Sequence[Operation], exemptions: Exemptions) -> It
                 engaged_until[owner] = max(end, engaged_until.get(owner, -1))
 
 
-def _finding(call: Operation, narrator: FindingBuilder, *, delayed: bool) -> Finding:
+def _finding(call: Operation, narrator: FindingBuilder, cause: str) -> Finding:
     error = textwrap.shorten(call.error or "raised an exception", run_warnings.ERROR_LENGTH_MAX, placeholder=" ...")
-    cause = "no fault was more than a short delay for this client" if delayed else "no fault had occurred"
     headline = f"key {call.key!r}: {call.f} failed although {cause}: {error}"
     remedy = "`refused` if it means that the lock is taken, or else in " if call.f == "acquire" else ""
     role = f"either this is a bug, or the adapter should list the exception in {remedy}`expected`"

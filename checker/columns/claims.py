@@ -46,6 +46,7 @@ from checker.columns.table import (
     UnsupportedHistoryError,
 )
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.faults.clock_shifts import declared_shifts
 from checker.lock import cross_grant_constraints as together
 from checker.lock import overlaps, sweep
 from checker.lock.grant_intervals import LeaseTerms
@@ -68,6 +69,8 @@ def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int =
         or replica_digests.is_implied(columns.others, options)
     ):
         raise UnsupportedHistoryError("a process exited by itself, or replicas were read")
+    if options.promises is not None and any(declared_shifts(timeline, options.promises)):
+        raise UnsupportedHistoryError("a clock jump is a known limit of the lock")
     if recovery.CLAIM in wanted and timeline.final is not None:
         unserved = (columns.index > timeline.final) & (columns.f == ACQUIRE) & (columns.outcome != OK)
         if unserved.any():

@@ -22,7 +22,7 @@ from typing import NamedTuple
 from checker.bounds import DETECTION_NS, SETTLE_NS
 from checker.error_reasons import Reason
 from checker.faults.affected_clients import CLIENT
-from checker.faults.fault_scope import CLOCKS, FOREVER, PROBE_NS, Impact, Impacts, by_period, nanoseconds
+from checker.faults.fault_scope import CLOCKS, FOREVER, PEER_OUTAGE, PROBE_NS, Impact, Impacts, by_period, nanoseconds
 from checker.intervals import IntervalIndex, indexed
 from checker.operations import LOST, Operation, refused, wait_end
 from checker.timeline import Timeline
@@ -90,7 +90,7 @@ class Contact:
         """Return what interrupted the call's client. A server that answers within `needed_ns` is serving."""
         key = self._impacts.client(call), call.node, needed_ns
         if key not in self._found:
-            faults = (one for one in self._impacts.affecting(call) if one.kind not in CLOCKS)
+            faults = (one for one in self._impacts.affecting(call) if one.kind not in (*CLOCKS, PEER_OUTAGE))
             found = (interruption for one in faults for interruption in self._caused_by(one, *key))
             self._found[key] = IntervalIndex(found, lambda one: (one.impact.start, one.impact.end))
         return self._found[key]

@@ -18,14 +18,17 @@ An explanation that is possible but lacks evidence, such as CPU starvation, is a
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from functools import cached_property
 from typing import NamedTuple
 
-from checker.bounds import DETECTION_NS, GRACE_NS, SETTLE_NS
+from checker.bounds import DETECTION_NS, GRACE_NS, RECOVERY_NS, SETTLE_NS
 from checker.faults.client_contact import NO_QUORUM, Contact, Interruption, silences
-from checker.faults.fault_scope import CLOCKS, FOREVER, Impact, Impacts, nanoseconds
+from checker.faults.clock_shifts import CLOCK_ERROR as CLOCK_ERROR
+from checker.faults.clock_shifts import Shift, declared_shifts
+from checker.faults.clock_shifts import broken_assumption as broken_assumption
+from checker.faults.fault_scope import CLOCKS, FOREVER, PEER_OUTAGE, Impact, Impacts, nanoseconds
 from checker.faults.grant_evidence import KeyEvidence, completed
 from checker.faults.known_limits import (
     CLIENT_CLOCK,
@@ -37,17 +40,17 @@ from checker.faults.known_limits import (
     SERVER_LOSS,
     STATE_LOSSES,
 )
-from checker.intervals import IntervalIndex, Postponements, between
+from checker.faults.tolerated_faults import ToleratedFaults
+from checker.faults.traits import Topology, traits
+from checker.intervals import IntervalIndex, Postponements, between, indexed
 from checker.lock.grant_intervals import LeaseTerms
 from checker.lock.token_order_exclusion import NEVER, Moment
 from checker.operations import OPEN, Operation
 from checker.options import Writes
 from checker.promises import EVERYTHING, Promises
 from checker.timeline import NANOSECONDS, Timeline
-from checker.verdict import ClaimResult, Excused, Fault, Finding, Verdict
+from checker.verdict import ClaimResult, Excused, Finding, Verdict
 
-#: The assumption about lease clocks, as faults name it.
-CLOCK_ERROR = "clock_error"
 #: Libraries renew a lease or a session with at least this share of it left.
 RENEWED_WITH_LEFT = 0.25
 #: How long a session may outlive its client unless the lock declares `session_timeout_s`.
@@ -57,7 +60,7 @@ SESSION_NS = 30 * NANOSECONDS
 STARVATION, LATE_LOSS, SHORT_SESSION, OTHER_SERVER = "cpu-starvation", "late-loss", "session-timeout", "other-server"
 SLOW_REQUESTS, UNSEEN_FAILOVER = "slow-requests", "unseen-failover"
 HONOURED, LATE_WRITE = "honoured", "late-write"
-NO_EXPIRY = "no-expiry"
+NO_EXPIRY, OTHER_CLOCK = "no-expiry", "other-clock"
 #: A finding gets the first doubt that explains it, so starvation is named only if nothing else does.
 UNCERTAIN_CAUSES = {
     HONOURED: "the first holder's server later confirmed its grant, so either both held the lock or that answer was"
@@ -71,6 +74,8 @@ UNCERTAIN_CAUSES = {
     " always is, declare the promise connects_to: assigned",
     UNSEEN_FAILOVER: "only a failover would explain the lost lock, and none was seen; add a `leader` probe or, if the"
     " servers are independent, add failover to the promise `survives`",
+    OTHER_CLOCK: "the clock jump explains this only if a server that neither led nor was called can end a lease; repeat"
+    " the run without the jump",
     NO_EXPIRY: "a fault may have undone a release, but without an expiry that cannot be told from a stuck lock",
     SLOW_REQUESTS: "the call's requests were slow, which may explain this; repeat with less running beside it",
     STARVATION: "CPU starvation may explain this result; repeat the run with less running beside it",
@@ -91,6 +96,8 @@ class Threat(NamedTuple):
     sure: bool = False
     doubt: str | None = None
     resumed: int = 0
+    #: It cannot end a grant that was reported later.
+    granted_by: int = FOREVER
 
     def excuse(self, message: str, calls: Sequence[Operation]) -> Excused:
         """Return the record that this explains a violation by these calls."""
@@ -122,24 +129,13 @@ def latest_expiry_ns(promises: Promises, lease_ns: int | None) -> int:
     return life if promises.expiry_factor is None else min(FOREVER, round(life * promises.expiry_factor))
 
 
-def broken_assumption(timeline: Timeline, start: int, end: int) -> Fault | None:
-    """Return a clock fault that can have made a lease expire early between the history positions `start` and `end`.
-
-    Return None if there is none.
-    """
-    for fault in timeline.active(start, end):
-        if CLOCK_ERROR in fault.breaks and not (fault.slows and (fault.healing is None or end < fault.healing)):
-            return fault
-    return None
-
-
 class Exemptions:
     """Decides which grants of a history a fault may have ended without breaking the lock's promises.
 
     `terms` and `strict` both say how long a grant must last. `terms` allows for such faults, including unproven causes
     such as CPU starvation; `strict` does not. `abandons` is set if the workload has holders that never release.
     `fails_over` says whether the system replaces a lost primary, for a history that records no leader; None: unknown.
-    `writes` are those of `Options`.
+    `writes` are those of `Options`. `recovery_ns` is how long servers and clients may take to recover from a fault.
     """
 
     def __init__(
@@ -152,7 +148,9 @@ class Exemptions:
         abandons: bool = False,
         fails_over: bool | None = None,
         writes: Mapping[int, Writes] | None = None,
+        recovery_ns: int = RECOVERY_NS,
     ) -> None:
+        self.recovery_ns = recovery_ns
         self.promises = promises
         self.timeline = timeline
         self._operations = operations
@@ -172,6 +170,26 @@ class Exemptions:
     @cached_property
     def impacts(self) -> Impacts:
         return Impacts(self.timeline, self._operations)
+
+    @cached_property
+    def tolerated(self) -> ToleratedFaults:
+        independent = self._fails_over is False and not self.timeline.leaders
+        elections = indexed(self.elections)
+        return ToleratedFaults(self.promises, self.impacts, self.timeline, elections, independent)
+
+    @cached_property
+    def shifts(self) -> IntervalIndex[Shift]:
+        """The shifts of servers' clocks that are a known limit of the lock."""
+        return IntervalIndex(declared_shifts(self.timeline, self.promises), lambda shift: (shift.start, shift.end))
+
+    @cached_property
+    def overlap_timeline(self) -> Timeline:
+        """The timeline in which a shift under `clock: wall` breaks no assumption, because its known limit decides."""
+        if self.promises.clock != "wall":
+            return self.timeline
+        shifted = {shift.fault.id for shift in self.shifts.since(0)}
+        faults = (replace(fault, breaks=()) if fault.id in shifted else fault for fault in self.timeline.faults)
+        return replace(self.timeline, faults=tuple(faults))
 
     @cached_property
     def _contact(self) -> Contact:
@@ -207,7 +225,7 @@ class Exemptions:
 
         A careful holder does not wait for the loss: one failed renewal is enough for it.
         """
-        renewed = self._keys[grant.key].renewed(grant, time)
+        renewed = self._keys[grant.key].last_renewal(grant, time).invoke.time
         life = lifetime_ns(self.promises, grant.lease_ns)
         margin = 0 if life == FOREVER else self._margin_ns(grant)
         if self.promises.lease == "ends" and time >= renewed + life - margin:
@@ -220,11 +238,54 @@ class Exemptions:
         threats = (threat for threat in self._of(grant) if threat.start <= time)
         return min(threats, key=lambda threat: threat.doubt is not None, default=None)
 
-    def may_have_ended(self, threat: Threat, calls: Iterable[Operation]) -> bool:
-        """Return whether the threat came in time for a grant among the calls, which was not seen to outlive it."""
-        earlier = (call for call in calls if call.invoke.time <= threat.end)
+    def ended_by_clock(self, threat: Threat, calls: Sequence[Operation]) -> Threat | None:
+        """Return a server's clock jump if it can have ended a grant before another of the calls showed that; else None.
+
+        The result is in doubt if it needs the clock of a server that was not involved.
+        """
         jump = threat._replace(resumed=0)  # a clock that is behind ends no grant
-        return any(call.f != "acquire" or call.outcome != "ok" or self._bounded(jump, call) for call in earlier)
+        involved = self.involved(calls)
+        doubtful = None
+        for grant in calls:
+            if grant.f not in ("acquire", "renew") or grant.outcome != "ok" or grant.invoke.time > threat.end:
+                continue
+            signs = [call for call in calls if call is not grant and call.end > grant.index]
+            if not signs or (grant.f == "acquire" and not self._bounded(jump, grant)):
+                continue
+            shifts, left_ns = self._shortening(grant, max(signs, key=completed), involved)
+            near = [shift for shift in shifts if involved is None or shift.nodes & involved]
+            if near and sum(shift.size_ns for shift in near) >= left_ns:
+                return threat
+            if shifts and sum(shift.size_ns for shift in shifts) >= left_ns:
+                doubtful = threat._replace(doubt=OTHER_CLOCK)
+        return doubtful
+
+    def _shortening(self, grant: Operation, sign: Operation, involved: Set[str] | None) -> tuple[list[Shift], int]:
+        """Return the shifts that can have shortened a lease, and how much of it (ns) was left when `sign` ended."""
+        renewal = self._keys[grant.key].last_renewal(grant, sign.invoke.time)
+        lost_by = sign.last_time
+        if self._connected:
+            left_ns = self._margin_ns(grant)
+        elif self.promises.lease == "ends":
+            lease_ns = int((renewal.lease_ns or 0) * (1 - self.strict.clock_error))
+            left_ns = renewal.invoke.time + lease_ns - lost_by
+        else:
+            left_ns = FOREVER
+        # A renewal may have gone unseen, and a new leader may stamp all leases again.
+        restamped = self._connected or renewal is not grant or len(self.impacts.leaders(grant.invoke.time, lost_by)) > 1
+        stamped_by = lost_by if restamped else grant.last_time
+        shifts = self.shifts.overlapping(grant.invoke.time, lost_by)
+        return [shift for shift in shifts if shift.can_shorten(stamped_by, lost_by, involved)], left_ns
+
+    def involved(self, calls: Sequence[Operation]) -> Set[str] | None:
+        """Return the servers that led during these calls, or were asked for their key; None if any may have been."""
+        start, end = min(call.invoke.time for call in calls), max(call.last_time for call in calls)
+        if self.impacts.servers == 1:
+            return {node for shift in self.shifts.overlapping(start, end) for node in shift.nodes}
+        if not self.timeline.leaders or self.promises.connects_to == "any" or self.timeline.entries:
+            return None
+        called = {call.node for call in (*calls, *self._keys[calls[-1].key].calls.overlapping(start, end))}
+        return None if None in called else self.impacts.leaders(start, end).union(filter(None, called))
 
     def to_all_state(self) -> Iterator[Threat]:
         """Yield the unpromised events that put more than grants at risk: also tokens, releases and queues."""
@@ -232,22 +293,10 @@ class Exemptions:
             # If all servers restart, none is left to take over, so that is no failover.
             loss = self._power_loss if one.restarts and self._hits_all(one) else self._server_loss
             if threat := loss(one):
-                yield threat
+                yield from self._at_transitions(threat, one)
         yield from self._failovers()
-        yield from self._clock_jumps()
-
-    def _clock_jumps(self) -> Iterator[Threat]:
-        for fault in self.timeline.faults:
-            detail = self.timeline.details.get(fault.id, {})
-            # The nemesis also knows the default for a lock that declares no clock.
-            follows = self.promises.clock == "wall" or (self.promises.clock is None and "declared_by" in detail)
-            if not (follows and fault.kind == "clock" and fault.took_effect and detail.get("clock") == "wall"):
-                continue
-            step = detail.get("jump", detail.get("strobe"))
-            step_ns = abs(step) if isinstance(step, int) else 0
-            if CLOCK_ERROR in fault.breaks or step_ns > SETTLE_NS:
-                end = FOREVER if fault.end_s is None else nanoseconds(fault.end_s) + SETTLE_NS
-                yield Threat(nanoseconds(fault.start_s), end, SERVER_CLOCK, sure=True, resumed=end + step_ns)
+        for shift in self.shifts.since(0):
+            yield Threat(shift.start, shift.end, SERVER_CLOCK, sure=True, resumed=shift.end + shift.size_ns)
 
     def expires_by(self, last: Operation, since: int, life_ns: int) -> int:
         """Return the time (ns) by which a lease of `life_ns` that began at `since` has certainly expired.
@@ -267,7 +316,8 @@ class Exemptions:
         spans = list(self.elections)
         for one in self.impacts.all:
             leads = one.quorum or (one.outage and not self.timeline.leaders)
-            if one.kind == "clock" or (leads and (one.restarts or self.impacts.servers > 1)):
+            shifted = one.kind == "clock" and not self.tolerated.is_ignored_clock(one)
+            if shifted or (leads and (one.restarts or self.impacts.servers > 1)):
                 spans.append((one.start, one.end + SETTLE_NS))
         return Postponements(spans)
 
@@ -310,7 +360,7 @@ class Exemptions:
                 until = self._keys[grant.key].released(grant)
             if threat.start > until:
                 return
-            if (bounded := self._bounded(threat, grant)) is None:
+            if completed(grant) > threat.granted_by or (bounded := self._bounded(threat, grant)) is None:
                 continue
             if honoured is None or written is None:
                 honoured = self._honoured_until(grant) if self._connected else (-FOREVER, -FOREVER)
@@ -332,8 +382,18 @@ class Exemptions:
         """Yield the events that the lock does not promise to survive."""
         for one in self.impacts.all:
             if threat := self._restart(one) or self._power_loss(one) or self._server_loss(one):
-                yield threat
+                yield from self._at_transitions(threat, one)
         yield from self._failovers()
+
+    def _at_transitions(self, threat: Threat, fault: Impact) -> Iterator[Threat]:
+        """Yield the parts of a threat in which its servers leave and return. While they are down, they lose nothing."""
+        silent = traits(fault.kind).topology is Topology.DOWN and not self.impacts.no_majority_without(fault.nodes)
+        settled = self.tolerated.failed_over_by(fault) + self.recovery_ns
+        if silent and "minority" in self.promises.survives and settled < fault.heals:
+            yield threat._replace(end=settled)
+            yield threat._replace(start=fault.heals)
+        else:
+            yield threat
 
     def _only_followers(self, one: Impact) -> bool:
         return bool(self.timeline.leaders) and not one.quorum
@@ -398,8 +458,10 @@ class Exemptions:
         """Yield the causes that can have kept the grant's client from renewing its lease or session."""
         promises, margin, interruptions = self.promises, self._margin_ns(grant), self._interruptions(grant, grant)
         for one in self.impacts.affecting(grant):
-            if one.kind in CLOCKS and one.lag >= margin and (one.clients is not None or promises.clock == "wall"):
-                yield Threat(one.start, one.end, SERVER_CLOCK if one.clients is None else CLIENT_CLOCK)
+            if one.kind in CLOCKS and one.lag >= margin and one.clients is not None:
+                yield Threat(one.start, one.end, CLIENT_CLOCK)
+            elif one.kind == PEER_OUTAGE and one.end - one.start >= margin:
+                yield Threat(one.start + margin, one.end, NO_QUORUM, granted_by=one.heals)
         for one, _, _ in interruptions:
             if promises.lease == "session" and one.closes:
                 sure = "restart" not in promises.survives
@@ -436,7 +498,7 @@ class Exemptions:
         elsewhere = [
             one
             for one in self.impacts.affecting(grant)
-            if promises.connects_to != "assigned" or unknown
+            if one.kind != PEER_OUTAGE and (promises.connects_to != "assigned" or unknown)
             if session or unknown or (promises.connects_to == "any" and self._hits_leader(one))
         ]
         for one in elsewhere:

@@ -29,6 +29,11 @@ _PACKETS = kinds_with(Effect.LOSES_PACKETS)
 #: Faults that hit one message and add no delay.
 _OF_ONE_MESSAGE = kinds_with(Effect.DROPS, Effect.REJECTS)
 
+#: In a client fault's detail: its targets are members of a cluster that the clients form among themselves.
+PEERS = "peers"
+#: The kind of impact that such faults have on all clients while they leave no majority.
+PEER_OUTAGE = "peer-outage"
+
 #: A call or a renewal is assumed to need at most two round trips, or as many disk syncs.
 MESSAGES_PER_CALL = 4
 #: A smaller added latency is within the jitter of a healthy system.
@@ -69,6 +74,10 @@ class Impact(NamedTuple):
     probed: bool = False
     #: The history position from which it was known to be in effect.
     injected_at: int = OPEN
+    #: Whether it shifted the wall clocks of servers.
+    wall_clock: bool = False
+    #: Whether it hit a service that is not a node, such as a balancer.
+    other_services: bool = False
 
     @property
     def delivered(self) -> int:
@@ -113,7 +122,7 @@ class Impacts:
         minor = [one for one in found if one.outage and not one.quorum]
         outages = by_period(minor)
         joint = [part for one in minor for part in self.joint_losses(one, outages)]
-        self.all = sorted([*found, *joint], key=lambda one: one.start)
+        self.all = sorted([*found, *joint, *self._peer_outages(faults)], key=lambda one: one.start)
         self._of_any_client = _ClientImpacts([one for one in self.all if one.clients is None])
         self._of_client = {
             client: _ClientImpacts([one for one in self.all if one.clients is None or client in one.clients])
@@ -166,7 +175,27 @@ class Impacts:
         end, closes = max([end, *back]), restarts or bool(closes)
         vital = detail.get("outage") is True  # the nodes lost another service, which they may all need
         impact = Impact(kind, start, heals, end, touched, nodes, outage, vital, lag, closes, restarts, fault.cuts)
-        return impact._replace(probed=bool(back), injected_at=self._injected.get(fault.id, OPEN))
+        return impact._replace(
+            probed=bool(back),
+            injected_at=self._injected.get(fault.id, OPEN),
+            wall_clock=kind == "clock" and detail.get("clock") == "wall",
+            other_services=bool(self._timeline.other_services(fault)),
+        )
+
+    def _peer_outages(self, faults: Sequence[Fault]) -> Iterator[Impact]:
+        """Yield the periods without a quorum, and the elections after them, where the clients are the cluster."""
+        losses = [self._impact(fault) for fault in faults if self._timeline.details.get(fault.id, {}).get(PEERS)]
+        index = by_period(losses)
+        for loss in losses:
+            out: set[int] = set()
+            # The majority is back when so many of the active faults have ended that the rest leave one.
+            for other in sorted(index.overlapping(loss.start, loss.start), key=lambda other: -other.end):
+                out.update(other.clients or ())
+                if 2 * len(out) >= self._clients:
+                    end = min(FOREVER, other.end + _ELECTION_NS)
+                    period = other._replace(start=loss.start, end=end, closes=False)
+                    yield period._replace(kind=PEER_OUTAGE, clients=frozenset(range(self._clients)))
+                    break
 
     @cached_property
     def _injected(self) -> dict[str, int]:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
-from checker.bounds import SETTLE_NS, SHORT_PAUSE_NS
-from checker.faults.fault_scope import DELAYING_FAULTS, Impact, Impacts
+from checker.bounds import SETTLE_NS
+from checker.faults.fault_scope import Impact, Impacts
 from checker.history import Operation
 from checker.intervals import between
 
@@ -26,32 +26,9 @@ class FaultWindows:
         outages = (one for one in impacts.all if one.outage and one.kind not in ignored)
         self.in_outage = frozenset(_begun_during(outages, operations) if operations else ())
 
-    def disturbed_ns(self, operation: Operation) -> int | None:
-        """Return how much (ns) of the call's duration faults explain; None if they affected it from its start.
-
-        Client pauses of up to `SHORT_PAUSE_NS` explain their own length, and anything else the rest of the call.
-        """
-        if operation.index in self.in_outage:
-            return None
-        if not (felt := self.during(operation)):
-            return 0
-        if {one.kind for one in felt} == {"client-pause"}:
-            paused = sum(one.end - one.start for one in felt)
-            if paused <= SHORT_PAUSE_NS:
-                return paused
-        return operation.last_time - felt[0].start if felt[0].start > operation.invoke.time else None
-
-    def since(self, operation: Operation) -> int | None:
-        """Return the time (ns) after which no fault affected the call.
-
-        Return None if the call overlapped a server fault, or a client fault that does more than cause a delay.
-        """
-        if operation.index in self.in_outage:
-            return None
-        felt = self.during(operation)
-        if any(one.clients is None or one.kind not in DELAYING_FAULTS for one in felt):
-            return None
-        return max([operation.invoke.time, *(one.end + SETTLE_NS for one in felt)])
+    def is_within_outage(self, operation: Operation, recovery_ns: int) -> bool:
+        """Return whether the call began in an outage, and was too short to outlast the recovery from it."""
+        return operation.index in self.in_outage and operation.last_time - operation.invoke.time <= recovery_ns
 
     def ends_during_fault(self, operation: Operation) -> bool:
         """Return whether the call ended while a fault that affects it was still in force, before its healing began."""

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
+from functools import cached_property
 
 from checker.error_reasons import Reason
 from checker.faults.fault_scope import FOREVER
+from checker.intervals import IntervalIndex
 from checker.lock.grant_intervals import calls_by_grant
 from checker.operations import LOST, UNCONFIRMED, Operation, confirms_hold, was_leading
 
@@ -15,19 +17,24 @@ class KeyEvidence:
     """The evidence from one key's calls about when its grants were held or lost. Times are in nanoseconds."""
 
     def __init__(self, operations: Sequence[Operation]) -> None:
+        self._operations = operations
         self._uses = calls_by_grant(operations)
         self._acquires = [one for one in operations if one.f == "acquire"]
         self._grants = sorted((one for one in self._acquires if one.outcome == "ok"), key=lambda one: one.end)
         self._election = any(map(was_leading, operations))
 
+    @cached_property
+    def calls(self) -> IntervalIndex[Operation]:
+        return IntervalIndex(self._operations, lambda call: (call.invoke.time, completed(call)))
+
     def released(self, grant: Operation) -> int:
         own = self._uses.get(grant.index, ())
         return max((completed(one) for one in own if one.f == "release" and one.outcome == "ok"), default=FOREVER)
 
-    def renewed(self, grant: Operation, by: int) -> int:
-        """Return when (ns) the call began that had last started the grant's lease at the time `by`."""
-        renewals = (one for one in self._uses.get(grant.index, ()) if one.f == "renew" and one.outcome == "ok")
-        return max([grant.invoke.time, *(one.invoke.time for one in renewals if completed(one) <= by)])
+    def last_renewal(self, grant: Operation, by: int) -> Operation:
+        """Return the call that had last started the grant's lease at the time `by` (ns): a renewal, or the acquire."""
+        renewals = (call for call in self._uses.get(grant.index, ()) if call.f == "renew" and call.outcome == "ok")
+        return max((call for call in renewals if completed(call) <= by), key=lambda call: call.index, default=grant)
 
     def seen_lost(self, grant: Operation, since: int) -> int:
         """Return the time (ns) at which another client was next granted the key, or the holder learned of its loss.

@@ -18,6 +18,7 @@ from checker.promises import Promises
 
 class Symptom(Flag):
     #: A grant ends early. It was requested before the fault was over, and not seen in force a lease after that.
+    #: A clock's shift must also have used up the rest of its lease (`checker.faults.clock_shifts`).
     LOST_GRANT = auto()
     #: A token repeats or falls. Every grant that it contradicts was requested before the fault was over.
     STALE_TOKEN = auto()
@@ -27,7 +28,7 @@ class Symptom(Flag):
     WRONG_ANSWER = auto()
     #: A lock stays taken for up to a lease and a clock's shift after the fault, while the service grants others.
     LINGERING_GRANT = auto()
-    #: A wait that overlaps the fault ends early or late.
+    #: A wait that overlaps the fault ends early or late, by no more than a clock's shift.
     MISTIMED_WAIT = auto()
     #: The target exits on purpose. If only its writes failed, it does so within `GIVING_UP_S` of the fault's end.
     NODE_EXIT = auto()

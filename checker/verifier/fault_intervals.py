@@ -12,7 +12,7 @@ class FaultInterval(NamedTuple):
     """The history positions between which a fault was active; `ends` is OPEN if it was never healed.
 
     `breaks` names the lock's assumptions that the fault violates. `slow` means that it only slows lease clocks. `heals`
-    is the position at which healing began.
+    is the position at which healing began. `jump_ns` is the size of a single clock jump, and otherwise OPEN.
     """
 
     begins: int
@@ -20,6 +20,7 @@ class FaultInterval(NamedTuple):
     breaks: tuple[str, ...]
     slow: bool
     heals: int
+    jump_ns: int = OPEN
 
 
 def active(events: Sequence[Event], *, attempts: bool = False) -> Iterator[FaultInterval]:
@@ -37,7 +38,15 @@ def active(events: Sequence[Event], *, attempts: bool = False) -> Iterator[Fault
         ends = actions["healed"].index if "healed" in actions else OPEN
         heals = actions["heal"].index if "heal" in actions else ends
         assumptions = tuple(breaks) if isinstance(breaks, list) else ()
-        yield FaultInterval(first.index, ends, assumptions, _slow(first.value or {}), heals)
+        value = first.value or {}
+        yield FaultInterval(first.index, ends, assumptions, _slow(value), heals, _jump_ns(value))
+
+
+def _jump_ns(value: dict[str, Any]) -> int:
+    match value.get("detail"):
+        case {"jump": int(step)}:
+            return abs(step)
+    return OPEN
 
 
 def _slow(value: dict[str, Any]) -> bool:

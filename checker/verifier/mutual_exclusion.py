@@ -18,6 +18,7 @@ from itertools import permutations
 from typing import NamedTuple
 
 from checker.history import OPEN, History, Operation
+from checker.verifier import fault_intervals
 from checker.verifier.certificate_format import Promises, Proof, Rejected
 from checker.verifier.cycles import shows_token
 from checker.verifier.time_model import Clock, Lease, unreliable
@@ -94,7 +95,13 @@ def verify(history: History, promises: Promises, proof: Proof) -> None:
         raise Rejected("the cited operations do not contradict each other")
     if _possible([held[one.index] for one in named], in_order=_by_token(shown) is not None):
         raise Rejected("the cited operations do not contradict each other")
-    if any(start <= last and end >= first for start, end in unreliable(history.events)):
+    if not any(start <= last and end >= first for start, end in unreliable(history.events)):
+        return
+    # Clocks are irrelevant if no lease can have expired before all the grants were observed, even with every jump.
+    faults = (fault for fault in fault_intervals.active(history.events) if "clock_error" in fault.breaks)
+    jumped_ns = sum(fault.jump_ns for fault in faults if fault.begins <= last and fault.ends >= first)
+    leases = filter(None, (held[call.index].lease for call in named))
+    if clock.time(clock.number(last)) + jumped_ns >= min((lease.earliest_end_ns() for lease in leases), default=0):
         raise Rejected("a fault exceeded the declared clock error during these operations")
 
 

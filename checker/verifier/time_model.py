@@ -72,6 +72,10 @@ class Lease:
         )
         self._last = [(begins, int(length * (1 - clock_error))) for begins, length in last if length is not None]
 
+    def earliest_end_ns(self) -> int:
+        """Return the time (ns) before which the lease cannot expire on a reliable clock."""
+        return min((self._clock.time(begins) + length for begins, length in self._last), default=OPEN)
+
     def granted_by(self, left: int) -> int:
         """Return the latest moment at which the grant can have started if its lease expired by the moment `left`."""
         if left >= self._free_from or left >= OPEN:

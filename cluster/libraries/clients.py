@@ -32,7 +32,7 @@ from checker.operations import CAMPAIGN_RAISED, SETUP_MS, SINGLE_USE, UNCONFIRME
 from cluster import local_modules, pip_requirements, venvs
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
-from cluster.libraries import client_network, connections, fork_launcher, process_tree
+from cluster.libraries import client_network, connections, fork_launcher, peer_links, process_tree
 from cluster.libraries.adapter_metadata import SECOND_RELEASE, Adapter
 from cluster.libraries.client_process import CHANNEL, ClientGoneError, ClientProcess, Spawn
 from cluster.libraries.file_recorder import FileRecorder
@@ -116,6 +116,8 @@ class LibraryClients:
         self._released: set[int] | None = set() if SECOND_RELEASE in self.adapter.unpromised else None
         self._file_recorders: Mapping[str, FileRecorder] | None = None
         self._host_names = False
+        self._serverless = False
+        self._has_peers = False
         #: The calls, with their lines, that have blocked a client's event loop.
         self.blocking_calls: set[str] = set()
         #: Only a clock fault needs to know whether a client starts programs.
@@ -130,6 +132,17 @@ class LibraryClients:
     def use_files(self, recorders: Mapping[str, FileRecorder], *, host_names: bool) -> None:
         """Make the Python clients that start from now on report their file operations, if they have a recorder."""
         self._file_recorders, self._host_names = recorders, host_names
+        self._serverless = True
+
+    def has_peers(self, name: str) -> bool:
+        """Return whether this client, or another before it, was seen to be connected to other clients.
+
+        Only clients without a server are examined. They then are the cluster, as with an embedded Raft library.
+        """
+        if self._serverless and not self._has_peers and (own := self.process(name)) is not None:
+            others = (pid for process in self._processes.values() if process is not own for pid in process.pids())
+            self._has_peers = peer_links.are_linked(own.pids(), others)
+        return self._has_peers
 
     def version(self) -> str | None:
         """Return the installed version of the first package, or None if there is none or it is a local directory."""

@@ -17,7 +17,7 @@ import msgspec
 
 import checker
 from checker import minimal_counterexample
-from checker.claims import leases, linearizable
+from checker.claims import leases, linearizable, sole_holder
 from checker.claims.catalog import EXCLUSION
 from checker.history import NEMESIS, HistoryError
 from checker.lock.grant_intervals import calls_by_grant
@@ -28,7 +28,7 @@ from fencepost.report.history_view import HistoryView
 #: The grants nearest to the finding that are tried. Each costs one check of at most that many grants.
 GRANTS_MAX = 40
 #: The claims that a set of calls violates whatever else happened. A lock that is stuck or late is not such a case.
-_CLAIMS = frozenset((*EXCLUSION, linearizable.CLAIM, leases.CLAIM)).intersection(checker.CLAIMS)
+_CLAIMS = frozenset((*EXCLUSION, linearizable.CLAIM, leases.CLAIM)) - {sole_holder.CLAIM}
 
 
 def of(claim: str, finding: Finding, cited: Collection[int], view: HistoryView) -> set[int]:

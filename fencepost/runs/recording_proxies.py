@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from cluster.libraries.clients import LibraryClients
 from cluster.libraries.file_recorder import FileRecorder
 from cluster.places.proxies.streams import ProxyListener
 from cluster.systems.base import Address, System, client_nodes
@@ -88,9 +89,11 @@ class RecordingProxies:
         proxy = self.proxies.get(client_name(thread))
         return None if proxy is None else proxy.addresses[node]
 
-    def injectors(self, clients: ClientControl, signals: Signals) -> list[FaultInjector]:
+    def injectors(
+        self, clients: ClientControl, signals: Signals, library: LibraryClients | None = None
+    ) -> list[FaultInjector]:
         messages = (MessageFaults(kind, clients, self.proxies, signals) for kind in kinds.MESSAGE_FAULTS)
-        return [*messages, ClientDisconnects(clients, self.proxies)]
+        return [*messages, ClientDisconnects(clients, self.proxies, library)]
 
     def close(self) -> None:
         self.log.close()

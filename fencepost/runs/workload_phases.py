@@ -128,7 +128,7 @@ class RecordedPhases:
             injectors=[
                 *(kind(self._clients, service.clients.processes) for kind in (ClientPauses, ClientKills, ClientClocks)),
                 LostReplies(place, place.nodes, service.doors),
-                *service.wiretap.injectors(self._clients, signals),
+                *service.wiretap.injectors(self._clients, signals, service.clients.processes),
             ],
             signals=signals,
             clock_bound=_clock_bound(scenario),

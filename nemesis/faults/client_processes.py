@@ -20,7 +20,7 @@ class ClientKills(ClientFaults):
     async def prepare(self, planned: PlannedFault) -> Fault:
         fault = await super().prepare(planned)
         by = planned.spec.given()["by"]
-        return fault if by == "sigkill" else replace(fault, detail={"shape": by})
+        return self._noting_peers(fault if by == "sigkill" else replace(fault, detail={"shape": by}))
 
     async def apply(self, fault: Fault) -> str:
         assert self._library is not None

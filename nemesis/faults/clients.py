@@ -12,6 +12,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from typing import Protocol
 
+from checker.faults.fault_scope import PEERS
 from cluster.libraries.client_process import ClientProcess
 from cluster.libraries.clients import LibraryClients
 from cluster.places.base import CutsClients, Place, ProcessState
@@ -95,6 +96,12 @@ class ClientFaults:
         but = ", apart from clients that are already paused" if self._clients.holding() else ""
         raise Skipped(f"no client held a lock within {HOLDER_BUDGET_S:g} s{but}")
 
+    def _noting_peers(self, fault: Fault) -> Fault:
+        """Return the fault with a note for the checker if it takes members out of a cluster of clients."""
+        if self._library is None or not any(map(self._library.has_peers, fault.targets)):
+            return fault
+        return replace(fault, detail={**fault.detail, PEERS: True})
+
     def _freeze(self, threads: Sequence[int]) -> None:
         self._clients.freeze(threads)
 
@@ -119,6 +126,9 @@ class ClientFaults:
 
 class ClientPauses(ClientFaults):
     kind = CLIENT_PAUSE
+
+    async def prepare(self, planned: PlannedFault) -> Fault:
+        return self._noting_peers(await super().prepare(planned))
 
     async def apply(self, fault: Fault) -> str:
         summary = self._take(fault)

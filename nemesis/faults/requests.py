@@ -6,11 +6,13 @@ import asyncio
 from collections.abc import Mapping
 from dataclasses import replace
 
+from checker.faults.fault_scope import PEERS
+from cluster.libraries.clients import LibraryClients
 from cluster.wire.proxy import HeldMessage, WireProxy
 from cluster.wire.trap import Held, Trap
 from nemesis.faults.clients import ClientControl, ClientFaults, client_number
 from nemesis.injector import Fault, Inapplicable, Skipped
-from nemesis.kinds import CLIENT_DISCONNECT, DROP_REPLY, DROPS, ERROR_REPLY, GATEWAY, HOLD_REPLY
+from nemesis.kinds import CLIENT_DISCONNECT, CLIENT_PAUSE, DROP_REPLY, DROPS, ERROR_REPLY, GATEWAY, HOLD_REPLY
 from nemesis.schedule import PlannedFault
 from nemesis.step_signals import Signals
 
@@ -118,14 +120,19 @@ class ClientDisconnects(_ProxyFaults):
 
     kind = CLIENT_DISCONNECT
 
-    def __init__(self, clients: ClientControl, proxies: Mapping[str, WireProxy]) -> None:
+    def __init__(
+        self, clients: ClientControl, proxies: Mapping[str, WireProxy], library: LibraryClients | None = None
+    ) -> None:
         super().__init__(clients, proxies)
+        self._library = library
         self._active: dict[str, Fault] = {}
 
     async def prepare(self, planned: PlannedFault) -> Fault:
         fault = await super().prepare(planned)
         if not any(self._proxies[client].used for client in fault.targets):
             raise Skipped(f"{', '.join(fault.targets)} never connected to the server address that the harness provided")
+        if PEERS in self._noting_peers(fault).detail:
+            raise Skipped(f"the clients connect to one another, and no proxy can cut that; use {CLIENT_PAUSE}")
         return replace(fault, detail={"mode": planned.spec.given()["mode"]})
 
     async def apply(self, fault: Fault) -> str:

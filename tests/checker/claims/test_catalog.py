@@ -22,7 +22,7 @@ def test_the_released_order_of_explanation_is_kept_because_finding_ids_depend_on
 def test_every_record_is_complete(claim):
     assert claim.description.endswith(".")
     assert claim.harm[0].islower()
-    assert (claim.check is not None) == (claim.name in checker.CLAIMS)
+    assert claim.name in checker.CLAIMS
     assert claim.family is not Family.EXCLUSION or claim.severity is Severity.SAFETY
     assert claim.family is not Family.LIVENESS or claim.severity is Severity.AVAILABILITY
 

@@ -132,7 +132,7 @@ CASES = {
     "a follower's clock jumps": (SESSION, [LEADER, *fault("clock", "n3", 3, 9, **JUMP)], 5, "invalid"),
     "a wall clock jumps": (
         {**RENEWED, "clock": "wall"},
-        [LEADER, *fault("clock", "n3", 3, 9, **JUMP)],
+        [LEADER, *fault("clock", "n2", 3, 9, **JUMP)],
         5,
         SERVER_CLOCK,
     ),

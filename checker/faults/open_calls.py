@@ -1,0 +1,43 @@
+"""Says which part of a long call its faults explain.
+
+A client whose call is open during a fault may have to notice that, back off and connect again. So a fault explains the
+call until one recovery bound after its last delayed message. Short client pauses explain only their own length. Faults
+that touch nothing that the call needs explain one recovery bound together, however long they last or often they recur.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from checker.bounds import SETTLE_NS, SHORT_PAUSE_NS
+from checker.faults.exemptions import Exemptions
+from checker.faults.fault_scope import DELAYING_FAULTS, Impact
+from checker.intervals import Interval
+from checker.operations import Operation
+
+
+def explained(call: Operation, faults: Sequence[Impact], exemptions: Exemptions) -> list[Interval]:
+    """Return the periods (ns) in which these faults, which the call met, explain that it stayed open."""
+    if not faults:
+        return []
+    recovery_ns = exemptions.recovery_ns
+    # A shorter call is explained either way, and most are.
+    if call.last_time - call.invoke.time > recovery_ns and exemptions.tolerated.is_bystander(call, faults):
+        return [(faults[0].start, max(faults[0].start, call.invoke.time) + recovery_ns)]
+    return [(fault.start, fault.delivered + recovery_ns) for fault in faults]
+
+
+def short_pauses_ns(faults: Sequence[Impact]) -> int | None:
+    """Return the length (ns) of the faults if they are only short pauses of the client; else None."""
+    if any(fault.kind != "client-pause" for fault in faults):
+        return None
+    paused_ns = sum(fault.end - fault.start for fault in faults)
+    return paused_ns if paused_ns <= SHORT_PAUSE_NS else None
+
+
+def waiting_since(call: Operation, faults: Sequence[Impact], exemptions: Exemptions) -> int | None:
+    """Return the time (ns) from which its faults no longer explain a call's wait; None if they do until its end."""
+    if all(fault.clients is not None and fault.kind in DELAYING_FAULTS for fault in faults):  # they lose nothing
+        return max([call.invoke.time, *(fault.end + SETTLE_NS for fault in faults)])
+    recovered = max(end for _, end in explained(call, faults, exemptions))
+    return recovered if recovered < call.last_time else None

@@ -1,0 +1,87 @@
+"""Recognises the faults that a lock promises to serve through, and says how long the service may take to adjust.
+
+A call's client must be served in spite of faults if all of these hold:
+
+1. Together they take out only a minority, and the lock `survives` that. If they take out the leader, or the leader is
+   not known, it must also survive a failover. Independent servers need none.
+2. They spare the client and its own server. Behind a balancer, that server is not known.
+3. They leave no doubt about who is out. A one-way or partial cut stops some correct services for as long as it lasts.
+
+A shifted wall clock takes out no server of a lock that declares `clock: monotonic`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from checker.bounds import FAILOVER_NS_MAX, SETTLE_NS
+from checker.faults.affected_clients import CLIENT
+from checker.faults.fault_scope import Impact, Impacts
+from checker.faults.traits import Topology, traits
+from checker.intervals import IntervalIndex
+from checker.operations import Operation
+from checker.promises import Promises
+from checker.timeline import Timeline
+
+
+@dataclass(frozen=True)
+class ToleratedFaults:
+    """The rules for one history. `independent` is set if the servers elect no leader."""
+
+    promises: Promises
+    impacts: Impacts
+    timeline: Timeline
+    elections: IntervalIndex[tuple[int, int]]
+    independent: bool
+
+    def is_ignored_clock(self, fault: Impact) -> bool:
+        """Return whether the fault shifts a server's clock that the lock's leases do not follow."""
+        return fault.wall_clock and self.promises.clock == "monotonic"
+
+    def must_serve(self, call: Operation, faults: Sequence[Impact]) -> bool:
+        """Return whether the lock promises to serve the call's client while all these faults are active."""
+        outages = [fault for fault in faults if not self.is_ignored_clock(fault)]
+        if not outages:
+            return True
+        if "minority" not in self.promises.survives or not all(map(self._is_clean, outages)):
+            return False
+        out = {node for fault in outages for node in fault.nodes}
+        if self.impacts.no_majority_without(out):
+            return False
+        if self.independent:  # every client asks all servers
+            return True
+        if call.node is None or call.node in out or call.node in self.timeline.entries:
+            return False
+        spares_leader = bool(self.timeline.leaders) and not any(fault.quorum for fault in outages)
+        return spares_leader or "failover" in self.promises.survives
+
+    def is_bystander(self, call: Operation, faults: Sequence[Impact]) -> bool:
+        """Return whether the faults touched nothing that the call needs: only followers that it does not use."""
+        if self.elections.overlapping(faults[0].start, call.last_time + SETTLE_NS):
+            return False
+        outages = [fault for fault in faults if not self.is_ignored_clock(fault)]
+        if outages and (self.promises.connects_to == "any" or not self.timeline.leaders):
+            return False
+        return not any(fault.quorum for fault in outages) and self.must_serve(call, outages)
+
+    def failed_over_by(self, fault: Impact) -> int:
+        """Return the time (ns) by which the other servers had a leader among them, or should have had one."""
+        if self.independent or not fault.outage or (self.timeline.leaders and not fault.quorum):
+            return fault.start
+        seen = (time for _, time in self.elections.overlapping(fault.start, fault.end))
+        replaced = (time for time in seen if fault.nodes.isdisjoint(self.impacts.leaders(time, time)))
+        return next(replaced, min(fault.end, fault.start + FAILOVER_NS_MAX))
+
+    def _is_clean(self, fault: Impact) -> bool:
+        """Return whether the fault takes its servers out entirely, or only slows them, and touches no others."""
+        if not fault.outage or not fault.nodes or fault.other_services:
+            return False
+        topology = traits(fault.kind).topology
+        if topology is not Topology.CUT:
+            return topology is Topology.DOWN or (fault.kind == "delay" and not fault.quorum)
+        if any(name.startswith(CLIENT) for link in fault.cuts for name in link):
+            return False
+        crossing = {link for link in fault.cuts if len(fault.nodes.intersection(link)) == 1}
+        whole = 2 * len(fault.nodes) * (self.impacts.servers - len(fault.nodes))
+        return len(crossing) == whole and all(fault.nodes.intersection(link) for link in fault.cuts)

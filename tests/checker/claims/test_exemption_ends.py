@@ -1,0 +1,251 @@
+"""Each exemption, just inside and just outside its cause, its scope and its end. n2 leads; client N uses node nN."""
+
+import json
+
+import msgspec
+import pytest
+
+import checker
+from checker import Engine, Options, Promises, verifier
+from checker.certificates.write import certify
+from checker.faults.client_contact import CUT_OFF, NO_QUORUM
+from checker.faults.exemptions import OTHER_CLOCK
+from checker.faults.known_limits import FAILOVER, RESTART_POLICY, SERVER_CLOCK
+from checker.promises import EVERYTHING
+from checker.verifier.mutual_exclusion import verify
+from tests.checker import script
+from tests.checker.claims.timed_lines import LEADER, acquire, apart, fault, outcome, release
+
+RAISES = "info raised ConnectionError: refused"
+USED = acquire(1, 1) + release(2, 1)
+
+
+def events(lines):
+    lines = sorted([(0, 'nemesis phase {"name": "main", "clients": 5}'), *lines], key=lambda line: line[0])
+    return script.events("".join(f"@ {at}\n{line}\n" for at, line in lines))
+
+
+def check(claim, lines, options=None, **promises):
+    options = Options(promises=Promises(**{"survives": EVERYTHING, **promises}), **{"nodes": 3, **(options or {})})
+    return checker.check(events(lines), [claim], options)
+
+
+def is_violated(*arguments, **promises):
+    return bool(check(*arguments, **promises).violated)
+
+
+def attempts(start, end, answer, process=1):
+    return [line for at in range(start, end) for line in acquire(at, process, answer, lease_s=3)]
+
+
+def elected(at, node):
+    return at, f'nemesis leader {{"node": "{node}", "term": 2}}'
+
+
+def jump(node, seconds, start, end, *, breaks=False, **detail):
+    lines = fault("clock", node, start, end, **{"clock": "wall", "jump": seconds * 10**9, **detail})
+    return [(at, line[:-1] + ', "breaks": ["clock_error"]}' if breaks else line) for at, line in lines]
+
+
+PAUSES = [line for at in range(5, 120, 2) for line in fault("pause", "n3", at, at + 0.5)]
+#: The faults that a call of 120 s meets, and whether it outlasts their exemption.
+OPEN_CALLS = {
+    "a short pause of a follower": (fault("pause", "n3", 5, 5.5), True),
+    "a pause before the call": (fault("pause", "n1", 3, 5.5), True),
+    "a long pause of a follower": (fault("pause", "n3", 5, 124), True),
+    "many pauses of a follower": (PAUSES, True),
+    "a kill of the leader": (fault("kill", "n2", 5, 9), True),
+    "a lost reply": (fault("drop-reply", "client-1", 5, 5.1), True),
+    "a long pause of its own node": (fault("pause", "n1", 5, 100), False),
+    "a long pause of the leader": (fault("pause", "n2", 5, 100), False),
+    "a partition, and TCP's backoff": (fault("partition", "n1", 5, 55, cuts=apart("n1", "n2 n3")), False),
+}
+
+
+@pytest.mark.parametrize(("faults", "outlasts"), OPEN_CALLS.values(), ids=OPEN_CALLS)
+def test_a_fault_explains_an_open_call_only_until_its_client_can_have_recovered(faults, outlasts):
+    late = [LEADER, *USED, *faults, *acquire(4.9, 1, "fail held", took=120, wait_s=1)]
+    waiting = [LEADER, *USED, *faults, *acquire(4.9, 1, "fail timeout", took=120, wait_s=120)]
+    blocking = late + attempts(10, 120, "fail held", process=2)
+    for claim, lines in (("timely", late), ("available", waiting), ("available", blocking)):
+        assert is_violated(claim, lines) is outlasts
+    assert not is_violated("timely", late, {"recovery_s_max": 130})
+    assert not is_violated("available", waiting, {"recovery_s_max": 130})
+
+
+#: The faults during which client 1 fails from 6 s to 60 s, the promises, and whether it had to be served.
+OUTAGES = {
+    "a follower is down": ([LEADER, *fault("kill", "n3", 5, 61)], {}, True),
+    "a follower is isolated": ([LEADER, *fault("partition", "n3", 5, 61, cuts=apart("n3", "n1 n2"))], {}, True),
+    "a follower keeps pausing": ([LEADER, *PAUSES], {}, True),
+    "the leader was replaced": ([LEADER, *fault("kill", "n2", 5, 61), elected(9, "n3")], {}, True),
+    "a clock that leases ignore": ([LEADER, *jump("n2", 60, 5, 61)], {"clock": "monotonic"}, True),
+    "a clock that leases follow": ([LEADER, *jump("n2", 60, 5, 61)], {"clock": "wall"}, False),
+    "the leader was replaced late": ([LEADER, *fault("kill", "n2", 5, 61), elected(45, "n3")], {}, False),
+    "a failover may be under way": (fault("kill", "n3", 5, 61), {}, False),
+    "it is not promised": ([LEADER, *fault("kill", "n3", 5, 61)], {"survives": ("restart",)}, False),
+    "its own node is down": ([LEADER, *fault("kill", "n1", 5, 61)], {}, False),
+    "a majority is down": ([LEADER, *fault("kill", "n3", 5, 61), *fault("pause", "n2", 5.5, 61.5)], {}, False),
+    "a one-way cut": ([LEADER, *fault("partition", "n3", 5, 61, cuts=[["n1", "n3"], ["n2", "n3"]])], {}, False),
+}
+
+
+@pytest.mark.parametrize("answer", [RAISES, "fail held"])
+@pytest.mark.parametrize(("faults", "promises", "must_serve"), OUTAGES.values(), ids=OUTAGES)
+def test_a_fault_that_the_lock_promises_to_survive_explains_one_recovery(faults, promises, must_serve, answer):
+    assert is_violated("available", USED + faults + attempts(6, 60, answer), **promises) is must_serve
+    assert not is_violated("available", USED + faults + attempts(6, 30, answer), **promises)
+    held = acquire(3, 4, lease_s=100)
+    assert not is_violated("available", USED + held + faults + attempts(6, 60, answer), **promises)
+
+
+def test_a_failover_that_no_probe_sees_does_not_take_for_ever():
+    assert is_violated("available", USED + fault("kill", "n3", 5, 200) + attempts(6, 190, RAISES))
+
+
+@pytest.mark.parametrize("claim", ["available", "progress"])
+@pytest.mark.parametrize(("down", "violated"), [("n3", True), ("n1", True), ("n2 n3", False)])
+def test_independent_servers_need_no_failover(claim, down, violated):
+    lines = USED + fault("kill", down, 5, 21) + attempts(6, 20, RAISES)
+    assert is_violated(claim, lines, {"fails_over": False}, survives=("restart", "minority")) is violated
+    assert not is_violated(claim, lines, {"fails_over": False}, survives=("restart",))
+
+
+#: A jump around two grants at 5 s and 10 s, with leases of 60 s.
+JUMPS = {
+    "far enough": (("n2", 56, 7, 20), SERVER_CLOCK),
+    "not far enough": (("n2", 50, 7, 20), "invalid"),
+    "backward": (("n2", -3600, 7, 20), "invalid"),
+    "backward, and put right": (("n2", -3600, 1, 7), SERVER_CLOCK),
+    "backward where it was granted": (("n1", -3600, 1, 20), SERVER_CLOCK),
+    "backward everywhere": (("n1 n2 n3", -3600, 1, 20), "invalid"),
+    "backward on a bystander": (("n3", -3600, 1, 20), "invalid"),
+    "forward on a bystander": (("n3", 3600, 7, 20), OTHER_CLOCK),
+}
+
+
+@pytest.mark.parametrize("breaks", [False, True])
+@pytest.mark.parametrize(("shift", "expected"), JUMPS.values(), ids=JUMPS)
+def test_a_clock_jump_excuses_only_an_overlap_that_it_can_produce(shift, expected, breaks):
+    lines = [LEADER, *jump(*shift, breaks=breaks), *acquire(5, 1, lease_s=60), *acquire(10, 2, lease_s=60)]
+    assert outcome(check("mutual-exclusion", lines, clock="wall")) == expected
+
+
+@pytest.mark.parametrize(("seconds", "expected"), [(20, SERVER_CLOCK), (5, "invalid"), (-3600, "invalid")])
+def test_a_clock_jump_must_use_up_the_margin_of_a_renewed_lease(seconds, expected):
+    lines = jump("n1", seconds, 7, 20) + acquire(5, 1, lease_s=60) + acquire(10, 2, lease_s=60)
+    assert outcome(check("mutual-exclusion", lines, {"nodes": 1}, clock="wall", lease="renewed")) == expected
+
+
+@pytest.mark.parametrize(("seconds", "violated"), [(-100, False), (-5, True)])
+def test_a_clock_jump_stretches_a_wait_by_at_most_its_size(seconds, violated):
+    lines = [LEADER, *jump("n2", seconds, 6, 8), *acquire(5, 1, "fail timeout", took=100, wait_s=3)]
+    assert is_violated("timely", lines, clock="wall") is violated
+
+
+@pytest.mark.parametrize(
+    ("seconds", "detail", "expected"),
+    [(5, {"clock": "lease"}, "invalid"), (56, {"clock": "lease"}, "unknown"), (56, {"declared_by": "redis"}, "valid")],
+)
+def test_both_engines_and_the_verifier_weigh_a_jump_alike(seconds, detail, expected, tmp_path):
+    def history(seconds):
+        grants = acquire(5, 1, "ok 1", lease_s=60) + acquire(10, 2, "ok 2", lease_s=60)
+        path = tmp_path / f"{seconds}.jsonl"
+        path.write_bytes(
+            msgspec.json.Encoder().encode_lines(events(jump("n2", seconds, 7, 20, breaks=True, **detail) + grants))
+        )
+        return path
+
+    path, options = history(seconds), Options(promises=Promises(tokens="per-key", survives=EVERYTHING))
+    for engine in (Engine.PYTHON, Engine.COLUMNS):
+        results = checker.check_file(path, ["mutual-exclusion"], options, engine)
+        assert results.verdict == expected
+    certificate = certify(path, results, options)
+    assert bool(certificate.proofs) is (expected == "invalid")
+    for proof in certificate.proofs.values():
+        verify(checker.read(path), certificate.promises, proof)
+        with pytest.raises(verifier.Rejected):
+            verify(checker.read(history(56)), certificate.promises, proof)
+
+
+@pytest.mark.parametrize(("at", "expected"), [(9, FAILOVER), (100, "invalid"), (199.5, FAILOVER)])
+def test_a_dead_leader_loses_grants_only_as_it_leaves_and_returns(at, expected):
+    lines = [LEADER, *fault("kill", "n2", 10, 200), elected(12, "n3"), *acquire(at, 1), *acquire(at + 4, 3)]
+    assert outcome(check("mutual-exclusion", lines, survives=("restart", "minority"))) == expected
+
+
+SERVED_AGAIN = acquire(10, 1) + release(11, 1)
+EXCEPTIONS = {
+    "within the recovery bound": ("pause", SERVED_AGAIN + attempts(20, 30, RAISES), False),
+    "long after a short pause": ("pause", SERVED_AGAIN + attempts(50, 51, RAISES), True),
+    "two stale connections": ("kill", SERVED_AGAIN + attempts(50, 52, RAISES), False),
+    "more than stale connections": ("kill", SERVED_AGAIN + attempts(50, 53, RAISES), True),
+    "a programming error": ("kill", SERVED_AGAIN + attempts(50, 51, "info raised KeyError: 'a'"), True),
+    "a matter of recovery": ("kill", attempts(50, 60, RAISES), False),
+    "an old grant": ("pause", SERVED_AGAIN + acquire(12, 1, lease_s=99) + release(50, 1, RAISES), False),
+    "a new grant": ("pause", SERVED_AGAIN + acquire(49, 1, lease_s=99) + release(50, 1, RAISES), True),
+}
+
+
+@pytest.mark.parametrize(("kind", "lines", "violated"), EXCEPTIONS.values(), ids=EXCEPTIONS)
+def test_a_fault_explains_exceptions_until_their_caller_has_recovered(kind, lines, violated):
+    assert is_violated("errors", USED + fault(kind, "n1", 5, 5.5) + lines) is violated
+
+
+@pytest.mark.parametrize(("node", "confirmed_at", "violated"), [("n1", 20, False), ("n1", 50, True), ("n3", 20, True)])
+def test_a_fault_explains_a_cautious_answer_until_the_grant_is_confirmed(node, confirmed_at, violated):
+    answers = [(confirmed_at, "1 lost a\n1 fail held"), (60, "1 lost a\n1 ok")]
+    lines = [LEADER, *acquire(1, 1, lease_s=99), *fault("pause", node, 5, 6), *answers]
+    assert is_violated("answers", lines) is violated
+
+
+@pytest.mark.parametrize(
+    ("kind", "target", "overtaken_at", "violated"),
+    [
+        ("pause", "n2", 20, False),
+        ("pause", "n2", 50, True),
+        ("client-pause", "client-1", 20, False),
+        ("client-pause", "client-3", 20, True),
+    ],
+)
+def test_a_fault_costs_only_its_own_waiters_their_place(kind, target, overtaken_at, violated):
+    lines = acquire(1, 1, "ok 3", took=60, wait_s=99) + fault(kind, target, 5, 6) + acquire(overtaken_at, 2, "ok 2")
+    assert is_violated("order", lines, tokens="per-key", fair=True) is violated
+
+
+@pytest.mark.parametrize(
+    ("kind", "target", "at", "expected"),
+    [("pause", "n2", 30, RESTART_POLICY), ("pause", "n2", 40, "invalid"), ("client-pause", "client-1", 7, "invalid")],
+)
+def test_a_clean_exit_needs_a_recent_fault_of_a_server(kind, target, at, expected):
+    exited = at, f"nemesis exit {json.dumps({'node': 'n1', 'clean': True, 'restarted': True})}"
+    assert outcome(check("crashes", [*fault(kind, target, 5, 6), exited])) == expected
+
+
+@pytest.mark.parametrize("answer", ["ok", "fail held"])
+def test_no_limit_applies_to_the_check_alone(answer):
+    lines = acquire(1, 1, answer, took=10) + fault("hold-reply", "client-1", 1.1, 10.9) + acquire(10, 2)
+    assert outcome(check("mutual-exclusion", lines, lease="renewed")) == (CUT_OFF if answer == "ok" else "valid")
+    assert is_violated("alone", lines, lease="renewed") is (answer == "ok")
+    assert not is_violated("alone", lines, lease="renewed", permits=2)
+
+
+def test_a_holder_relies_on_an_expired_lease_only_if_it_releases_later():
+    lines = acquire(1, 1) + acquire(10, 2)
+    assert (is_violated("alone", lines), is_violated("alone", lines + release(11, 1, "fail not-held"))) == (False, True)
+
+
+@pytest.mark.parametrize(
+    ("paused", "peers", "has_quorum"), [("0 3 4", True, False), ("3 4", True, True), ("0 3 4", False, True)]
+)
+def test_clients_that_are_the_cluster_can_lose_their_quorum(paused, peers, has_quorum):
+    faults = [
+        line
+        for client in paused.split()
+        for line in fault("client-pause", f"client-{client}", 5 + int(client) / 10, 15 + int(client) / 10, peers=peers)
+    ]
+    assert is_violated("available", USED + faults + attempts(6, 14, "fail held")) is has_quorum
+    lost = check("mutual-exclusion", faults + acquire(1, 1) + acquire(17, 2), lease="renewed")
+    assert outcome(lost) == ("invalid" if has_quorum else NO_QUORUM)
+    # This client was running, and could see how late its grant was.
+    assert is_violated("mutual-exclusion", faults + acquire(6, 1, took=10) + acquire(17, 2), lease="renewed")
