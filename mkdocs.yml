@@ -15,7 +15,6 @@ nav:
       - start/tutorial-scenario.md
       - start/tutorial-service.md
       - start/tutorial-library.md
-      - start/upgrading.md
   - How-to guides:
       - guides/test.md
       - guides/pytest.md
@@ -31,6 +30,7 @@ nav:
       - guides/logs.md
       - guides/watch.md
       - guides/check.md
+      - start/upgrading.md
   - Explanation:
       - explanation/method.md
       - explanation/verdicts.md

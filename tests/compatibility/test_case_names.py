@@ -40,10 +40,11 @@ def test_a_former_name_selects_what_replaced_its_case(pattern, case, selected):
     assert LockTestSpec(only=(pattern,)).selects(case) == selected
 
 
-def test_every_released_name_selects_a_case():
+@pytest.mark.parametrize("release", ["6f05697c", "b43d02c2"])
+def test_every_released_name_selects_a_case(release):
     """If this fails, add the former name to `fencepost.scenario.renamed_cases`."""
     today = re.findall(r"(?m)^\| `([^`]+)`", (ROOT / "docs/reference/cases.md").read_text("utf-8"))
-    released = json.loads((STORED / "6f05697c/interface.json").read_text())["cases"]
+    released = json.loads((STORED / release / "interface.json").read_text())["cases"]
     assert [name for name in released if not any(map(LockTestSpec(only=(name,)).selects, today))] == []
 
 

@@ -15,12 +15,21 @@ from tests.compatibility.commands import fencepost, unpack
 from tests.compatibility.interface import contains
 from tests.needed import needs, needs_program
 
-SEARCH, SEARCH_BUG = "store/search/2026-12-30T03-52-48Z", "f028bbe4"
+#: Each release's search, and the ID of its bug.
+SEARCHES = {
+    "6f05697c": ("store/search/2026-12-30T03-52-48Z", "f028bbe4"),
+    "b43d02c2": ("store/search/2026-12-31T01-46-38Z", "fac7bafc"),
+}
+
+
+@pytest.fixture(params=SEARCHES)
+def release(request):
+    return request.param
 
 
 @pytest.fixture
-def project(tmp_path):
-    return unpack("6f05697c", tmp_path)
+def project(release, tmp_path):
+    return unpack(release, tmp_path)
 
 
 def test_a_stored_index_lists_the_same_runs(project):
@@ -47,14 +56,16 @@ def test_every_stored_finding_is_read_whole(project):
         assert contains(json.loads(msgspec.json.encode(Finding.parse(then).to_dict())), then), path
 
 
-def test_a_stored_search_is_explained_without_its_adapter(project):
+def test_a_stored_search_is_explained_without_its_adapter(release, project):
     (project / "forgetful.py").unlink()
-    done = fencepost("explain", SEARCH, cwd=project)
-    assert (done.returncode, "51.5 s of its lease" in " ".join(done.stdout.split())) == (1, True), done.stderr
+    done = fencepost("explain", SEARCHES[release][0], cwd=project)
+    evidence = {"6f05697c": "51.5 s of its lease", "b43d02c2": "4.7 s of its lease"}[release]
+    assert (done.returncode, evidence in " ".join(done.stdout.split())) == (1, True), done.stderr
 
 
-def test_the_bug_of_a_stored_search_can_be_replayed(project):
-    done = fencepost("validate", f"store/findings/{SEARCH_BUG}/repro.yaml", f"{SEARCH}/repro.yaml", cwd=project)
+def test_the_bug_of_a_stored_search_can_be_replayed(release, project):
+    search, bug = SEARCHES[release]
+    done = fencepost("validate", f"store/findings/{bug}/repro.yaml", f"{search}/repro.yaml", cwd=project)
     assert done.returncode == 0, done.stdout + done.stderr
 
 
@@ -62,6 +73,6 @@ def test_the_bug_of_a_stored_search_can_be_replayed(project):
 @needs(privileges.unsupported())
 @pytest.mark.slow
 @pytest.mark.timeout(400)
-def test_the_bug_of_a_stored_search_is_found_again_and_still_accepted(project):
+def test_the_bug_of_a_stored_search_is_found_again_and_still_accepted(release, project):
     done = fencepost("suite", "search.yaml", "--accepted=accepted.yaml", cwd=project)
-    assert (done.returncode, SEARCH_BUG in done.stdout) == (0, True), done.stdout + done.stderr
+    assert (done.returncode, SEARCHES[release][1] in done.stdout) == (0, True), done.stdout + done.stderr

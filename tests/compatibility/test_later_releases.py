@@ -6,14 +6,16 @@ A stored project has scenarios, a store with findings and a journal, an accepted
 import importlib
 import json
 import pkgutil
+import tomllib
 
 import pytest
+from packaging.version import Version
 
 from cluster.node import cli as lockd
 from fencepost.commands import app
 from nemesis.kinds import KINDS
 from tests.compatibility import interface
-from tests.compatibility.commands import STORED, fencepost, unpack
+from tests.compatibility.commands import ROOT, STORED, fencepost, unpack
 from tests.sampling import first_quick
 
 #: Each release, and the ID that it gave to the violation in `bad.yaml`.
@@ -24,6 +26,7 @@ FINDINGS = {
     "0093b24f": "fe9da992",
     "a129c8e4": "fe9da992",
     "6f05697c": "fe9da992",
+    "b43d02c2": "fe9da992",
 }
 THEN = {name: json.loads((STORED / name / "interface.json").read_text()) for name in FINDINGS}
 NEWEST = list(THEN.values())[-1]
@@ -74,7 +77,7 @@ def test_json_output_keeps_its_keys(release, project, command):
     assert not set(THEN[release]["json"][command]) - interface.keys(json.loads(done.stdout))
 
 
-@each_release
+@pytest.mark.parametrize("release", first_quick([*THEN][::-1], 4))
 @pytest.mark.parametrize("option", first_quick(["--fail-on=new", "--accepted=accepted.yaml"], 1))
 def test_a_stored_finding_is_still_known(project, option):
     before = set(project.glob("store/findings/*/repro.yaml"))
@@ -92,3 +95,9 @@ def test_a_stored_finding_reproduces(release, project):
 def test_a_stored_audit_verifies(project):
     done = fencepost("audit", "verify", "audit", cwd=project)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_each_release_has_a_new_version_and_its_upgrade_steps():
+    version = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
+    assert Version(version) > Version(NEWEST["version"])
+    assert f"\n## To {version}\n" in (ROOT / "docs/start/upgrading.md").read_text()

@@ -21,7 +21,7 @@ LOGGED = {
     "lockd": "role=leader",
     "mongodb": "Transition to primary",
     "nats": "Server is ready",
-    "pgbouncer": "process up",
+    "postgresql-pgbouncer": "process up",
     "s3": "API: http",
     "zookeeper": "binding to port",
     **dict.fromkeys(("mariadb", "mysql"), "ready for connections"),

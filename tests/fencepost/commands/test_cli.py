@@ -8,6 +8,7 @@ import os
 import shutil
 import subprocess
 import sys
+from importlib import metadata
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -447,7 +448,7 @@ def test_a_system_is_found_beside_its_scenario_and_from_the_runs_folder(tmp_path
     folder = tmp_path / json.loads(result.stdout)["run"]["folder"]
     assert json.loads((folder / "versions.json").read_text())["system"] == {
         "name": "cli_test_locks:Locks",
-        "version": "lockd 0.1.0",
+        "version": f"lockd {metadata.version('fencepost')}",
         "tokens_span_keys": True,
         "promises": {
             "tokens": "all-keys",
