@@ -47,6 +47,7 @@ nav:
       - reference/scenarios.md
       - reference/faults.md
       - reference/nemesis.md
+      - reference/stories.md
       - reference/suites.md
       - reference/histories.md
       - reference/servers.md

@@ -25,16 +25,18 @@ def signals_among(events: Iterable[str]) -> tuple[str, ...]:
 
 
 def targets_of(fault: FaultSpec) -> tuple[str, ...]:
-    """Return each name in the fault's target list and cuts, once."""
+    """Return each name in the fault's target list, its cuts and its option `node`, once."""
+    about = (str(value) for name, value in fault.options if name == "node")
     listed = fault.target if isinstance(fault.target, tuple) else ()
-    return tuple(dict.fromkeys((*listed, *(end for link in fault.cuts or () for end in link))))
+    return tuple(dict.fromkeys((*listed, *about, *(end for link in fault.cuts or () for end in link))))
 
 
 def with_targets(fault: FaultSpec, rename: Rename) -> FaultSpec:
-    """Return the fault with `rename` applied to its target list and cuts."""
+    """Return the fault with `rename` applied to each of its `targets_of`."""
     target = tuple(map(rename, fault.target)) if isinstance(fault.target, tuple) else fault.target
     cuts = fault.cuts and tuple((rename(source), rename(sink)) for source, sink in fault.cuts)
-    return replace(fault, target=target, cuts=cuts)
+    options = tuple((name, rename(str(value)) if name == "node" else value) for name, value in fault.options)
+    return replace(fault, target=target, cuts=cuts, options=options)
 
 
 def renamed_events(events: Iterable[str], rename: Rename) -> tuple[str, ...]:

@@ -58,6 +58,15 @@ class Cast:
                 await asyncio.sleep(POLL_S)
         return self.bound[role]
 
+    async def nominate(self, role: str) -> None:
+        """Give a node to a `leader` role that is about to be made the leader, and so need not wait for an election."""
+        if self._roles.get(role) != LEADER or role in self.bound:
+            return
+        statuses = [status for status in await ask_all(self._place, self.free()) if status.id in self.free()]
+        candidates = [status.id for status in statuses if status.leads] or [status.id for status in statuses]
+        if candidates and role not in self.bound:
+            self.bind(role, self._choose(candidates))
+
     async def current(self, kind: str) -> str:
         """Return a node that is of this kind now, whether or not it has a role."""
         while not (candidates := await self._qualified(kind, self._place.nodes)):
@@ -69,13 +78,15 @@ class Cast:
         found = await find_leader(self._place, self._place.nodes if among is None else among, budget_s=0)
         return None if found is None else found.node
 
-    def why_unbound(self, role: str) -> str:
-        """Return what did not happen, for a role that got no node."""
+    def why_unbound(self, role: str, leader: str | None) -> str:
+        """Return what did not happen, for a role that got no node. `leader` is the latest that was seen."""
         kind = self._roles[role]
         earlier = [other for other in self.bound if self._roles[other] == kind]
+        winner = next((other for other, node in self.bound.items() if node == leader and other not in earlier), None)
+        if kind == LEADER and winner is not None:
+            return f"{winner} leads (`do: lead` or `repeat` can change that), so no node was found for the role {role}"
         if earlier and kind in (LEADER, "primary"):
-            others = "other node" if len(self.bound) == 1 else "node without a role"
-            return f"no {others} took over from {earlier[-1]}"
+            return f"no other node took over from {earlier[-1]}"
         return f"no {kind} was found for the role {role}"
 
     def _choose(self, candidates: Sequence[str]) -> str:

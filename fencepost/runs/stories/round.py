@@ -28,6 +28,7 @@ from fencepost.scenario import Scenario, story
 from nemesis import roles, triggers
 from nemesis.elections import ELECTIONS, Elections
 from nemesis.injector import Skipped
+from nemesis.kinds import TRANSFER
 from nemesis.nemesis import Nemesis
 from nemesis.node_references import LEADS, OF_STEP, node_of, signals_among, targets_of, with_targets
 from nemesis.schedule import PlannedFault
@@ -118,6 +119,8 @@ class Round:
     async def _step(self, step: Step) -> None:
         name = str(step.id)
         await self._cue(step, step.at_ns, self._predecessors(step))
+        if step.do == LEAD:
+            await self._cast.nominate(str(step.node))
         node = None if step.node is None or self._stays(step) else await self._node(step.node)
         if step.is_call and node is not None:
             await self._move(step, node)
@@ -179,6 +182,10 @@ class Round:
         await nemesis.perform(replace(planned, spec=aimed), left_ns, on_over=lambda: _cancel(watches))
 
     async def _aimed(self, spec: FaultSpec) -> FaultSpec:
+        if spec.needs_leader and not spec.is_recurring:  # the fault itself would not wait for an election
+            await self._node(roles.LEADER)
+        for name in targets_of(spec) if spec.fault == TRANSFER else ():
+            await self._cast.nominate(name)
         # Leaders first, so that no other role takes their node.
         names = sorted(targets_of(spec), key=lambda name: self._scenario.roles.get(name) != roles.LEADER)
         nodes = {name: await self._node(name) for name in names}
@@ -187,7 +194,7 @@ class Round:
             await asyncio.wait(moving)
         aimed = with_targets(spec, nodes.__getitem__)
         # `STEP.node` may be a node that the list already has.
-        return replace(aimed, target=targets_of(aimed)) if isinstance(aimed.target, tuple) else aimed
+        return replace(aimed, target=tuple(dict.fromkeys(aimed.target))) if isinstance(aimed.target, tuple) else aimed
 
     async def _limit(self, spec: FaultSpec, name: str) -> None:
         """End the round unless a fault without `for` cancels this task in time."""
@@ -264,7 +271,8 @@ class Round:
     async def _node(self, reference: str) -> str:
         """Return the node that a reference stands for, within the recovery bound."""
         if reference in self._scenario.roles:
-            return await self._bounded(self._find(reference), lambda: self._cast.why_unbound(reference))
+            seen = self._means.nemesis.replacement
+            return await self._bounded(self._find(reference), lambda: self._cast.why_unbound(reference, seen.leader))
         if reference in roles.KINDS:
             return await self._bounded(self._find(reference), lambda: f"no {reference} was found")
         return await self._find(reference)

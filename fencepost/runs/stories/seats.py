@@ -38,6 +38,8 @@ class Seats:
         async with self._in_use[name]:
             if self._seated.get(client) == node:
                 return  # if it has left that node since, it has failed over with its locks
+            while client in self._clients.frozen():  # a new process would end its pause or kill
+                await asyncio.sleep(RETRY_S)
             if self._processes is None:
                 self._clients.move(client, node)
             for _ in range(DRAWS * len(self.nodes)):

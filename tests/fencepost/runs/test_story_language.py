@@ -177,3 +177,8 @@ def test_a_log_line_gives_an_open_role_its_node(perform):
 def test_a_story_that_its_time_limit_cuts_off_did_not_happen(perform):
     run = perform([FIRST, f"{RIVAL}, at: 5s, expect: refused"], (), "time_limit: 3s")
     assert run.results.exit_code == 3
+
+
+def test_a_second_leader_can_be_made_instead_of_awaited(perform):
+    run = perform([f"{FIRST}, node: old", "after: first, do: lead, node: new"], (), ROLES)
+    assert [leader["node"] for leader in values(run, "leader")] == [cast(run)["old"], cast(run)["new"]]
