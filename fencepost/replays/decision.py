@@ -56,6 +56,8 @@ class Replay:
     stopped: tuple[Exit, str] | None = None
     #: The last line, if other cases took the scenario's place.
     conclusion: str = ""
+    #: In how many ways the nodes can have the roles, if the report does not say which is the right one.
+    situations: int = 1
 
     @property
     def outcomes(self) -> tuple[Outcome, ...]:
@@ -102,13 +104,13 @@ class Replay:
             return len(self.trials) >= self.times
         if self.result is not Result.DID_NOT_HAPPEN or any(outcome.failure for outcome in self.outcomes):
             return True
-        return len(self.trials) >= self.tries * (self.clean + 1)
+        return len(self.trials) >= self.tries * min(self.clean + 1, self.needed) + self.situations - 1
 
     @property
     def result(self) -> Result:
         if self.seen:
             return Result.REPRODUCED
-        is_enough = self.clean >= self.needed and len(self.trials) >= (self.times or 0)
+        is_enough = self.clean >= self.needed and not self._untried and len(self.trials) >= (self.times or 0)
         return Result.NOT_REPRODUCED if is_enough else Result.DID_NOT_HAPPEN
 
     @property
@@ -150,6 +152,16 @@ class Replay:
             "other_bugs": [entry.sentence for entry in self.others],
         }
 
+    @property
+    def _untried(self) -> int:
+        """The number of situations without a clean run. A story says by its `needs` whether one was the wrong one."""
+        judged = (
+            trial
+            for trial in self.trials
+            if trial.is_clean or (trial.shown is Shown.DID_NOT_HAPPEN and trial.outcome.scenario.roles)
+        )
+        return self.situations - len({trial.situation for trial in judged} - {None})
+
     def _reason(self) -> str:
         if self.seen and self.times is None:
             return f"reproduced in run {len(self.trials)}"
@@ -160,6 +172,10 @@ class Replay:
         reasons = [trial.reason for trial in self.trials if trial.reason]
         if reasons:
             return reasons[-1]
+        if self._untried:
+            return (
+                f"the report names nodes, not roles, and {self._untried} of {self.situations} assignments did not run"
+            )
         return f"{counted(self.clean, 'clean run')}, but a verdict needs {max(self.needed, self.times or 0)}"
 
     def _count(self, shown: Shown) -> int:

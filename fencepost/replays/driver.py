@@ -12,6 +12,7 @@ from rich.console import Console
 
 from cluster import places
 from fencepost.exits import Exit, UserError
+from fencepost.replays import assignments
 from fencepost.replays.decision import RUNS_MAX, Replay, clean_runs_needed
 from fencepost.replays.terminal import Display
 from fencepost.replays.trial import Shown, Trial, judge
@@ -44,7 +45,9 @@ def replay(
     No run but the first starts after `until`, on the clock `time.monotonic`. `run` is called as `runner.run` is.
     """
     display = display or Display(Console(quiet=True))
-    state = _planned(scenario, bug, times)
+    choices = assignments.Assignments((scenario,)) if bug is None else assignments.of(scenario)
+    state = _planned(scenario, bug, times, choices)
+    turn = 0
     display.begin(scenario, state)
     while not state.is_over:
         if state.trials and time.monotonic() >= until:
@@ -54,23 +57,27 @@ def replay(
         console = display.next_run(scenario, state)
         stop_at = _stop_at(scenario, state)
         try:
-            outcome = run(scenario, store, console, summary=False, find_line=find_line, stop_at=stop_at)
+            outcome = run(choices.scenarios[turn], store, console, summary=False, find_line=find_line, stop_at=stop_at)
         except (UserError, KeyboardInterrupt) as problem:  # a full store, or Ctrl-C between two runs
             if not state.trials:
                 raise
             is_error = isinstance(problem, UserError)
             return replace(state, stopped=(Exit.HARNESS, str(problem)) if is_error else (Exit.UNKNOWN, "interrupted"))
-        state = replace(state, trials=(*state.trials, judge(outcome, bug or Reproduces())))
+        trial = replace(judge(outcome, bug or Reproduces()), situation=choices.situation(turn, outcome.folder))
+        state = replace(state, trials=(*state.trials, trial))
+        if not state.seen:
+            turn = (turn + 1) % len(choices.scenarios)
         display.ran(state)
     return state
 
 
-def _planned(scenario: Scenario, bug: Reproduces | None, times: int | None) -> Replay:
+def _planned(scenario: Scenario, bug: Reproduces | None, times: int | None, choices: assignments.Assignments) -> Replay:
+    turns = len(choices.scenarios)
     # A simulation repeats itself exactly, and the time limit of a test or search already allows for chance.
     if bug is None or scenario.test is not None or places.loop_factory(scenario.place) is not None:
-        return Replay(bug, needed=times or 1, times=times)
-    needed = min(clean_runs_needed(bug), times or RUNS_MAX)
-    return Replay(bug, needed, TRIES if scenario.nodes > 1 else 2, times)
+        return Replay(bug, times or 1, turns, times, situations=choices.count)
+    needed = min(clean_runs_needed(bug, turns), times or RUNS_MAX)
+    return Replay(bug, needed, TRIES if scenario.nodes > 1 else 2, times, situations=choices.count)
 
 
 def _stop_at(scenario: Scenario, state: Replay) -> tuple[str, ...]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from fencepost.atomic_files import document
 from fencepost.findings.finding import Finding
 from fencepost.report import bug_entry
@@ -36,13 +38,18 @@ def directory_of(scenario: Scenario) -> RunFolder | None:
     return folder if scenario.path == folder.repro else None
 
 
+def is_repro_file(scenario: Scenario) -> bool:
+    """Return whether the scenario's file is a `repro.yaml`, or a copy with a name such as `lost-grant-repro.yaml`."""
+    return scenario.path is not None and "repro" in re.split(r"[^a-z]", scenario.path.stem)
+
+
 def _implied(scenario: Scenario) -> Reproduces | None:
     if scenario.test is not None and scenario.test.search is None:  # a whole test is about all of its bugs
         return None
     expected = Reproduces(scenario.expect.invalid) if scenario.expect.invalid else None
     folder = directory_of(scenario)
     if folder is None:
-        return expected
+        return expected or (Reproduces() if is_repro_file(scenario) else None)
     if entries := bug_entry.read(folder.path):
         return bug_of(entries[0])
     if violated := StoredRun(folder).violated:

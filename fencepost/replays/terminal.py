@@ -16,6 +16,9 @@ from fencepost.runs.results import tables
 from fencepost.scenario import Scenario
 from fencepost.terminal_escaping import indented
 
+#: A longer script would bury the result. `-v` shows it.
+STEPS_MAX = 30
+
 
 @dataclass(frozen=True, slots=True)
 class Display:
@@ -94,6 +97,8 @@ def _example(replay: Replay) -> Trial:
 def _evidence(replay: Replay) -> Iterator[str]:
     outcome = _example(replay).outcome
     yield ""
+    if 0 < len(outcome.steps) <= STEPS_MAX:
+        yield from (*map(indented, outcome.steps), "")
     if replay.entry is not None:
         yield from (*replay.entry.lines(), "")
     # Beside the bug, an entry that only repeats a check's finding is its aftermath.

@@ -5,13 +5,17 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
+import checker
 from checker.verdict import COVERAGE, NEUTRAL, Results, Verdict
 from fencepost import vocabulary
+from fencepost.diagnosis import first_violations
 from fencepost.exits import Exit
 from fencepost.findings import same_bug
-from fencepost.report import bug_entry
+from fencepost.report import bug_entry, explanation
 from fencepost.report.bug_entry import BugEntry
+from fencepost.runs.results import bug_report
 from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario.reproduces import Reproduces
 
 
@@ -34,6 +38,8 @@ class Trial:
     entry: BugEntry | None = None
     others: tuple[BugEntry, ...] = ()
     reason: str = ""
+    #: Which nodes had which roles; see `Assignments.situation`.
+    situation: int | None = 0
 
     @property
     def is_clean(self) -> bool:
@@ -68,9 +74,23 @@ def _violation(outcome: Outcome, results: Results, bug: Reproduces) -> Trial:
     if not _is_same(bug, violated, entries):
         return Trial(outcome, Shown.OTHER_BUG, None, tuple(entries), _what_is_missing(results, bug))
     same = [entry for entry in entries if _is_same(bug, [entry.claim], [entry])]
-    # Several checks may notice one event, and only the most severe of them gets an entry.
-    own = min(same or entries, key=lambda entry: entry.diagnosis != bug.diagnosis, default=None)
+    own = min(same, key=lambda entry: entry.diagnosis != bug.diagnosis) if same else _new_entry(outcome, results, bug)
     return Trial(outcome, Shown.SAME_BUG, own, tuple(entry for entry in entries if entry not in (own, *same)))
+
+
+def _new_entry(outcome: Outcome, results: Results, bug: Reproduces) -> BugEntry | None:
+    """Return an entry of the bug's own check. A run stores only those of its first and worst violations."""
+    findings = [
+        finding for check in bug.checks if check in results.claims for finding in results.claims[check].findings
+    ]
+    violations = first_violations.in_order(finding for finding in findings if finding.verdict is Verdict.INVALID)
+    if not violations or not outcome.folder.history.exists():
+        return None
+    first = violations[0]
+    stored = StoredRun(outcome.folder)
+    events = checker.read(outcome.folder.history).events
+    told = explanation.explain_finding(first.claim, first, events, stored.drawing_options, stored.wire)
+    return bug_report.entry_of(outcome.folder, first, told, events)
 
 
 def _is_same(bug: Reproduces, violated: list[str], entries: list[BugEntry]) -> bool:

@@ -53,6 +53,7 @@ from fencepost.runs.results import (
     judging,
     node_evidence,
     record,
+    repro_file,
     source_line_rerun,
     step_table,
     tables,
@@ -61,7 +62,6 @@ from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.violation_watch import ViolationWatch
 from fencepost.scenario import Scenario, adapters, container_fields, hosts_file, shipped, story, suite_file
-from fencepost.scenario.writer import dump_repro
 from fencepost.store import layout, server_data
 from nemesis.spec import FaultSpec
 
@@ -228,7 +228,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, how: _How) -> 
         analysing.enter_context(watchdog(ANALYSIS_BUDGET_S, folder.log))
         with _best_effort("repro.yaml could not be written"):
             repro = replace(scenarios.resolved(scenario, end.resolved), version=end.version or scenario.version)
-            write_text(folder.repro, dump_repro(repro))
+            repro_file.write(folder.repro, repro)
         outcome = Outcome(scenario, folder, None, end.failure, end.interrupted, end.enough)
         if end.hurried or not folder.history.exists():
             # There are no results to carry this warning, and a missing file is a likely reason for the failure.
@@ -252,14 +252,13 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, how: _How) -> 
             return replace(outcome, failure=NOT_ANALYSED)
         outcome = replace(outcome, results=results, steps=tuple(step_table.lines(history.events)))
         timed_log.limit(folder, history, results)
-        if results.violated and results.below_floor:
-            with _best_effort("repro.yaml could not be updated"):
-                write_text(folder.repro, dump_repro(repro.as_regression_test(results)))
         progress.enter("drawing")
         try:
             with _best_effort("issue.md could not be written"):
                 adapter = source_line_rerun.scripted_adapter(scenario)
                 bug_report.write(folder, outcome.to_dict(), history.events, adapter.root if adapter else None)
+            with _best_effort("repro.yaml could not be updated"):
+                repro_file.describe_run(outcome, repro.as_regression_test(results), history.events)
             warning = analysis.write_report(
                 folder.report, history.events, outcome.to_dict(), analysis.run_info(outcome)
             )

@@ -14,7 +14,7 @@ from fencepost.atomic_files import write_json, write_text
 from fencepost.run_folder import RunFolder
 from fencepost.runs.provenance.tested_code import Provenance
 from fencepost.runs.provenance.versions import versions
-from fencepost.runs.results import analysis, bug_report, record
+from fencepost.runs.results import analysis, bug_report, record, repro_file
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.service_under_test import Service
 from fencepost.scenario import Scenario
@@ -55,6 +55,7 @@ def write_reports(outcome: Outcome) -> None:
     results = outcome.to_dict()
     try:
         events = checker.read(outcome.folder.history).events
+        repro_file.describe_case(outcome, events)
         bug_report.write(outcome.folder, results, events)
         analysis.write_report(outcome.folder.report, events, results, analysis.run_info(outcome))
     except (FileNotFoundError, HistoryError) as problem:

@@ -25,6 +25,7 @@ from fencepost.scenario import ScenarioError
 
 #: Longer scenarios are only attached.
 SCENARIO_LINES_MAX = 40
+_TO_REPRODUCE = "\n## To reproduce\n"
 
 
 def write(
@@ -153,8 +154,20 @@ def _lines(folder: RunFolder, entry: BugEntry, explanation: explanation.Explanat
         "Fencepost": f"{recorded.get('fencepost')} on {recorded.get('platform')}",
     }
     yield from (f"- {name}: {escaped(str(value))}" for name, value in facts.items() if value)
-    yield "\n## To reproduce\n\nInstall Fencepost and the server, then run this inside the attached directory."
-    yield "Exit code 1 means that a violation occurred.\n\n    fencepost repro repro.yaml --times 5"
+    yield from _how_to_reproduce(folder)
+
+
+def update_scenario(folder: RunFolder) -> None:
+    """Put the present `repro.yaml` into the run's `issue.md`, if it has one. Raises OSError."""
+    if folder.issue.exists():
+        report = folder.issue.read_text("utf-8").rpartition(_TO_REPRODUCE)[0]
+        write_text(folder.issue, report + "\n".join(_how_to_reproduce(folder)) + "\n")
+
+
+def _how_to_reproduce(folder: RunFolder) -> Iterator[str]:
+    yield _TO_REPRODUCE
+    yield "Install Fencepost and the server, then run this inside the attached directory. It exits with 1 if the bug"
+    yield "shows, with 0 if it does not, and with 3 if its situation did not occur.\n\n    fencepost repro repro.yaml"
     scenario = folder.repro.read_text("utf-8").splitlines()
     if len(scenario) <= SCENARIO_LINES_MAX:
         yield "\n`repro.yaml`:\n"

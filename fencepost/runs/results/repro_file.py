@@ -2,36 +2,79 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
 from checker.claims.catalog import CATALOG
+from checker.history import Event
+from cluster import places
 from fencepost.atomic_files import write_text
+from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
-from fencepost.scenario import Scenario
+from fencepost.runs.results import bug_report
+from fencepost.runs.results.outcome import Outcome
+from fencepost.scenario import Scenario, ScenarioError, override
+from fencepost.scenario.brief import dump_brief
+from fencepost.scenario.by_role import by_role
 from fencepost.scenario.reproduces import Reproduces
-from fencepost.scenario.writer import dump_repro
+from fencepost.scenario.writer import dump_repro, to_yaml
+
+logger = logging.getLogger(__name__)
 
 
 def write(path: Path, scenario: Scenario, title: str = "") -> None:
     """Write a scenario in its short and portable form. Raises OSError."""
     comment = "".join(f"# {line}\n" for line in title.splitlines())
-    write_text(path, comment + dump_repro(scenario))
+    write_text(path, comment + dump_brief(scenario))
 
 
 def bug_of(entry: BugEntry) -> Reproduces:
     return Reproduces((entry.claim,) if entry.claim in CATALOG else (), entry.diagnosis)
 
 
-def with_bug(scenario: Scenario, entries: Sequence[BugEntry]) -> Scenario:
-    """Return the scenario with the record of its run's first bug. A replay of that bug keeps the record that it has."""
-    if not entries:
+def describe_run(outcome: Outcome, scenario: Scenario, events: Sequence[Event]) -> None:
+    """Write the `repro.yaml` of a run whose entries are stored. `scenario` has its faults as they occurred."""
+    if places.loop_factory(scenario.place) is None:  # a simulation repeats its elections
+        scenario = with_roles(scenario, events, outcome.scenario)
+    entries = bug_entry.read(outcome.folder.path)
+    known = outcome.scenario.reproduces
+    if known is not None and (not entries or any(is_about(known, entry) for entry in entries)):
+        scenario = replace(outcome.scenario, version=scenario.version)  # its rate is that of the file as it is
+    elif entries:
+        scenario = replace(scenario, reproduces=bug_of(entries[0]))
+    write(outcome.folder.repro, scenario)
+    bug_report.update_scenario(outcome.folder)
+
+
+def describe_case(outcome: Outcome, events: Sequence[Event]) -> None:
+    """Add its bug to the `repro.yaml` of a test's case, and its roles if a leader was seen. Raises OSError."""
+    file = outcome.folder.repro
+    entries = bug_entry.read(outcome.folder.path)
+    text = file.read_text("utf-8")
+    if not entries or "\nreproduces:" in text:
+        return
+    bug = bug_of(entries[0])
+    ran = outcome.scenario
+    scenario = with_roles(ran, events) if ran.workload.steps else ran
+    title = text.partition("\n")[0].removeprefix("# ") if text.startswith("# ") else ""
+    if scenario != ran or text.endswith(dump_repro(ran)):
+        write(file, replace(scenario, reproduces=bug), title)
+    else:  # the test has put a search there, or a script that tries each node
+        write_text(file, text + to_yaml({"reproduces": bug.to_dict()}))
+
+
+def with_roles(scenario: Scenario, events: Sequence[Event], planned: Scenario | None = None) -> Scenario:
+    """Return the scenario by role, or unchanged if it has something that cannot be combined with roles."""
+    changed = by_role(scenario, events, planned)
+    if changed == scenario:
         return scenario
-    known = scenario.reproduces
-    if known is not None and any(is_about(known, entry) for entry in entries):
+    try:
+        return override(changed)
+    except ScenarioError as problem:
+        logger.info("repro.yaml keeps the names of the nodes: %s", problem)
         return scenario
-    return replace(scenario, reproduces=bug_of(entries[0]))
 
 
 def is_about(bug: Reproduces, entry: BugEntry) -> bool:

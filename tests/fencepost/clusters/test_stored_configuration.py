@@ -15,7 +15,7 @@ import yaml
 from cluster import redaction
 from cluster.container_spec import Deployment
 from cluster.errors import DeploymentError
-from cluster.places.docker import engine, node_image
+from cluster.places.docker import engine
 from cluster.places.docker.compose import images, masking, project
 from fencepost.run_folder import RunFolder
 from fencepost.runs.provenance import containers
@@ -158,7 +158,7 @@ def test_a_stored_build_runs_from_an_existing_image_and_is_never_pulled(tmp_path
     shutil.rmtree("deploy")
     client = mock.Mock()
     monkeypatch.setattr(engine, "connect", lambda: client)
-    monkeypatch.setattr(node_image, "has_image", lambda _, image: image in present)
+    monkeypatch.setattr(engine, "has_image", lambda _, image: image in present)
     monkeypatch.setattr(project.compose_cli, "resolve", lambda _, document, __: document)
     loaded = project.load(container_replay.relocated(scenario, run).deployment)
     if present:

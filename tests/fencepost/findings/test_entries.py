@@ -9,6 +9,7 @@ import yaml
 
 from fencepost.findings import storage
 from fencepost.findings.lock_tests import FailureRecord
+from fencepost.report import bug_entry
 from fencepost.report.bug_entry import BugEntry
 from fencepost.run_folder import RunFolder
 from fencepost.scenario.lock_test import LockTestSpec
@@ -109,7 +110,8 @@ def test_a_replay_by_id_shows_the_entry_once_and_the_verdict_last(tmp_path):
     fencepost("suite", "load.yaml", cwd=tmp_path)
     (finding,) = storage.load(tmp_path / "store/findings")
     done = fencepost("repro", finding.id, "--times", "2", cwd=tmp_path)
-    assert (done.returncode, " ".join(done.stdout.split()).count(finding.entry.sentence)) == (1, 1)
+    own = bug_entry.read(tmp_path / "store/latest")[0]
+    assert (done.returncode, " ".join(done.stdout.split()).count(own.sentence)) == (1, 1)
     assert done.stdout.splitlines()[-1].startswith("INVALID: reproduced in 2 of 2")
 
 

@@ -106,7 +106,7 @@ def ensure(client: docker.DockerClient, project: Document, say: Callable[[str], 
 
 def _require(client: docker.DockerClient, image: str, tag: str) -> None:
     """Raise DeploymentError if a built image is missing. A registry's image of that name may be someone else's."""
-    if not node_image.has_image(client, image):
+    if not engine.has_image(client, image):
         raise DeploymentError(
             f"the report has no sources for the image {tag}. Replay it in the project's checkout, build that image, or"
             f" `docker load` what its author gets from `docker save {image.removeprefix('sha256:')[:12]}`"

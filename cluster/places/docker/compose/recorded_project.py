@@ -9,7 +9,7 @@ from pathlib import Path
 import yaml
 
 from cluster.errors import PlaceError
-from cluster.places.docker import engine, node_image
+from cluster.places.docker import engine
 from cluster.places.docker.compose import compose_cli, images
 from cluster.places.docker.compose.compose_cli import Document
 
@@ -37,6 +37,6 @@ def _image(service: Document) -> str:
     recorded = str(service.get("x-image-id"))
     tag = service.get("image")
     with contextlib.suppress(PlaceError), contextlib.closing(engine.connect()) as client, engine.explained(recorded):
-        if tag and not node_image.has_image(client, recorded) and node_image.has_image(client, tag):
+        if tag and not engine.has_image(client, recorded) and engine.has_image(client, tag):
             return str(tag)
     return recorded
