@@ -13,9 +13,9 @@ from collections.abc import Callable, Mapping, Sequence
 
 from cluster.places.base import Place
 from nemesis.spec import ROLES
-from nemesis.targets import ask_all, find_leader, nodes_in_role
+from nemesis.targets import SLOW_STATUS_TIMEOUT_S, ask_all, find_leader, nodes_in_role
 
-LEADER, FOLLOWER, ANY = "leader", "follower", "one"
+LEADER, FOLLOWER, PRIMARY, ANY = "leader", "follower", "primary", "one"
 #: What a role may ask for, apart from a node's name.
 KINDS = (LEADER, FOLLOWER, ANY, *ROLES)
 #: Short, because a story may want to hit a new leader in its first moments.
@@ -78,6 +78,14 @@ class Cast:
         found = await find_leader(self._place, self._place.nodes if among is None else among, budget_s=0)
         return None if found is None else found.node
 
+    async def leads(self, node: str) -> bool:
+        """Return whether the node is the leader, or a primary."""
+        # A paused node would delay each answer about all nodes, so the node itself is asked first.
+        own = await ask_all(self._place, [node], SLOW_STATUS_TIMEOUT_S)
+        if any(status.leads for status in own):
+            return await self.leader() == node
+        return any(status.role == PRIMARY for status in own)
+
     def why_unbound(self, role: str, leader: str | None) -> str:
         """Return what did not happen, for a role that got no node. `leader` is the latest that was seen."""
         kind = self._roles[role]
@@ -85,7 +93,7 @@ class Cast:
         winner = next((other for other, node in self.bound.items() if node == leader and other not in earlier), None)
         if kind == LEADER and winner is not None:
             return f"{winner} leads (`do: lead` or `repeat` can change that), so no node was found for the role {role}"
-        if earlier and kind in (LEADER, "primary"):
+        if earlier and kind in (LEADER, PRIMARY):
             return f"no other node took over from {earlier[-1]}"
         return f"no {kind} was found for the role {role}"
 
@@ -107,4 +115,5 @@ class Cast:
         # During an election, any node may be the next leader. That matters until the story's leaders are known.
         if (awaits_leader or not leaders) and await self.leader() is None:
             return []
-        return [status.id for status in await ask_all(self._place, nodes) if not status.leads]
+        statuses = await ask_all(self._place, nodes) or await ask_all(self._place, nodes, SLOW_STATUS_TIMEOUT_S)
+        return [status.id for status in statuses if not status.leads]

@@ -14,7 +14,7 @@ from itertools import islice
 
 import typer
 
-from checker import judged_summary
+from checker import judged_summary, story
 from checker.claims import believed_overlaps
 from checker.severity import headline_of
 from checker.unknown_outcomes import SETTLED_NUMBERS
@@ -143,9 +143,15 @@ def summary_line(results: Results) -> str:
     parts = [
         headline_of(results),
         *[f"{exempted} ({escape_controls(reasons)})"] * bool(count),
-        *["coverage is too low"] * results.coverage_short,
+        *[_shortfall(results)] * results.coverage_short,
     ]
     return dim("summary     ") + typer.style("; ".join(parts), fg=_COLOURS.get(results.verdict), bold=True)
+
+
+def _shortfall(results: Results) -> str:
+    findings = results.claims[COVERAGE].findings if results.coverage_short else ()
+    is_story = any(finding.data.get("demand") == story.DEMAND for finding in findings)
+    return "the story did not happen" if is_story else "coverage is too low"
 
 
 def verdict_line(results: Results) -> str:
@@ -153,7 +159,7 @@ def verdict_line(results: Results) -> str:
         0: "",
         1: f": violated {', '.join(results.violated)}",
         2: ": nothing was checked" if results.nothing_judged else ": there is no verdict",
-        3: ": ".join(["", "coverage is too low", *map(escape_controls, results.below_floor[:1])]),
+        3: ": ".join(["", _shortfall(results), *map(escape_controls, results.below_floor[:1])]),
     }
     checked = dim(f"  (checked in {results.seconds:.2f} s)")
     verdict = typer.style(results.verdict.upper(), fg=_COLOURS.get(results.verdict), bold=True)

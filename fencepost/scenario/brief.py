@@ -100,7 +100,7 @@ def _meaning(spec: WorkloadSpec, written: Sequence[Step]) -> list[Step]:
     steps = completed(replace(spec, steps=tuple(written)))
     used = {step.grant for step in steps if step.do != "acquire" and step.grant}
     names = {step.grant: str(place) for place, step in enumerate(steps) if step.do == "acquire" and step.grant in used}
-    return [replace(step, grant=names.get(step.grant)) for step in steps]
+    return [replace(step, grant=names.get(step.grant or "")) for step in steps]
 
 
 def _step(plain: dict[str, Any], *, has_held: bool) -> dict[str, Any]:

@@ -69,8 +69,8 @@ class Narrator:
             return
         for name in self._uninjected.values() if not self._faults_optional else ():
             self.miss(f"the run ended before {_the_fault(name)} took effect")
-        if not self.over.is_set() and (name := self.unfinished()):
-            self.caveat(f"the run ended before {name} had finished")
+        if not self.over.is_set() and (step := self.unfinished()):
+            self.caveat(f"the run ended before {step} had finished")
         why = {} if self.why is None else {"why": self.why}
         self._note(recorded.ROUND, round=self._number, happened=self.why is None, **why)
 

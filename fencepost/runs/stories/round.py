@@ -239,8 +239,7 @@ class Round:
         if not event.endswith(LEADS):
             await self._means.seats.await_service(node, self._scenario.recovery_ns / 1e9)
             return
-        # A paused node would delay each answer about all nodes, so the node itself is asked first.
-        while await self._cast.leader([node]) is None or await self._cast.leader() != node:
+        while not await self._cast.leads(node):
             await asyncio.sleep(roles.POLL_S)
 
     def _watch(self, until: Sequence[str], owner: str | None, since: str) -> list[asyncio.Task[None]]:

@@ -87,8 +87,12 @@ def _references(scenario: Scenario, part: Step | FaultSpec, path: str) -> Iterat
             yield Problem(f"{path}.{field}", f"no node or role {name!r}", choice(name, known))
     for field, events in (("after", part.after), ("until", part.until)):
         for event in events:
-            if event.endswith(LEADS) and not fault_plan.has_leader(scenario):
+            if event.endswith(LEADS) and not _shows_leader(scenario):
                 yield Problem(f"{path}.{field}", f"{event}, {_NO_PROBE}", f"{_A_PROBE}, or a step that needs a grant")
+
+
+def _shows_leader(scenario: Scenario) -> bool:
+    return fault_plan.has_leader(scenario) or roles.PRIMARY in fault_plan.roles(scenario)
 
 
 def _step(scenario: Scenario, step: Step, path: str) -> Iterator[Problem]:
