@@ -47,6 +47,8 @@ class _Spelling(NamedTuple):
 
 #: Replaced, never mutated: threads read it.
 _spellings: tuple[_Spelling, ...] = ()
+#: Settings such as LOCK_KEY, which an earlier release took for secrets.
+_former_secrets: set[str] = set()
 #: For each masked identifier, the number of each original.
 _aliases: dict[str, dict[str, int]] = {}
 
@@ -104,10 +106,17 @@ def mask(text: str, *, runnable: bool = False) -> str:
     return _replaced(text, [*registered, *(_in_runnable(text) if runnable else secret_spans.find(text))])
 
 
+def register_former(name: str, value: str) -> None:
+    """Let `formerly_masked` know a variable that is not masked any more."""
+    if re.search("(?i)key|token", name) and secret_forms.is_distinctive(value):
+        _former_secrets.add(value)
+
+
 def formerly_masked(name: str) -> str:
     """Return a name as it was stored by the release that masked names too."""
     distinctive = (spelling for spelling in _spellings if spelling.distinctive)
-    return _replaced(name, [*_registered_in(name, distinctive, in_names=True)])
+    former = (Span(*found.span()) for value in tuple(_former_secrets) for found in re.finditer(re.escape(value), name))
+    return _replaced(name, [*_registered_in(name, distinctive, in_names=True), *former])
 
 
 def mask_document(value: Any, *, runnable: bool = False, identifying: bool = False) -> Any:

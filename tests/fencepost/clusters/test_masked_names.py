@@ -127,6 +127,12 @@ def test_the_id_with_a_masked_name_still_applies(project, control):
     assert masked not in control[0].former_ids
 
 
+def test_a_name_was_also_masked_for_a_setting_that_is_no_secret_now(monkeypatch):
+    monkeypatch.setattr(redaction, "_former_secrets", set())
+    masking.register({"services": {"a": {"environment": {"LOCK_KEY": "billing_lock"}}}}, {})
+    assert (redaction.redact("billing_lock"), redaction.formerly_masked("billing_lock:A")) == ("billing_lock", "***:A")
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("password", ["every-node-grants", "mutual-exclusion", "linearizable", "nightly-run-1"])
 def test_a_whole_suite_keeps_its_id_and_its_replay(password, tmp_path, monkeypatch):

@@ -56,6 +56,9 @@ def register_variables(files: Sequence[str], texts: Iterable[str], environment: 
 def register(project: Document, variables: Mapping[str, str]) -> None:
     """Register the secrets of a resolved project. `variables` are those that Compose could see."""
     public_names.add(*_names(project))
+    for service in project["services"].values():
+        for name, value in (service.get("environment") or {}).items():
+            redaction.register_former(name, _literal(value))
     _register(secrets(project))
     # A variable may also have come in through an included file or an `env_file`.
     values = "\n".join(_strings(project)).replace("$$", "$")

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from cluster.places.docker.compose.compose_cli import Document
-from cluster.places.docker.compose.tiers import Services
+from cluster.places.docker.compose.programs import Services
 
 
 def select(services: Services, active: Collection[str], named: Collection[str]) -> dict[str, Document]:
