@@ -34,6 +34,7 @@ from fencepost.suites import entry_runner as suites
 from fencepost.suites import findings_update, latest_releases, local_workers, runner, tables
 from fencepost.suites.case_ledger import CaseLedger
 from fencepost.suites.early_filing import EarlyFiling
+from fencepost.suites.finding_replays import FindingReplays
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Plan
 from fencepost.suites.reports import Reports
@@ -52,7 +53,9 @@ def suite(
     budget: Annotated[
         str | None,
         typer.Option(
-            "--for", metavar="DURATION", help="Spend this time: on open findings, tests, other scenarios, then repeats."
+            "--for",
+            metavar="DURATION",
+            help="Spend this time: on replays of findings, tests, other scenarios, then repeats.",
         ),
     ] = None,
     jobs: Annotated[
@@ -133,10 +136,11 @@ def suite(
     expect_outside_audits(folder, where)
     journal = interrupted or Journal.begin(folder, name, drawn, _seconds(budget))
     width = jobs or local_workers.default_width(planned)
+    budget_s = journal.budget_s if budget is None else _seconds(budget)
     plan = Plan(
         planned,
         seed=journal.seed,
-        budget_s=journal.budget_s if budget is None else _seconds(budget),
+        budget_s=budget_s,
         shard=_shard(shard),
         red=findings_update.recently_failing(where),
         examples=findings_update.open_examples(where, decided),
@@ -145,14 +149,18 @@ def suite(
     )
     progress.print(f"seed        {journal.seed}", markup=False, highlight=False)
     reports.withdraw(create=True)
-    filing = EarlyFiling(where, journal.name)
+    replays = FindingReplays(where, folder, progress)
+    filing = EarlyFiling(where, journal.name, replays.by_finding)
+    for _ in replays.run(planned, _shard(shard), None if budget_s is None else budget_s - journal.spent_s()):
+        filing.file(replays.entries)
+    journal.interrupted = replays.interrupted
     try:
         entries = runner.run(plan, journal, folder, progress, width, cluster, filing=filing)
     except EngineError as problem:
         raise UserError(f"--engine: {problem}") from None
     result, found = findings_update.conclude(
         name,
-        entries,
+        [*entries, *replays.entries],
         where,
         decided,
         journal.name,
@@ -160,6 +168,7 @@ def suite(
         announce=on_new is not None,
         only_safety=SAFETY in conditions,
         interrupted=journal.interrupted,
+        replays=replays.by_finding,
     )
     result = replace(result, shortage=journal.shortage)
     if not journal.interrupted:

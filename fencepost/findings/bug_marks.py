@@ -20,6 +20,12 @@ from fencepost.diagnosis.blame import Blame
 
 #: The claims that one call violates by its own answer.
 OF_ONE_CALL = (lost_lock.CLAIM, release_answers.CLAIM, acquire_timeouts.CLAIM, unexpected_exceptions.CLAIM)
+#: The weakness of every bug that a search finds after a fault.
+RANDOM_FAULTS = "random faults"
+#: Which write a cluster loses is chance.
+_SAME_DIAGNOSIS = {"lost release": "lost grant"}
+#: Unless their cause is known, these diagnoses only repeat their check: a lost write leads to them too.
+_SYMPTOMS = ("token went back", "replicas diverged")
 
 
 class Basis(StrEnum):
@@ -29,6 +35,10 @@ class Basis(StrEnum):
     WEAKNESS = "weakness"
     #: What else the bug's runs showed.
     ENTAILED = "entailed"
+    #: What went wrong first in an unsafe cluster, if that is known. The mark's `call` is the violated claim.
+    DIAGNOSIS = "diagnosis"
+    #: A further claim that an unsafe cluster violated on the same lock.
+    CHECK = "check"
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +72,12 @@ def of_violation(blame: Blame, function: str = "") -> Iterator[Mark]:
         if last.reason is Reason.RAISED:
             answer = message_kind(last.error or "")
         yield Mark(Basis.SYMPTOM, f"{claim}: {answer}", last.f, function)
+
+
+def of_diagnosis(claim: str, name: str, cause: str) -> Mark:
+    """Return the mark of a cluster's safety violation. The `name` and `cause` of its diagnosis may be empty."""
+    is_symptom = name in _SYMPTOMS and not cause
+    return Mark(Basis.DIAGNOSIS, "" if is_symptom else _SAME_DIAGNOSIS.get(name, name), claim)
 
 
 def weakness(blame: Blame, situation: str) -> Iterator[Mark]:

@@ -13,15 +13,19 @@ from checker.history import NEMESIS, Event
 from fencepost.atomic_files import write_text
 from fencepost.findings import history_excerpt
 from fencepost.findings.finding import Finding, Size
-from fencepost.findings.same_bug import gravity
+from fencepost.findings.same_bug import gravity, has_other_diagnosis
 from fencepost.findings.violations import Violation
 from fencepost.report import bug_entry, explanation, node_logs, timeline_drawing
 from fencepost.report.bug_entry import BugEntry
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.stored_run import StoredRun
+from fencepost.scenario import ScenarioError, read
 from fencepost.stored_results import finding_of
 from fencepost.vocabulary import plain
+
+#: The subdirectory of a finding that has its first example, once another has replaced that.
+FIRST = "first"
 
 
 class Example:
@@ -38,7 +42,8 @@ class Example:
         claim = violation.signature.claim
         found = finding_of(violation.evidence, claim)
         self._told = explanation.explain_finding(claim, found, events, stored.drawing_options, stored.wire)
-        own = (entry for entry in bug_entry.read(run.path) if entry.id == violation.signature.id)
+        ids = [signature.id for signature in (violation.signature, *violation.former[:1])]
+        own = (entry for name in ids for entry in bug_entry.read(run.path) if entry.id == name and entry.claim == claim)
         # Only the run itself could name a line, since its traces are gone.
         sentence = plain(self._told.headline)
         traced = (entry for entry in bug_entry.read(run.path) if entry.where and entry.sentence == sentence)
@@ -48,14 +53,18 @@ class Example:
         faults = len({(event.value or {}).get("fault") for event in events if event.process == NEMESIS} - {None})
         self._size = Size(nodes, faults, len(self._told.cited))
 
-    def beats(self, finding: Finding, *, current: bool) -> bool:
+    def beats(self, finding: Finding, stored: RunFolder, *, current: bool) -> bool:
         """Return whether this is better than the finding's example, which is `current` if this suite run gave it."""
-        worth = _worth(self._entry, self._repeatable)
-        other = _worth(finding.entry or finding.shown, finding.repeatable)
+        worth = _worth(self._entry, self._run, repeatable=self._repeatable)
+        other = _worth(finding.entry or finding.shown, stored, repeatable=finding.repeatable)
+        if not current and has_other_diagnosis(finding.example_marks, self._violation.marks):
+            return False
         if worth != other:
             return worth > other
-        if self._repeatable:  # a test lists its best example first, and an earlier one's lines may have moved
-            return not current
+        if not current:  # the first example stays, unless its lines have moved
+            return self._repeatable and self._entry.where != finding.shown.where
+        if self._repeatable:  # a test lists its best example first
+            return False
         # An explanation that names a cause cites one more operation, but is worth more than a shorter one.
         return (not self._told.has_cause, self._size.weight) < (not finding.has_cause, finding.smallest.weight)
 
@@ -66,6 +75,7 @@ class Example:
             smallest=self._size,
             entry=self._entry,
             repeatable=self._repeatable,
+            example_marks=self._violation.marks,
             headline=self._told.headline,
             steps=self._told.steps,
             meaning=tuple(self._told.meaning),
@@ -80,8 +90,25 @@ class Example:
         _keep(self._run, results, self._events, self._told, self._entry, target)
 
 
-def _worth(entry: BugEntry, repeatable: bool) -> tuple[int, bool, bool, bool]:
-    return gravity(entry.claim), repeatable, bool(entry.cause), bool(entry.where)
+def has_story(folder: RunFolder) -> bool:
+    """Return whether the directory's repro.yaml has been seen to reproduce its bug, as a reduced one has."""
+    try:
+        bug = read(folder.repro).reproduces
+    except ScenarioError:
+        return False
+    return bug is not None and bug.seen > 0
+
+
+def keep_first(target: RunFolder) -> None:
+    """Copy a finding's example to its subdirectory `FIRST`, unless an earlier one is there. Raises OSError."""
+    if target.repro.exists() and not (target.path / FIRST).exists():
+        with tempfile.TemporaryDirectory(dir=target.path, prefix=".draft-") as draft:
+            ignored = shutil.ignore_patterns(".draft-*", "finding.json", "finding.md")
+            shutil.copytree(target.path, Path(draft, FIRST), ignore=ignored).rename(target.path / FIRST)
+
+
+def _worth(entry: BugEntry, folder: RunFolder, *, repeatable: bool) -> tuple[int, ...]:
+    return gravity(entry.claim), has_story(folder), repeatable, bool(entry.cause), bool(entry.where)
 
 
 def _keep(

@@ -4,7 +4,11 @@ A violation belongs to the first of these that does not contradict it:
 
 1. the finding that has its bug ID;
 2. the finding with the same mistake at the same place (`fencepost.findings.same_bug`);
-3. the finding of another failure in its test's entry.
+3. the finding of a cluster with the same diagnosis;
+4. the finding of another failure in its test's entry.
+
+On changed code, another mistake contradicts a finding, and so does another diagnosis under other faults. A cluster's
+finding whose replay has passed takes no violation unless one resembles its example: its other IDs were another bug's.
 
 Otherwise it starts a finding. It makes a stored finding new again (`news`) if it is more severe than all that finding
 has shown, or has its ID but another mistake. Stored findings are never merged: each has its history.
@@ -13,12 +17,14 @@ has shown, or has its ID but another mistake. Stored findings are never merged: 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from fencepost.findings import former_ids, same_bug
+from fencepost.findings import bug_marks, former_ids, same_bug
+from fencepost.findings.bug_marks import Basis, Mark
 from fencepost.findings.finding import Finding, FurtherId, Size
 from fencepost.findings.sightings import Sighting
+from fencepost.findings.signature import Signature
 from fencepost.findings.violations import Violation
 
 #: A violation, and the run that showed it.
@@ -26,56 +32,87 @@ Seen = tuple[Sighting, Violation]
 
 
 class Filing:
-    """`known` has the stored and the new findings, and `news` the bug IDs that make each stored one new again."""
+    """`known` has the stored and the new findings, and `news` the bug IDs that make each stored one new again.
 
-    def __init__(self, stored: Mapping[str, Finding]) -> None:
+    `passed` has the IDs of the findings whose replays have passed on changed code.
+    """
+
+    def __init__(self, stored: Mapping[str, Finding], passed: Collection[str] = ()) -> None:
+        self._passed = passed
+        self._fixed: set[str] = set()
         self._stored = {name: finding for name, finding in stored.items() if finding.nights}
         self._of_entry: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
         self.known = dict(stored)
+        #: By position: each assigned violation, with the signature that it has in its finding.
+        self.as_filed: dict[int, Violation] = {}
         self.news: defaultdict[str, set[str]] = defaultdict(set)
 
     def assign(self, seen: Sequence[Seen]) -> dict[int, str]:
         """Return the ID of each violation's finding, by its position. A repeat may have none."""
+        self._fixed = {name for name in self._passed if _is_fixed(self.known[name], seen)}
         names: dict[int, str] = {}
         # Any failure of a test's entry can tie it to a stored finding, so none starts a finding before all were tried.
         for number, (sighting, violation) in enumerate(seen):
             finding = None if sighting.failure is None else self._find(sighting, violation)
             if finding is not None and not self._is_last_resort(finding, sighting):
-                names[number] = self._add(finding, sighting, violation)
+                names[number], self.as_filed[number] = self._add(finding, sighting, violation)
         rest = (number for number in range(len(seen)) if number not in names)
         for number in sorted(rest, key=lambda number: _order(*seen[number])):
             sighting, violation = seen[number]
             finding = self._find(sighting, violation)
             if finding is None and not violation.repeat:
-                finding = Finding(violation.signature, "", (), (), Size(0, 0, 0))
+                finding = Finding(self._distinct(violation).signature, "", (), (), Size(0, 0, 0))
             if finding is not None:
-                names[number] = self._add(finding, sighting, violation)
+                names[number], self.as_filed[number] = self._add(finding, sighting, violation)
+        for name in self._fixed - set(names.values()):
+            self.known[name] = _without(self.known[name], [violation for _, violation in seen])
         return names
 
     def _find(self, sighting: Sighting, violation: Violation) -> Finding | None:
         candidates = self._candidates(sighting, violation)
         fitting = (finding for finding in candidates if not self._contradicts(finding, sighting, violation))
-        best = min(fitting, key=lambda finding: self._is_last_resort(finding, sighting), default=None)
-        return best or self.known.get(violation.signature.id)  # an ID names at most one directory
+
+        def rank(finding: Finding) -> tuple[bool, bool]:
+            return same_bug.has_other_diagnosis(finding.marks, violation.marks), self._is_last_resort(finding, sighting)
+
+        best = min(fitting, key=rank, default=None)
+        return best or self.known.get(self._distinct(violation).signature.id)  # an ID names at most one directory
+
+    def _distinct(self, violation: Violation) -> Violation:
+        """Return the violation with its diagnosis in its ID, if a finding with another one is named after that ID."""
+        signature = violation.signature
+        owner = self.known.get(signature.id)
+        if owner is None or violation.repeat or not same_bug.has_other_diagnosis(owner.marks, violation.marks):
+            return violation
+        diagnosis = next(mark.what for mark in violation.marks if mark.basis is Basis.DIAGNOSIS)
+        narrower = replace(signature, situation=f"{signature.situation}, {diagnosis}")
+        return replace(violation, signature=narrower, former=(signature,))
 
     def _is_last_resort(self, finding: Finding, sighting: Sighting) -> bool:
         """Return whether a search would reopen a fixed bug that a case can show. Its IDs fit any later bug as well."""
         searched = sighting.failure is not None and sighting.by_chance
         reopened = any(finding.id in names for names in self._of_entry.values())
-        return searched and finding.repeatable and finding.gone and not reopened
+        return (searched and finding.repeatable and finding.gone and not reopened) or (
+            sighting.is_replay and finding.gone
+        )
 
     def _candidates(self, sighting: Sighting, violation: Violation) -> Iterator[Finding]:
-        known = list(self.known.values())
+        known = [finding for finding in self.known.values() if finding.id not in self._fixed]
         yield from (finding for finding in known if finding.id_of(violation.signature))
         yield from (finding for finding in known if _spans(finding, violation))
         if violation.repeat:
             return
         # A broad finding is accepted as a whole, so a further ID would be accepted with it.
         narrow = {finding.id: finding for finding in known if not finding.signature.broad}
-        for finding in narrow.values():
-            same_lock = (finding.signature.system, finding.signature.library) == sighting.lock
-            if same_lock and same_bug.share_a_mark(finding.marks, violation.marks, random_run=sighting.by_chance):
+        of_lock = [finding for finding in narrow.values() if _lock(finding.signature) == sighting.lock]
+        for finding in of_lock:
+            if same_bug.share_a_mark(finding.marks, violation.marks, random_run=sighting.by_chance):
                 yield finding
+        for finding in of_lock:
+            if same_bug.share_a_diagnosis(finding.marks, violation.marks):
+                yield finding
+        if sighting.is_replay:  # its faults were chosen for another bug, so only the symptom can be compared
+            yield from (finding for finding in of_lock if violation.signature.claim in finding.claims)
         if sighting.bug is not None:
             yield from (narrow[name] for name in self._of_entry[sighting.bug] if name in narrow)
 
@@ -83,15 +120,24 @@ class Filing:
         """Return whether a violation shows another mistake than the finding had before this suite run."""
         if (stored := self._stored.get(finding.id)) is None or violation.repeat:
             return False
+        same_id = stored.id_of(violation.signature) is not None
+        same_story = same_id and not sighting.by_chance  # a search's ID says nothing about its faults
+        if same_bug.has_other_diagnosis(_marks(stored, same_id=same_id), violation.marks) and not same_story:
+            # The bug's symptoms vary, so what its own first build shows is taken to be one of them.
+            return not sighting.has_code_of(stored.first)
         return same_bug.rules_out(
             stored.marks,
             violation.marks,
-            same_id=stored.id_of(violation.signature) is not None,
-            same_code=sighting.build == stored.last_seen.build,
+            same_id=same_id,
+            same_code=sighting.has_code_of(stored.last_seen),
             random_run=sighting.failure is None,
         )
 
-    def _add(self, finding: Finding, sighting: Sighting, violation: Violation) -> str:
+    def _add(self, finding: Finding, sighting: Sighting, violation: Violation) -> tuple[str, Violation]:
+        if violation.signature.id != finding.id:
+            violation = self._distinct(violation)
+        if sighting.is_replay and not finding.id_of(violation.signature):  # a further ID would have to be accepted too
+            violation = replace(violation, signature=finding.signature, repeat=True)
         signature = violation.signature
         news = self._contradicts(finding, sighting, violation)
         if not (finding.id_of(signature) or finding.signature.broad or violation.repeat):
@@ -109,12 +155,52 @@ class Filing:
         if sighting.bug is not None:
             self._of_entry[sighting.bug].append(finding.id)
         self.known[finding.id] = finding
-        return finding.id
+        return finding.id, violation
 
 
-def _order(sighting: Sighting, violation: Violation) -> tuple[bool, int]:
+def _lock(signature: Signature) -> tuple[str, str]:
+    return signature.system, signature.library
+
+
+def _marks(finding: Finding, *, same_id: bool) -> tuple[Mark, ...]:
+    """Return a finding's marks. Earlier releases stored only its example's diagnosis, and its IDs may have others."""
+    entry = finding.shown
+    if same_id or not entry.diagnosis or _is_of_cluster(finding.marks):
+        return finding.marks
+    return bug_marks.of_diagnosis(entry.claim, entry.diagnosis, entry.cause), *(
+        Mark(Basis.CHECK, claim) for claim in finding.claims
+    )
+
+
+def _is_of_cluster(marks: Collection[Mark]) -> bool:
+    return any(mark.basis is Basis.DIAGNOSIS for mark in marks)
+
+
+def _is_fixed(finding: Finding, seen: Sequence[Seen]) -> bool:
+    """Return whether no violation resembles the example of a cluster's finding, whose replay has passed."""
+    example = finding.example_marks
+
+    def resembles(violation: Violation) -> bool:
+        if same_bug.has_other_diagnosis(example, violation.marks) or same_bug.needs_other_faults(
+            example, violation.marks
+        ):
+            return False
+        return bool(finding.id_of(violation.signature)) or same_bug.share_a_diagnosis(example, violation.marks)
+
+    return _is_of_cluster(example) and not any(resembles(violation) for _, violation in seen)
+
+
+def _without(finding: Finding, violations: Sequence[Violation]) -> Finding:
+    """Return a fixed finding without the IDs and marks of violations that have outlived it."""
+    signatures = {violation.signature for violation in violations}
+    foreign = {mark for violation in violations for mark in violation.marks} - set(finding.example_marks)
+    further = tuple(other for other in finding.further if other.signature not in signatures)
+    return replace(finding, further=further, marks=tuple(mark for mark in finding.marks if mark not in foreign))
+
+
+def _order(sighting: Sighting, violation: Violation) -> tuple[bool, bool, int]:
     """Return a sort key: tests first, which say most, then the signatures with fewer faults, which cover the others."""
-    return violation.repeat, len(violation.signature.faults) if sighting.by_chance else -1
+    return violation.repeat, sighting.is_replay, len(violation.signature.faults) if sighting.by_chance else -1
 
 
 def _spans(finding: Finding, violation: Violation) -> bool:

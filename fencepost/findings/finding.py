@@ -1,8 +1,7 @@
 """One finding: when and how often it was seen, and its state.
 
 For each suite run, a finding counts the runs of the scenarios that ever showed it, and how many of them showed it. It
-counts as resolved after enough clean runs that, at its earlier rate, it would have recurred with a probability of 95%.
-A bug that a script provokes every time needs no statistics: it is resolved once that script passes on other code.
+is resolved once the replay of its example passes on changed code. No number of other clean runs resolves it.
 """
 
 from __future__ import annotations
@@ -22,14 +21,11 @@ from fencepost.findings.signature import Signature
 from fencepost.report.bug_entry import BugEntry
 from fencepost.report.explanation import Step
 
-#: The confidence needed to call a finding resolved.
-CONFIDENCE = 0.95
-
 
 class State(StrEnum):
     NEW = "new"
     ONGOING = "ongoing"
-    #: Absent from the last suite run, but with too few clean runs to be resolved.
+    #: Absent from the last suite run, but not shown to be fixed.
     NOT_SEEN = "not seen"
     RESOLVED = "resolved"
     ACCEPTED = "accepted"
@@ -41,8 +37,8 @@ class SuiteRunCounts:
 
     `version` and `revision` identify the code under test, and `suite` names the suite run's journal. `causes` has the
     IDs of the narrower signatures that a broad finding showed. `ids` has the bug IDs that any other showed, and `news`
-    those of them that make a known finding new. `build` is a digest of all code in the runs. `fixed` says that a
-    repeatable example has passed on other code than it failed on.
+    those of them that make a known finding new. `build` is a digest of all code in the runs, and `settings` one of
+    what else decides its behaviour. `fixed` says that the example's replay has passed on other code than it failed on.
     """
 
     time: str
@@ -60,6 +56,8 @@ class SuiteRunCounts:
     fixed: bool = False
     #: Whether the suite run has yet to report these counts: it is still running, or was killed.
     provisional: bool = False
+    settings: str = ""
+    replayed: bool = False
 
     @property
     def suite_name(self) -> str:
@@ -131,6 +129,8 @@ class Finding:
     entry: BugEntry | None = None
     #: Whether the example is a case of a test that shows the bug every time.
     repeatable: bool = False
+    #: Those of the `marks` that the example shows.
+    example_marks: tuple[Mark, ...] = ()
 
     @property
     def id(self) -> str:
@@ -139,6 +139,10 @@ class Finding:
     @property
     def signatures(self) -> tuple[Signature, ...]:
         return self.signature, *(one.signature for one in self.further)
+
+    @property
+    def claims(self) -> set[str]:
+        return {signature.claim for signature in self.signatures}
 
     def id_of(self, signature: Signature) -> str | None:
         """Return the one of the finding's bug IDs that covers a signature, if any."""
@@ -171,16 +175,6 @@ class Finding:
         return bool(self.steps) and not self.shown.steps and self.shown.diagram is None
 
     @property
-    def broken_builds(self) -> set[str]:
-        return {night.build for night in self.nights if night.seen}
-
-    @property
-    def always_shows(self) -> bool:
-        """Whether its example is repeatable, and no suite run has missed it on code that has the bug."""
-        broken = self.broken_builds
-        return self.repeatable and not any(one.runs and not one.seen and one.build in broken for one in self.nights)
-
-    @property
     def first(self) -> SuiteRunCounts:
         return self.nights[0]
 
@@ -194,22 +188,8 @@ class Finding:
         return list(takewhile(lambda night: not night.seen, reversed(self.nights)))
 
     @property
-    def rate(self) -> float:
-        """The fraction of runs that showed the finding, counting suite runs up to the last one that showed it.
-
-        The denominator is increased by one, so that a small sample does not overestimate the rate.
-        """
-        until = self.nights[: len(self.nights) - len(self._since)]
-        return sum(night.seen for night in until) / (sum(night.runs for night in until) + 1)
-
-    @property
-    def clean(self) -> int:
-        """The number of runs since the finding was last seen."""
-        return sum(night.runs for night in self._since)
-
-    @property
     def gone(self) -> bool:
-        return any(night.fixed for night in self._since) or (1 - self.rate) ** self.clean <= 1 - CONFIDENCE
+        return any(night.fixed for night in self._since)
 
     @property
     def state(self) -> State:
@@ -231,6 +211,10 @@ class Finding:
     def parse(document: Mapping[str, Any]) -> Finding:
         """Parse the content of finding.json. Raises TypeError if it is not a finding."""
         try:
-            return msgspec.convert(msgspec.to_builtins(document), Finding)
+            finding = msgspec.convert(msgspec.to_builtins(document), Finding)
         except msgspec.ValidationError as problem:
             raise TypeError(str(problem)) from problem
+        if document.get("state") == State.RESOLVED and finding.nights and not finding.gone:
+            # Earlier releases also resolved a finding after enough clean runs. Its return must still be news.
+            return replace(finding, nights=(*finding.nights[:-1], replace(finding.nights[-1], fixed=True)))
+        return finding

@@ -1,4 +1,4 @@
-"""Decides whether two violations are one bug. No other module does.
+"""Decides whether two violations with different bug IDs are one bug, and whether two with one ID are not.
 
 A bug ID names what exposed a violation, so one bug can have several. Merging too little makes a user read one bug
 twice, and merging too much hides a bug behind another. How much can be compared depends on where the violations are:
@@ -22,10 +22,12 @@ from checker.claims.catalog import EXCLUSION
 from checker.severity import is_safety
 from fencepost.diagnosis import mistakes
 from fencepost.diagnosis.observations.overlaps import OWN_LOCKS_ONLY
-from fencepost.findings.bug_marks import OF_ONE_CALL, Basis, Mark
+from fencepost.findings.bug_marks import OF_ONE_CALL, RANDOM_FAULTS, Basis, Mark
 from fencepost.report.bug_entry import BugEntry
 
 UNSAFE = "unsafe"
+#: The claim that compares the nodes' own states. Any unsafe bug of a cluster can violate it.
+_AGREEMENT = "agreement"
 
 # Within one test
 
@@ -292,14 +294,47 @@ def share_a_mark(known: Collection[Mark], seen: Collection[Mark], *, random_run:
     cause, so it also matches what the known bug was seen to entail.
     """
     offered = [mark for mark in known if random_run or mark.basis is not Basis.ENTAILED]
-    sought = [mark for mark in seen if mark.basis is not Basis.ENTAILED]
+    sought = [mark for mark in seen if mark.basis in (Basis.MISTAKE, Basis.SYMPTOM, Basis.WEAKNESS)]
     if _names(known, Basis.MISTAKE) and _names(seen, Basis.MISTAKE):
         sought = [mark for mark in seen if mark.basis is Basis.MISTAKE]
     return any(mark.matches(other) for mark in sought for other in offered)
 
 
+def share_a_diagnosis(known: Collection[Mark], seen: Collection[Mark]) -> bool:
+    return not _diagnoses(known).isdisjoint(_diagnoses(seen))
+
+
+def has_other_diagnosis(known: Collection[Mark], seen: Collection[Mark]) -> bool:
+    """Return whether a cluster is unsafe in a way that the `known` bug has never shown.
+
+    If either side has no diagnosis, the violated claims stand in for it.
+    """
+    if _diagnoses(known) and _diagnoses(seen):
+        return not share_a_diagnosis(known, seen)
+    old = _diagnosed_claims(known) | _names(known, Basis.CHECK)
+    new = _diagnosed_claims(seen) - {_AGREEMENT}
+    return bool(old and new) and old.isdisjoint(new)
+
+
+def needs_other_faults(known: Collection[Mark], seen: Collection[Mark]) -> bool:
+    """Return whether cases showed the two under different classes of fault. A search does not say which it needed."""
+    old = _names(known, Basis.WEAKNESS) - {RANDOM_FAULTS}
+    new = _names(seen, Basis.WEAKNESS) - {RANDOM_FAULTS}
+    return bool(old and new) and old.isdisjoint(new)
+
+
+def _diagnoses(marks: Iterable[Mark]) -> set[str]:
+    return _names(marks, Basis.DIAGNOSIS) - {""}
+
+
+def _diagnosed_claims(marks: Iterable[Mark]) -> set[str]:
+    return {mark.call for mark in marks if mark.basis is Basis.DIAGNOSIS}
+
+
 def across_runs(known: Collection[Mark], seen: Collection[Mark], *, same_id: bool) -> bool:
     """Return whether two runs show one bug: they share a mark, or else a bug ID without showing different mistakes."""
+    if has_other_diagnosis(known, seen):
+        return False
     if share_a_mark(known, seen):
         return True
     return same_id and not _contradict(known, seen, Basis.MISTAKE)
@@ -314,6 +349,8 @@ def rules_out(
     other_mistake = _contradict(known, seen, Basis.MISTAKE)
     if same_id:  # on the same code, only the evidence can have changed
         return other_mistake and not same_code
+    if share_a_diagnosis(known, seen):
+        return other_mistake or (not same_code and needs_other_faults(known, seen))
     return other_mistake or (not same_code and _contradict(known, seen, Basis.WEAKNESS))
 
 

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
@@ -13,22 +12,23 @@ from typing import Any
 from checker import Verdict
 from checker.explain.finding_messages import FINDINGS_MAX
 from checker.history import Event, HistoryError, read
-from checker.severity import worst_first
+from checker.severity import proves_itself, worst_first
+from cluster.code_identity import build_digests
+from fencepost import scenario as scenarios
 from fencepost.atomic_files import document
-from fencepost.findings import bug_marks, violations
-from fencepost.findings.finding import Finding
+from fencepost.findings import accepted, bug_marks, violations
+from fencepost.findings.finding import Finding, SuiteRunCounts
 from fencepost.findings.lock_tests import FailureRecord
-from fencepost.findings.replaced_cases import COMBINED, is_replaced
 from fencepost.findings.signature import TEST_KINDS, Signature, lock_of
 from fencepost.findings.violations import Violation
-from fencepost.report import explanation
+from fencepost.report import bug_entry, explanation
 from fencepost.report.run_entries import LibraryRun
 from fencepost.run_folder import RunFolder
+from fencepost.runs.provenance import containers
 from fencepost.runs.results.caveats import below_floor
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun
-from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.stored_results import finding_of, results_of
 from nemesis.kinds import RANDOM
 
@@ -37,10 +37,8 @@ TEST_FILE = "test.json"
 COMMIT_DIGITS = 12
 #: Selects only the basic checks of a test. Their own name, "try", is part of every "retry" too.
 BASIC_CHECKS = "basic-checks"
-_BASIC_CASES = "try."
-_SKIPPED = "not exercised"
-#: The name of a rerun of a cluster's fault with one state of the lock.
-_ISOLATED = re.compile(r"(cluster\..+)\.[^.]+\.alone")
+#: In the `run` section of a replay's results: the ID of the finding that it replays.
+REPLAY = "replay_of"
 #: Runs with these statuses are evidence of whether a bug still exists.
 _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.COVERAGE})
 
@@ -80,8 +78,33 @@ class Sighting:
     @cached_property
     def build(self) -> str:
         """A digest of all the code that the run used. The subject alone may be a dependency of the user's lock."""
-        parts = sorted({str(one.code_sha256 or one.sha256 or one.version) for one in self.run.components()})
-        return hashlib.sha256(" ".join(parts).encode()).hexdigest()[:12]
+        return build_digests(self.run.components())[0]
+
+    @cached_property
+    def settings(self) -> str:
+        """A digest of what can fix a bug without changing `build`, such as a container's mounts and environment."""
+        run = self.run
+        commit = commit_of(run) if containers.mounts_unknown_code(run) else None
+        packages = sorted((run.section("library").get("packages") or {}).items())
+        mutant = None
+        with contextlib.suppress(scenarios.ScenarioError):
+            mutant = scenarios.read(run.repro).mutant
+        parts = containers.settings(run), commit, packages, mutant
+        return hashlib.sha256(repr(parts).encode()).hexdigest()[:12]
+
+    def has_code_of(self, night: SuiteRunCounts) -> bool:
+        """Return whether this run tested what an earlier suite run did."""
+        if night.settings:
+            return (night.build, night.settings) == (self.build, self.settings)
+        # Earlier releases stored no settings, and the oldest no build either.
+        release, revision, _ = accepted.newest([self.run])
+        builds = build_digests(self.run.components())
+        same_build = night.build in builds if night.build else (night.version, night.revision) == (release, revision)
+        return same_build and night.commit in ("", commit_of(self.run))
+
+    @property
+    def is_replay(self) -> bool:
+        return self.failure is None and REPLAY in self.entry.run
 
     def events(self) -> Sequence[Event]:
         """Read the history; it is empty if there is none. It is not cached, because a suite has many."""
@@ -102,6 +125,9 @@ class Sighting:
         if self.lock[1] and events:
             library_run = LibraryRun(events, StoredRun(self.run).wire)
             shown = [_marked(violation, library_run) for violation in shown]
+        if self.is_replay:
+            entries = bug_entry.read(self.run.path)
+            return [_diagnosed(violation, entries) for violation in shown if proves_itself(violation.signature.claim)]
         if (case := self._reproduced()) is None or all(one.signature.claim != case.claim for one in shown):
             return shown
         return [_as_in_the_test(one, case) for one in shown]
@@ -112,58 +138,17 @@ class Sighting:
         exercised = entry.status in _VERDICTS and not below_floor(entry.results) and not entry.planted
         return exercised and entry.name in finding.scenarios and self.lock[1] == finding.signature.library
 
-    def counts_for(self, finding: Finding, example: RunFolder) -> bool:
-        """Return whether this run would have shown a finding, whose stored `example` names its case."""
-        return self.would_show(finding) and not self.left_out(finding, example)
-
     def would_show(self, finding: Finding) -> bool:
         """Return whether the finding would have been noticed here: its claim was judged, and no violation left out."""
         if finding.repeatable and not self._test and self._reproduced() not in finding.signatures:
             return False  # random faults seldom hit what a script aims at
+        if any(self._test.get(omitted) for omitted in ("left_out", "unsupported")):
+            return False
         if self.failure is not None:
             return self.failure.complete
         claim = ((self.entry.results or {}).get("claims") or {}).get(finding.signature.claim) or {}
         judged = claim.get("verdict") in (Verdict.VALID, Verdict.INVALID)
         return judged and (claim["verdict"] == Verdict.VALID or len(claim["findings"]) < FINDINGS_MAX)
-
-    def left_out(self, finding: Finding, example: RunFolder) -> bool:
-        """Return whether this is a test that did not exercise the case of a finding's `example`."""
-        if not (test := self._test):
-            return False
-        name = str(document(example.record).get("name", _BASIC_CASES))
-        if name.startswith(_BASIC_CASES):  # their numbers vary
-            return not any(case["name"].startswith(_BASIC_CASES) for case in test["cases"])
-        not_run = [case for names in test.get("left_out", {}).values() for case in names]
-        if isolated := _ISOLATED.fullmatch(name):
-            # No test plans such a rerun, so the cases of its fault stand for it.
-            of_fault = re.compile(rf"{re.escape(isolated[1])}(\..+)?").fullmatch
-            if any(map(of_fault, not_run)):
-                return True
-            if states := self._states(of_fault):
-                return states == {_SKIPPED}
-        states = self._states(name.__eq__)
-        if not finding.repeatable:  # other cases can show it too
-            return not states and bool(test.get("left_out"))
-        if states:
-            return _SKIPPED in states
-        has_the_bug = self.build in finding.broken_builds
-        return not self._lacks_case(name, not_run) or (has_the_bug and name.startswith(COMBINED))
-
-    def may_not_have_drawn(self, example: RunFolder) -> bool:
-        """Return whether this test lacks the case of an `example`, which only some seeds may run."""
-        name = str(document(example.record).get("name", ""))
-        if not self._test or not name.startswith(COMBINED):
-            return False
-        return not self._states(name.__eq__) and not is_replaced(name, self._test)
-
-    def _states(self, selects: Callable[[str], object]) -> set[str]:
-        return {case["state"] for case in self._test["cases"] if selects(case["name"])}
-
-    def _lacks_case(self, name: str, not_run: Sequence[str]) -> bool:
-        """Return whether the test would have run a case, had a fix not replaced the request that it aimed at."""
-        scripted = bool(self._test.get("protocol"))  # a search has no cases to remove
-        selected = LockTestSpec(only=tuple(self._test.get("only", ()))).selects(name)
-        return scripted and selected and name not in not_run
 
     @cached_property
     def _test(self) -> dict[str, Any]:
@@ -205,6 +190,12 @@ def _evidence(results: Mapping[str, Any], claim: str) -> Mapping[str, Any]:
 def _marked(violation: Violation, evidence: LibraryRun) -> Violation:
     blame = evidence.blame(finding_of(violation.evidence, violation.signature.claim))
     return violation if blame is None else replace(violation, marks=tuple(bug_marks.of_violation(blame)))
+
+
+def _diagnosed(violation: Violation, entries: Sequence[bug_entry.BugEntry]) -> Violation:
+    own = (entry for entry in entries if entry.claim == violation.signature.claim and entry.diagnosis)
+    marks = (bug_marks.of_diagnosis(entry.claim, entry.diagnosis, entry.cause) for entry in own)
+    return replace(violation, marks=(*violation.marks, *marks))
 
 
 def _as_in_the_test(violation: Violation, signature: Signature) -> Violation:

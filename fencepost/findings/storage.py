@@ -6,6 +6,7 @@ findings/f7c1e02a/finding.json    bug IDs, entry, counts per suite run, state
                   history.jsonl   the part of its history that shows the violation
                   issue.md        the text for an issue tracker
                   repro.yaml, versions.json, requirements.txt, code/, nodes/*/*.log    copied from its run
+                  first/          the first example, if a later suite run has replaced it
 
 A suite run files each bug at once, with *provisional* counts, and all of them again at its end. Provisional counts that
 the final filing does not replace come from a run that was killed or met a full disk. They are reported as they are.
@@ -17,7 +18,7 @@ import contextlib
 import os
 import shutil
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import groupby
 from pathlib import Path
@@ -26,9 +27,10 @@ from typing import NamedTuple
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import document, write_json, write_text
 from fencepost.findings import accepted
-from fencepost.findings.example import Example
+from fencepost.findings.example import Example, keep_first
 from fencepost.findings.filing import Filing, Seen
 from fencepost.findings.finding import Finding, State, SuiteRunCounts
+from fencepost.findings.replayed import Replayed
 from fencepost.findings.sightings import Sighting, commit_of
 from fencepost.findings.signature import Signature
 from fencepost.findings.violations import Violation
@@ -64,7 +66,7 @@ class Update:
     news: dict[str, set[str]] = field(default_factory=dict)
     #: By bug ID: the IDs under which earlier releases would have counted its violations.
     once_part_of: dict[str, set[str]] = field(default_factory=dict)
-    #: The IDs of the findings that only an unfinished run has shown.
+    #: The IDs of the findings that only their replay or an unfinished run has shown.
     recovered: list[str] = field(default_factory=list)
 
     @contextlib.contextmanager
@@ -98,16 +100,20 @@ def update(
     *,
     announce: bool = False,
     provisional: bool = False,
+    replays: Mapping[str, Replayed] | None = None,
 ) -> Update:
     """Update the stored findings with a suite run's results: those that occurred, and those that did not recur.
 
     If the suite run `suite` was resumed, its earlier counts are replaced. `announce` marks new findings for `--on-new`.
-    A `provisional` update has only some of the suite run's entries, so it records only what they show.
+    A `provisional` update has only some of the suite run's entries, so it records only what they show. `replays` are
+    by finding.
     """
     sightings = [Sighting(place, entry, RunFolder(entry.folder)) for place, entry in enumerate(entries) if entry.folder]
     seen = [(sighting, violation) for sighting in sightings for violation in sighting.violations()]
     with _locked(folder, create=bool(seen)):
-        night = _Night(folder, sightings, SuiteRunCounts(time, 0, 0, suite=suite, provisional=provisional))
+        night = _Night(
+            folder, sightings, replays or {}, SuiteRunCounts(time, 0, 0, suite=suite, provisional=provisional)
+        )
         return night.update(seen, announce=announce)
 
 
@@ -130,9 +136,12 @@ def _locked(folder: Path, *, create: bool) -> Iterator[None]:
 class _Night:
     """One update of the findings. `stamp` has the fields that the counts of all findings share."""
 
-    def __init__(self, folder: Path, sightings: Sequence[Sighting], stamp: SuiteRunCounts) -> None:
+    def __init__(
+        self, folder: Path, sightings: Sequence[Sighting], replays: Mapping[str, Replayed], stamp: SuiteRunCounts
+    ) -> None:
         self._folder = folder
         self._sightings = sightings
+        self._replays = defaultdict(Replayed, replays)
         self._stamp = stamp
         self._stored = {finding.id: _migrated(finding, folder, sightings) for finding in load(folder)}
 
@@ -140,12 +149,12 @@ class _Night:
         before = {name: self._before(finding) for name, finding in self._stored.items()}
         drafts = {name for name, finding in before.items() if self._is_filed_again(finding, seen)}
         result = Update({name: finding for name, finding in before.items() if name not in drafts})
-        filed = _file(result, seen)
+        filed = _file(result, seen, [name for name in result.known if self._replays[name].fixes(self._stored[name])])
         for name in filed:
             for night in self._replaced(name):
                 if night.news:
                     result.news.setdefault(name, set()).update(night.news)
-        _keep_examples(result, self._folder, filed, provisional=self._stamp.provisional)
+        self._keep_examples(result, filed)
         for name, finding in result.known.items():
             changed, causes = _with_causes(finding, [violation for _, violation in filed.get(name, ())])
             if (counts := self._counts(changed, filed.get(name, []), result)) is None:
@@ -181,16 +190,21 @@ class _Night:
     def _counts(self, finding: Finding, seen: Sequence[Seen], result: Update) -> SuiteRunCounts | None:
         """Return the finding's counts in this suite run; None if the suite run says nothing about it."""
         stamp = self._stamp
-        if stamp.provisional and not seen:
+        replay = self._replays[finding.id]
+        is_shown = bool(seen) or replay.reproduced
+        if stamp.provisional and not is_shown:
             return None
         others = [sighting for sighting in self._sightings if sighting.ran_scenario_of(finding)]
+        is_of_suite = bool(others or replay.run or replay.reason)
         earlier = next((night for night in self._replaced(finding.id) if night.seen), None)
-        if not seen and earlier is not None and (others or earlier.suite_name == stamp.suite_name):
+        if not seen and earlier is not None and (is_of_suite or earlier.suite_name == stamp.suite_name):
             result.recovered.append(finding.id)
-            return replace(earlier, provisional=False)
-        if not seen and not others:
+            return replace(earlier, provisional=stamp.provisional and earlier.provisional)
+        if not seen and not is_of_suite:
             return None
-        counts = _counts(finding, seen, others, RunFolder(self._folder / finding.id))
+        if is_shown and not seen:
+            result.recovered.append(finding.id)
+        counts = _counts(finding, seen, others, replay)
         news = tuple(sorted(result.news.get(finding.id, ())))
         return replace(counts, time=stamp.time, suite=stamp.suite, provisional=stamp.provisional, news=news)
 
@@ -203,28 +217,66 @@ class _Night:
             return replace(finding, unannounced=True)
         return finding
 
+    def _keep_examples(self, result: Update, filed: dict[str, list[Seen]]) -> None:
+        """Give each finding the best of the examples that it has and is offered. Each history is read once."""
+        offers = _offers(result, filed)
+        if self._stamp.provisional:  # the final filing chooses among a known bug's examples
+            offers = {
+                key: offer
+                for key, offer in offers.items()
+                if not result.known[key[1]].scenarios or key[1] in result.news
+            }
+        current: set[str] = set()
+        for _, grouped in groupby(sorted(offers), key=lambda key: key[0]):
+            keys = list(grouped)
+            events = offers[keys[0]][0].events()
+            for place, name in keys:
+                sighting, violation = offers[place, name]
+                repeatable = sighting.failure is not None and sighting.failure.repeatable
+                example = Example(violation, sighting.run, events, repeatable=repeatable)
+                finding = result.known[name]
+                target = RunFolder(self._folder / name)
+                with result.writing(self._folder):
+                    is_due = name not in current and (name in result.news or self._needs_example(finding, target))
+                    if is_due or example.beats(finding, target, current=name in current):
+                        described = example.describing(finding)
+                        # A running test's example has no run directory in the store yet.
+                        result.known[name] = replace(described, run=None) if self._stamp.provisional else described
+                        current.add(name)
+                        if finding.nights:
+                            keep_first(target)
+                        example.write(target)
 
-def _counts(finding: Finding, seen: Sequence[Seen], others: Sequence[Sighting], example: RunFolder) -> SuiteRunCounts:
+    def _needs_example(self, finding: Finding, stored: RunFolder) -> bool:
+        """Return whether a finding that has shown has no example, or one whose replay would wrongly call it fixed."""
+        replay = self._replays[finding.id]
+        if not finding.scenarios or not stored.versions.exists():
+            return True
+        return not replay.reproduced and (replay.run is not None or finding.gone)
+
+
+def _counts(finding: Finding, seen: Sequence[Seen], others: Sequence[Sighting], replay: Replayed) -> SuiteRunCounts:
     """Return how often a suite run showed a finding. The `others` are all its runs of the finding's scenarios."""
     showing = [sighting for sighting, _ in seen]
+    able = [other for other in others if other.would_show(finding)]
+    ids = tuple(dict.fromkeys(finding.id_of(violation.signature) or finding.id for _, violation in seen))
+    causes: tuple[str, ...] = ()
+    replayed = [] if replay.run is None else [replay.run]
+    # A replay counts as a run only where it decides, since the rate is that of the suite's own runs.
+    if replay.reproduced and not seen:
+        showing, ids, causes = replayed, finding.last_seen.ids, finding.last_seen.causes
+    elif replay.passed and not seen:
+        able = able or replayed
     trials = {sighting.trial for sighting in showing}
-    able = [other for other in others if other.counts_for(finding, example)]
-    witnesses = showing or others
+    runs = len(trials | {other.trial for other in able})
+    fixed = not showing and replay.fixes(finding)
+    counts = SuiteRunCounts("", runs, len(trials), causes=causes, ids=ids, fixed=fixed, replayed=bool(replayed))
+    if not (witnesses := showing or others or replayed):
+        return counts
     release, revision, server = accepted.newest([witness.run for witness in witnesses])
-    build = witnesses[0].build
-    passed = not seen and any(not other.may_not_have_drawn(example) for other in able)
-    return SuiteRunCounts(
-        "",
-        len(trials | {other.trial for other in able}),
-        len(trials),
-        release,
-        revision,
-        server,
-        ids=tuple(dict.fromkeys(finding.id_of(violation.signature) or finding.id for _, violation in seen)),
-        build=build,
-        commit=commit_of(witnesses[0].run) or "",
-        fixed=passed and finding.always_shows and build != finding.last_seen.build,
-    )
+    counts = replace(counts, version=release, revision=revision, server=server)
+    first = witnesses[0]
+    return replace(counts, build=first.build, settings=first.settings, commit=commit_of(first.run) or "")
 
 
 def has_example_of(violation: Violation, known: Iterable[Finding]) -> bool:
@@ -264,19 +316,20 @@ def times_option(finding: Finding) -> str:
     return "" if finding.repeatable or searched else " --times 20"
 
 
-def _file(result: Update, seen: Sequence[Seen]) -> dict[str, list[Seen]]:
+def _file(result: Update, seen: Sequence[Seen], passed: Sequence[str]) -> dict[str, list[Seen]]:
     """Assign each violation to its finding, adding the new ones to `result`. Return the violations by finding."""
     filed: defaultdict[str, list[Seen]] = defaultdict(list)
-    filing = Filing(result.known)
+    filing = Filing(result.known, passed)
     names = filing.assign(seen)
     result.known = filing.known
     result.news = filing.news
     for number, (sighting, violation) in enumerate(seen):
         shown = result.shown.setdefault(sighting.place, [])
         if number in names:
-            filed[names[number]].append((sighting, violation))
-            bug_id = result.known[names[number]].id_of(violation.signature) or names[number]
-            shown.append(Shown(names[number], violation.signature.claim, bug_id))
+            owner, as_filed = names[number], filing.as_filed[number]
+            filed[owner].append((sighting, as_filed))
+            bug_id = result.known[owner].id_of(as_filed.signature) or owner
+            shown.append(Shown(owner, violation.signature.claim, bug_id))
             result.once_part_of.setdefault(bug_id, set()).update(violation.once_part_of)
         elif name := next((one.finding for one in shown if one.claim == violation.follows), None):
             also = {*result.known[name].also, violation.signature.claim}
@@ -311,39 +364,11 @@ def _offers(result: Update, filed: dict[str, list[Seen]]) -> dict[tuple[int, str
     offers: dict[tuple[int, str], Seen] = {}
     for name, seen in filed.items():
         finding = result.known[name]
-        claims = {signature.claim for signature in finding.signatures}
         for sighting, violation in seen:
             wanted = name not in result.news or finding.id_of(violation.signature) in result.news[name]
-            if wanted and violation.signature.claim in claims and not violation.repeat:
+            if wanted and violation.signature.claim in finding.claims and not violation.repeat:
                 offers.setdefault((sighting.place, name), (sighting, violation))
     return offers
-
-
-def _keep_examples(result: Update, folder: Path, filed: dict[str, list[Seen]], *, provisional: bool) -> None:
-    """Give each finding the best of the examples that it has and is offered. Each history is read once."""
-    offers = _offers(result, filed)
-    current: set[str] = set()
-    for _, keys in groupby(sorted(offers), key=lambda key: key[0]):
-        events = None
-        for key in keys:
-            sighting, violation = offers[key]
-            finding = result.known[key[1]]
-            if provisional and finding.entry is not None and finding.id not in result.news:
-                continue
-            events = sighting.events() if events is None else events
-            repeatable = sighting.failure is not None and sighting.failure.repeatable
-            example = Example(violation, sighting.run, events, repeatable=repeatable)
-            target = RunFolder(folder / finding.id)
-            # What is reported as new needs an example of what is new.
-            is_new = not finding.nights or finding.gone or finding.id in result.news
-            outdated = is_new and finding.id not in current
-            with result.writing(folder):
-                if outdated or example.beats(finding, current=finding.id in current) or not target.versions.exists():
-                    result.known[finding.id] = example.describing(finding)
-                    if provisional:  # a running test's example has no run directory in the store yet
-                        result.known[finding.id] = replace(result.known[finding.id], run=None)
-                    current.add(finding.id)
-                    example.write(target)
 
 
 def _migrated(finding: Finding, folder: Path, sightings: Sequence[Sighting]) -> Finding:

@@ -7,13 +7,16 @@ If it never gets there, the next run of the suite reports them (`findings.storag
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 
 from fencepost.findings import storage
-from fencepost.runs.results.outcome import Outcome, Status
+from fencepost.findings.example import has_story
+from fencepost.findings.replayed import Replayed
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.result_entry import Entry
 from fencepost.suites import lock_test_failures
 from fencepost.suites.entry_runner import entry_of
@@ -25,17 +28,18 @@ class EarlyFiling:
 
     findings: Path
     suite: str
+    replays: Mapping[str, Replayed] = field(default_factory=dict)
 
-    def file(self, entries: Sequence[Entry]) -> storage.Update | None:
-        """File the violations of finished runs, if there are any."""
-        if not (violating := [entry for entry in entries if entry.status is Status.VIOLATION]):
-            return None
+    def file(self, entries: Sequence[Entry]) -> storage.Update:
+        """File the violations of finished runs, and the findings that their replays have reproduced."""
         now = datetime.now(UTC).strftime(storage.TIME_FORMAT)
-        return storage.update(self.findings, violating, now, self.suite, provisional=True)
+        return storage.update(self.findings, entries, now, self.suite, provisional=True, replays=self.replays)
 
     def __call__(self, checkpoint: Outcome) -> set[str]:
         """File the bugs of a running test. Return the bug IDs whose findings have a story. Raises OSError."""
         entry = entry_of(checkpoint.folder.scenario, checkpoint, 0.0)
         with tempfile.TemporaryDirectory(dir=checkpoint.folder.path, prefix=".filing-") as scratch:
-            self.file(lock_test_failures.split(entry, Path(scratch)))
-        return set()
+            update = self.file(lock_test_failures.split(entry, Path(scratch)))
+        reproduced = {name for name, replay in self.replays.items() if replay.reproduced} - update.news.keys()
+        told = {name for name in reproduced if has_story(RunFolder(self.findings / name))}
+        return {shown.bug_id for of_run in update.shown.values() for shown in of_run if shown.finding in told}

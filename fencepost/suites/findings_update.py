@@ -18,6 +18,7 @@ from fencepost.findings import accepted, storage
 from fencepost.findings.accepted import Accepted
 from fencepost.findings.finding import Finding, State
 from fencepost.findings.lock_tests import FailureRecord
+from fencepost.findings.replayed import Replayed
 from fencepost.findings.signature import Signature
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
@@ -26,6 +27,7 @@ from fencepost.scenario import Scenario, ScenarioError, read
 from fencepost.suites import sanity_checks, tolerance
 from fencepost.suites.leads import Lead, brief
 from fencepost.suites.summary import Summary, violated
+from fencepost.terminal_escaping import escape_controls
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +46,7 @@ class SuiteFindings:
     notes: Sequence[str] = ()
     leads: Sequence[Lead] = ()
     filed: Mapping[int, Sequence[str]] = field(default_factory=dict)
+    replays: Mapping[str, Replayed] = field(default_factory=dict)
 
     def state(self, finding: Finding) -> State:
         return State.ACCEPTED if finding.id in self.accepted else finding.state
@@ -72,6 +75,8 @@ class SuiteFindings:
             parts.append("nothing new")
         if known := sum(self.state(finding) in (State.ONGOING, State.ACCEPTED) for finding in self.known):
             parts.append(f"{known} known")
+        if unseen := sum(finding.state is State.NOT_SEEN for finding in self.known):
+            parts.append(f"{unseen} not seen")
         if self.fixed:
             parts.append(f"{len(self.fixed)} fixed")
         return ", ".join(parts) or None
@@ -86,7 +91,19 @@ class SuiteFindings:
             elif finding.id not in whole and (label := labels.get(self.state(finding))):
                 nights = sum(night.seen > 0 for night in finding.nights)
                 runs = "suite run" if finding.nights[-1].seen else "earlier suite run"
-                yield label, f"{brief(finding)}, seen in {counted(nights, runs)}"
+                line = f"{brief(finding)}, seen in {counted(nights, runs)}"
+                yield label, "; ".join(filter(None, (line, self._doubt(finding))))
+            elif finding.gone and (doubt := self._doubt(finding)):
+                yield "Not retested", f"{brief(finding)}, fixed earlier; {doubt}"
+
+    def _doubt(self, finding: Finding) -> str:
+        """Return why the replay of a finding that did not show is no proof of a fix; empty if it is one."""
+        replay = self.replays.get(finding.id)
+        if replay is None or finding.nights[-1].seen:
+            return ""
+        if replay.passed and not finding.gone:
+            return "its replay passed, but this code has shown the bug"
+        return escape_controls(replay.reason.partition("\n")[0])
 
     def runs(self, summary: Summary) -> list[tuple[Entry, list[Lead]]]:
         """Return the suite's entries with their findings. Of a test's failures, one stands for each finding."""
@@ -130,6 +147,7 @@ def conclude(
     announce: bool,
     only_safety: bool = False,
     interrupted: bool = False,
+    replays: Mapping[str, Replayed] | None = None,
 ) -> tuple[Summary, SuiteFindings]:
     """Store the findings, and return the suite's summary and its findings.
 
@@ -137,11 +155,14 @@ def conclude(
     with `only_safety`, nor do those about availability.
     """
     now = datetime.now(UTC)
-    update = storage.update(findings, entries, now.strftime(storage.TIME_FORMAT), journal, announce=announce)
-    entries = _with_recovered(entries, update, findings)
+    replays = replays or {}
+    update = storage.update(
+        findings, entries, now.strftime(storage.TIME_FORMAT), journal, announce=announce, replays=replays
+    )
+    entries = _with_recovered(entries, update, findings, replays)
     known = [update.known[one] for one in sorted(update.counted)]
     tolerated = frozenset(accepted.of(update.known.values(), decided, now.date()))
-    found = SuiteFindings(known, tolerated, update.problem, _notes_on_ids(update, known, decided))
+    found = SuiteFindings(known, tolerated, update.problem, _notes_on_ids(update, known, decided), replays=replays)
     in_force = accepted.in_force(list(update.known.values()), decided, now.date())
 
     def is_known(shown: storage.Shown) -> bool:
@@ -164,8 +185,10 @@ def conclude(
     return Summary(name, tuple(marked), distrust, _problems(update, entries), interrupted), found
 
 
-def _with_recovered(entries: Sequence[Entry], update: storage.Update, findings: Path) -> list[Entry]:
-    """Return the entries with one for each finding whose own run did not finish, and add those to `update.shown`."""
+def _with_recovered(
+    entries: Sequence[Entry], update: storage.Update, findings: Path, replays: Mapping[str, Replayed]
+) -> list[Entry]:
+    """Return the entries with one for each finding that none of them shows, and add those to `update.shown`."""
     entries = list(entries)
     for finding in (update.known[name] for name in update.recovered):
         claims = {signature.id: signature.claim for signature in finding.signatures}
@@ -174,7 +197,9 @@ def _with_recovered(entries: Sequence[Entry], update: storage.Update, findings: 
             for bug_id in finding.latest_ids
         ]
         repro = RunFolder(findings / finding.id).repro
-        entries.append(Entry(repro, finding.scenarios[0], Status.VIOLATION, finding.headline, variant="unfinished run"))
+        entry = Entry(repro, finding.scenarios[0], Status.VIOLATION, finding.headline, variant="unfinished run")
+        replay = replays.get(finding.id, Replayed())
+        entries.append(replace(replay.run.entry, status=entry.status) if replay.reproduced and replay.run else entry)
     return entries
 
 

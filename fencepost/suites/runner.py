@@ -59,7 +59,7 @@ def run(
             budget.tested(job, test)
         parts = lock_test_failures.split(entry, store) if split_tests else [entry]
         entries.extend(replace(part, variant=plan.variant(job.place)) for part in parts)
-        if filing is not None:
+        if filing is not None and entry.status is Status.VIOLATION:
             filing.file(parts)
         reasons = [entry.message, entry.run.get("failure") or "", *(test.problems if test else ())]
         shortage = next(filter(disk_space.is_shortage, reasons), None) or disk_space.shortage(store)
@@ -78,7 +78,9 @@ def run(
             words = f"{job.number:>4}  {entry.status:<10} {entry.seconds:6.1f} s  {entry.name}"
             console.print(words, markup=False, highlight=False)
 
-    if engine is not None:
+    if journal.interrupted:  # during the replays
+        interrupted = True
+    elif engine is not None:
         interrupted = dask_workers.run(plan, engine, store, spent_s, report)
     elif jobs > 1:
         interrupted = local_workers.run(plan, jobs, store, spent_s, report, filing, budget.forecast)

@@ -72,6 +72,8 @@ class Cause(NamedTuple):
     circumstance: str = ""
     ending: str = ""
     panic: str = ""
+    #: In a search: its diagnosis, if the first sighting with this bug ID had another. It is not part of the ID.
+    diagnosis: str = ""
 
     @property
     def safety(self) -> bool:

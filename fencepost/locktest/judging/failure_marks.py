@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
+from checker import Finding
 from checker.claims import node_exits
 from fencepost.diagnosis.blame import Blame
+from fencepost.diagnosis.clusters import Diagnosis
 from fencepost.findings import bug_marks
 from fencepost.findings.bug_marks import Basis, Mark
 from fencepost.locktest.cases.case_scenario import Cause
@@ -43,7 +45,14 @@ def of_failure(failure: Failure, blame: Blame, attempts: Iterable[Attempt]) -> t
 
 def of_search(claim: str, *, safety: bool, faultless: bool = False) -> Mark:
     """Return the mark of a failure in a search. One race violates now this safety claim, now that one."""
-    return Mark(Basis.WEAKNESS, "load alone" if faultless else "random faults", "safety" if safety else claim)
+    return Mark(Basis.WEAKNESS, "load alone" if faultless else bug_marks.RANDOM_FAULTS, "safety" if safety else claim)
+
+
+def of_diagnosis(attempt: Attempt, finding: Finding, diagnosis: Diagnosis | None) -> tuple[Mark, ...]:
+    """Return the marks that tell a cluster's unsafe bugs apart. The first is that of the diagnosis itself."""
+    name, cause = (diagnosis.name, diagnosis.cause) if diagnosis else ("", "")
+    same_lock = sorted({other.claim for other in attempt.violations if other.key == finding.key} - {finding.claim})
+    return bug_marks.of_diagnosis(finding.claim, name, cause), *(Mark(Basis.CHECK, claim) for claim in same_lock)
 
 
 def is_repeatable(cause: Cause, example: Run, runs: Sequence[Run]) -> bool:

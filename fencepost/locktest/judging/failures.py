@@ -101,7 +101,10 @@ def of_cause(cause: Cause, showing: Sequence[Run], log: RunLog, folder: Path, ro
     )
     failure, telling_line = _diagnosed(failure, blame, traces, root)
     marks = failure_marks.of_cause(cause, failure, blame, [example, *runs], telling=telling_line is not None)
-    failure = replace(failure, marks=marks, diagnosis=_of_cluster(failure, attempt, blame))
+    diagnosis = _of_cluster(failure, attempt, blame)
+    if cause.fault and cause.safety and not mistakes.blames_client(failure.mistake):
+        marks += failure_marks.of_diagnosis(attempt, finding, diagnosis)
+    failure = replace(failure, marks=marks, diagnosis=diagnosis)
     if blame.request is not None:
         labels.add(blame.request.label)
         failure = _with_command(failure, blame.request.label, traces.label(blame.request))

@@ -16,7 +16,7 @@ from checker import Finding
 from fencepost.atomic_files import masked_json
 from fencepost.findings.same_bug import SearchKey, family_of, key_in_search
 from fencepost.locktest.cases.case_scenario import Cause
-from fencepost.locktest.judging import confirmation, doubts, failures, root_causes, triggers
+from fencepost.locktest.judging import confirmation, doubts, failure_marks, failures, root_causes, triggers
 from fencepost.locktest.judging.attempt import Attempt, headline
 from fencepost.locktest.judging.run_log import Run, RunLog
 from fencepost.locktest.periods.reduction import Effort, Kinds, Reduction, listed
@@ -38,6 +38,7 @@ class SearchLog:
         #: How many periods were undecided until a repeat settled that.
         self.settled = 0
         self._shown: Counter[Hashable] = Counter()
+        self._first_diagnoses: dict[Cause, str] = {}
 
     @property
     def runs(self) -> list[Run]:
@@ -90,6 +91,7 @@ class SearchLog:
     def _add_violation(self, attempt: Attempt, earlier: Sequence[str]) -> None:
         log = self._log
         causes = root_causes.in_search(attempt, used_cluster=bool(earlier))
+        causes = {self._by_diagnosis(cause, attempt, finding): finding for cause, finding in causes.items()}
         known = confirmation.by_cause(log)
         repeated = _repeated(attempt, causes, known)
         unconfirmed = [cause for cause in repeated if not confirmation.is_confirmed(log, cause)]
@@ -120,6 +122,13 @@ class SearchLog:
             reduction.example = run
             reduction.suspects = suspects
         return reduction.example is run
+
+    def _by_diagnosis(self, cause: Cause, attempt: Attempt, finding: Finding) -> Cause:
+        """Return a cause of its own for each further diagnosis, or a known bug would delete a new one's period."""
+        if not cause.safety:
+            return cause
+        name = failure_marks.of_diagnosis(attempt, finding, failures.cluster_diagnosis(attempt, finding))[0].what
+        return cause if self._first_diagnoses.setdefault(cause, name) == name else cause._replace(diagnosis=name)
 
     def _write_sighting(self, attempt: Attempt, kinds: Kinds) -> None:
         sighting = {

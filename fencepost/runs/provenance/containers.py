@@ -151,6 +151,28 @@ def fingerprint(run: RunFolder) -> Iterator[tuple[str, str]]:
             yield from ((f"{name}.{key}", value) for key, value in _flattened(settings))
 
 
+def settings(run: RunFolder) -> list[tuple[str, str, str]]:
+    """Return the service, name and value of each COMPARED setting, except for the images, which are components."""
+    images = ("image", IMAGE_ID.removeprefix("x-"))
+    services = _settings(run).items()
+    return sorted(
+        (service, name, value) for service, own in services for name, value in own.items() if name not in images
+    )
+
+
+def mounts_unknown_code(run: RunFolder) -> bool:
+    """Return whether a service mounts something of the host that has no digest, such as a directory."""
+    with contextlib.suppress(OSError, yaml.YAMLError, yaml_parsing.LimitError, TypeError, KeyError, AttributeError):
+        yaml_parsing.require_limits(content := stored_compose_file(run).read_bytes())
+        for service in yaml.safe_load(content)["services"].values():
+            if any(
+                mount["type"] == "bind" and mount["target"] not in service.get(MOUNTED, ())
+                for mount in service["volumes"]
+            ):
+                return True
+    return False
+
+
 def _rebuilt(earlier: RunFolder, now: RunFolder) -> dict[str, str]:
     """Return the earlier ID of each image that has the same content now, by its present ID."""
     pairs = itertools.product(earlier.components(), now.components())

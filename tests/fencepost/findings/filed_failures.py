@@ -5,8 +5,11 @@ import pytest
 
 from fencepost.atomic_files import write_json
 from fencepost.findings.lock_tests import FailureRecord
+from fencepost.findings.replayed import Replayed
+from fencepost.findings.sightings import Sighting
 from fencepost.findings.signature import TEST_FAILURE, Signature
 from fencepost.run_folder import RunFolder
+from tests.fencepost.suites.calm import CALM
 from tests.fencepost.suites.made_up_runs import Story, night
 
 OVERLAP = "mutual-exclusion"
@@ -25,12 +28,18 @@ def failure(tmp_path):
     def make(situation, *marks, claim=OVERLAP, bug="", build="1", faults=(), repeatable=True):
         entry = built(Story().overlap(1).run(tmp_path), build)
         write_json(RunFolder(entry.folder).record, {"name": situation})
+        RunFolder(entry.folder).repro.write_text(f"{CALM}name: {situation} on {build}\n")
         signature = Signature(claim, TEST_FAILURE, faults, "mine", "", situation)
         record = FailureRecord(signature, (), "load/test", True, bug or situation, marks, repeatable)
         entry.results["run"][record.KEY] = msgspec.to_builtins(record)
         return entry
 
     return make
+
+
+def replayed(store, build, *, reproduced=False, passed=False):
+    entry = built(Story().run(store), build)
+    return Replayed(Sighting(-1, entry, RunFolder(entry.folder)), reproduced, passed)
 
 
 def outcome(store, *entries, **options):

@@ -88,11 +88,11 @@ def test_a_consequence_is_listed_with_its_cause(tmp_path):
     assert (finding.signature.claim, finding.also) == ("mutual-exclusion", ("fencing",))
 
 
-@pytest.mark.parametrize(("claims", "state"), [(["fencing"], State.NOT_SEEN), (["mutual-exclusion"], State.RESOLVED)])
-def test_only_runs_that_judge_its_claim_resolve_a_finding(claims, state, tmp_path):
+@pytest.mark.parametrize(("claims", "runs"), [(["fencing"], 0), (["mutual-exclusion"], 6)])
+def test_only_runs_that_judge_its_claim_count_for_a_finding(claims, runs, tmp_path):
     night(tmp_path, Story().overlap(1).run(tmp_path))
     [finding] = night(tmp_path, *(Story().run(tmp_path, claims) for _ in range(6)))[1].known
-    assert finding.state is state
+    assert (finding.state, finding.nights[-1].runs) == (State.NOT_SEEN, runs)
 
 
 @pytest.mark.slow

@@ -20,6 +20,7 @@ from tests.fencepost.findings.filed_failures import (
     OVERLAP,
     built,
     outcome,
+    replayed,
 )
 from tests.fencepost.findings.recorded_nights import runs_of
 from tests.fencepost.suites.made_up_runs import Story, night
@@ -96,27 +97,27 @@ def test_stored_findings_of_one_bug_keep_their_histories(failure, tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("build", "repeatable", "state", "fields", "fixed"),
+    ("build", "result", "state"),
     [
-        ("2", True, State.HELD, {}, True),
-        ("2", True, None, {}, True),
-        ("1", True, State.HELD, {}, False),
-        ("2", False, State.HELD, {}, False),
-        ("2", True, State.NOT_EXERCISED, {}, False),
-        ("2", True, None, {"left_out": {"pause": ["paused"]}}, False),
-        ("2", True, None, {"only": ("combined",)}, False),
+        ("3", {"passed": True}, "resolved"),
+        ("2", {"passed": True}, "not seen"),
+        ("1", {"passed": True}, "not seen"),
+        ("3", {}, "not seen"),
+        ("3", None, "not seen"),
+        ("3", {"reproduced": True}, "ongoing"),
     ],
 )
-def test_a_bug_is_fixed_when_its_case_passes_on_other_code(build, repeatable, state, fields, fixed, failure, tmp_path):
-    broken = failure("paused", repeatable=repeatable)
-    night(tmp_path, broken)
+def test_only_a_replay_that_passes_on_new_code_fixes_a_bug(build, result, state, failure, tmp_path):
+    (finding,) = night(tmp_path, failure("paused"))[1].new
+    night(tmp_path, failure("paused", build="2"))
     clean = built(Story().run(tmp_path), build)
-    cases = [CaseResult("paused", "pause", "", state)] if state else []
-    test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], {"acquiring": ["SET"]}, cases, **fields)
+    cases = [CaseResult("paused", "pause", "", State.HELD)]
+    test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], {"acquiring": ["SET"]}, cases)
     write_json(clean.folder / "test.json", msgspec.to_builtins(test))
-    random_run = built(Story().run(tmp_path), build)
-    assert bool(night(tmp_path, clean, random_run)[1].fixed) is fixed
-    assert outcome(tmp_path, broken) == (int(fixed), 1)
+    replays = {} if result is None else {finding.id: replayed(tmp_path, build, **result)}
+    summary, found = night(tmp_path, clean, replays=replays)
+    assert (found.known[0].state, summary.exit) == (state, int(state == "ongoing"))
+    assert outcome(tmp_path, failure("paused", build="4")) == (int(state == "resolved"), 1)
 
 
 RACED = "combined.renew-PEXPIRE.hold-request.longer-lease"
@@ -138,16 +139,11 @@ ATOMIC = ["renew", "renew.EVAL-799d.kill", "combined.renew-EVAL-799d.hold-reques
         ("combined.renew-expired.kill.rival-holds", ["EVAL 799d"], ATOMIC, ["renew-expired"], False),
     ],
 )
-def test_a_bug_is_fixed_when_the_cases_that_replace_its_own_pass(
-    name, requests, ran, not_run, fixed, failure, tmp_path
-):
-    night(tmp_path, failure(name, repeatable=True))
-    clean = built(Story().run(tmp_path), "2")
+def test_a_case_is_replaced_when_its_request_is_gone(name, requests, ran, not_run, fixed):
     cases = [CaseResult(one, "", f"title of {one}", State.HELD) for one in ran]
     protocol = {"title of renew": requests}
     test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], protocol, cases, left_out={"": not_run})
-    write_json(clean.folder / "test.json", msgspec.to_builtins(test))
-    assert bool(night(tmp_path, clean)[1].fixed) is fixed
+    assert is_replaced(name, msgspec.to_builtins(test)) is fixed
 
 
 @pytest.mark.parametrize("state", list(State))
@@ -171,24 +167,6 @@ def test_a_search_is_replayed_only_once(fault, repeated):
     assert bool(storage.times_option(finding)) == repeated
 
 
-@pytest.mark.parametrize(
-    ("state", "fields", "fixed"),
-    [
-        (State.HELD, {"only": ("cluster.slow.a",)}, True),
-        (State.HELD, {"left_out": {"": ["cluster.slow-and-kill.a"]}}, True),
-        (State.HELD, {"left_out": {"": ["cluster.slow.b"]}}, False),
-        (State.NOT_EXERCISED, {}, False),
-    ],
-)
-def test_a_clusters_bug_is_fixed_only_if_the_cases_of_its_fault_ran(state, fields, fixed, failure, tmp_path):
-    night(tmp_path, failure("cluster.slow.held.alone", repeatable=True))
-    clean = built(Story().run(tmp_path), "2")
-    cases = [CaseResult("cluster.slow.a", "", "", state)]
-    test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], {"acquiring": ["SET"]}, cases, **fields)
-    write_json(clean.folder / "test.json", msgspec.to_builtins(test))
-    assert bool(night(tmp_path, clean)[1].fixed) is fixed
-
-
 def test_a_search_reopens_a_fixed_bug_only_if_no_other_explains_its_violation(failure, tmp_path):
     unsafe = Mark(Basis.WEAKNESS, "random faults", "safety")
     names = []
@@ -198,10 +176,6 @@ def test_a_search_reopens_a_fixed_bug_only_if_no_other_explains_its_violation(fa
             runs.append(failure(own.what, own, replace(unsafe, basis=Basis.ENTAILED), build=build))
         (new,) = night(tmp_path, *runs)[1].new
         names.append(new.signature.situation)
-        clean = built(Story().run(tmp_path), "2")
-        test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], {"acquiring": ["SET"]}, [])
-        write_json(clean.folder / "test.json", msgspec.to_builtins(test))
         # Each bug is fixed before the next appears.
-        for finding in night(tmp_path, clean)[1].known:
-            assert finding.gone or own is None
+        assert night(tmp_path, replays={new.id: replayed(tmp_path, "2", passed=True)})[1].fixed
     assert names[:4] == [OUTAGE.what, DISK.what, DISK.what, OUTAGE.what]

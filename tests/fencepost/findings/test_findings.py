@@ -32,16 +32,18 @@ def finding(*nights):
         ([(1, 1)], State.NEW),
         ([(1, 1), (1, 1)], State.ONGOING),
         ([(1, 1), (1, 0)], State.NOT_SEEN),
-        ([(20, 12), (1, 0)], State.NOT_SEEN),
-        ([(20, 12), (2, 0), (3, 0)], State.RESOLVED),
-        ([(20, 1), (20, 0)], State.NOT_SEEN),
-        ([(20, 1), (20, 0), (50, 0)], State.RESOLVED),
-        ([(20, 12), (20, 0), (20, 3)], State.NEW),
-        ([(20, 12), (1, 0), (20, 3)], State.ONGOING),
+        ([(20, 12), (500, 0)], State.NOT_SEEN),
+        ([(20, 12), (500, 0), (20, 3)], State.ONGOING),
     ],
 )
 def test_states(nights, state):
     assert finding(*nights).state is state
+
+
+def test_what_an_earlier_release_resolved_is_new_when_it_returns():
+    stored = Finding.parse(finding((20, 12), (20, 0)).to_dict() | {"state": "resolved"})
+    assert stored.state is State.RESOLVED
+    assert replace(stored, nights=(*stored.nights, SuiteRunCounts("2", 1, 1))).state is State.NEW
 
 
 def test_the_same_bug_shows_under_its_faults_and_others():

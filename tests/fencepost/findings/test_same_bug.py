@@ -7,13 +7,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from fencepost.atomic_files import write_json
 from fencepost.findings.accepted import Accepted
 from fencepost.findings.lock_tests import FailureRecord
 from fencepost.findings.signature import TEST_FAILURE, Signature, lock_of
 from fencepost.locktest.judging.failure_marks import of_search
 from fencepost.locktest.judging.tolerance import Tolerance
-from fencepost.locktest.results.result import CaseResult, LockTestResult, State
 from fencepost.run_folder import RunFolder
 from tests.fencepost.findings.filed_failures import built, outcome
 from tests.fencepost.locktest.judging.constructed_results import on_cluster, on_redis, tokens, turn_with_token  # noqa: F401
@@ -128,18 +126,3 @@ def test_a_combined_case_is_repeatable():
     name = "combined.release-DEL.hold-request.rival-passes"
     (bug,) = on_redis({name: Story(during=TWO_HOLDERS)}, (name,)).failures
     assert bug.repeatable
-
-
-@pytest.mark.parametrize(("ran", "fixed"), [(True, True), (False, False)])
-def test_a_combined_case_must_run_to_fix_its_finding_at_once(ran, fixed, failure, tmp_path):
-    def test_on(build, cases):
-        clean = built(made_up_runs.Story().run(tmp_path), build)
-        test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], {"acquiring": ["SET"]}, cases)
-        write_json(clean.folder / "test.json", msgspec.to_builtins(test))
-        return night(tmp_path, clean)[1]
-
-    name = "combined.release-DEL.pause.expiry"
-    night(tmp_path, failure(name))
-    test_on("1", [])  # another seed on the same code says nothing
-    assert bool(test_on("2", [CaseResult(name, "pause", "", State.HELD)] * ran).fixed) is fixed
-    assert fixed or any(test_on("2", []).fixed for _ in range(5))

@@ -58,8 +58,8 @@ class Story(Script):
         return Entry(store / f"{name}.yaml", name, Status.VIOLATION if violated else Status.PASSED, results=results)
 
 
-def night(store, *entries, accepting=(), only_new=False, only_safety=False):
+def night(store, *entries, accepting=(), only_new=False, only_safety=False, replays=None):
     """Conclude a suite; return its summary and findings."""
     decided = {name: Accepted(name, "known") for name in accepting}
     options = {"only_new": only_new, "only_safety": only_safety, "announce": False}
-    return conclude("night", entries, store / "findings", decided, "", **options)
+    return conclude("night", entries, store / "findings", decided, "", replays=replays, **options)

@@ -43,6 +43,25 @@ def test_a_mutant_that_is_swapped_for_another_is_news_and_the_first_is_not_gone_
     assert [word for word in ("NEW", "Not seen:", "Fixed:") if f"\n{word} " in said] == ["NEW", "Not seen:"]
 
 
+@pytest.mark.slow
+def test_a_replay_tests_the_suite_s_code_and_stays_as_a_regression_test(night, tmp_path):
+    broken = f"mutant: every-node-grants\n{CALM}"
+    # One node cannot show the bug, so only the replay does.
+    alone = broken.replace("nodes: 3", "nodes: 1")
+    results = [night(load=text) for text in (broken, alone, CALM, alone)]
+    states = [(code, *(finding["state"] for finding in summary["findings"])) for code, summary, _ in results]
+    assert states == [(1, "new"), (0, "ongoing"), (0, "resolved"), (1, "new")]
+    (finding,) = storage.load(tmp_path / "store/findings")
+    assert " ".join(results[0][2].split()).count(finding.entry.sentence) == 1
+
+
+def test_a_finding_that_cannot_be_replayed_is_neither_fixed_nor_a_failure(night, tmp_path):
+    night(load=f"mutant: every-node-grants\n{CALM}")
+    next(tmp_path.glob("store/findings/*/repro.yaml")).write_text("{")
+    code, summary, _ = night(load=CALM)
+    assert (code, summary["findings"][0]["state"]) == (0, "not seen")
+
+
 def test_a_finding_that_is_accepted_is_no_news_on_any_machine(night, tmp_path):
     night(load=f"mutant: every-node-grants\n{CALM}")
     [found] = storage.load(tmp_path / "store" / "findings")

@@ -177,12 +177,13 @@ def test_caveats_are_grouped_and_those_on_exclusion_come_first(tmp_path):
     assert "failover" in caveats[0]
 
 
-@pytest.mark.parametrize(("ran", "runs"), [("its.case", 1), ("another.case", 0)])
-def test_a_test_that_left_out_the_case_of_a_finding_is_no_clean_run(tmp_path, ran, runs):
-    (finding,) = night(tmp_path, Story().overlap(1).run(tmp_path))[1].new
-    RunFolder(tmp_path / "findings" / finding.id).record.write_text('{"name": "its.case"}')
+@pytest.mark.parametrize(
+    ("omitted", "runs"), [({}, 1), ({"left_out": {"kill": ["b"]}}, 0), ({"unsupported": ("kill",)}, 0)]
+)
+def test_a_test_that_left_out_cases_is_no_clean_run(tmp_path, omitted, runs):
+    night(tmp_path, Story().overlap(1).run(tmp_path))
     clean = Story().run(tmp_path)
-    cases = [CaseResult(ran, "kill", "", State.HELD, folder="cases/a")]
-    test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], {}, cases, left_out={"kill": ["rest"]})
+    cases = [CaseResult("a", "kill", "", State.HELD, folder="cases/a")]
+    test = LockTestResult("", "", "valid", 0, 1.0, "", {}, [], [], [], {}, cases, **omitted)
     (clean.folder / "test.json").write_bytes(msgspec.json.encode(test))
     assert night(tmp_path, clean)[1].known[0].nights[-1].runs == runs

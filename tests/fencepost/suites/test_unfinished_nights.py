@@ -1,0 +1,149 @@
+"""A bug that a suite has found survives a kill, `--resume`, `gc` and a full disk."""
+
+import asyncio
+import contextlib
+import errno
+import json
+import os
+import shutil
+from pathlib import Path
+from unittest import mock
+
+import pytest
+
+from cluster.places.ownership_markers import Harness
+from fencepost import atomic_files, run_or_test
+from fencepost.exits import UserError
+from fencepost.findings import storage
+from fencepost.findings.sightings import Sighting
+from fencepost.locktest.periods.searcher import Searcher
+from fencepost.locktest.results import terminal
+from fencepost.store import disk_space
+from fencepost.suites.early_filing import EarlyFiling
+from fencepost.suites.findings_update import conclude
+from tests.fencepost.findings.filed_failures import failure  # noqa: F401
+from tests.fencepost.locktest.periods import test_availability as models
+from tests.fencepost.locktest.periods.scripted_search import adapter
+from tests.fencepost.locktest.stories import without_docker  # noqa: F401
+from tests.fencepost.suites.calm import CALM
+from tests.fencepost.suites.made_up_runs import Story
+from tests.fencepost.typed import fencepost
+
+FULL = OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+
+def concluded(store, journal, *entries):
+    summary, found = conclude("night", entries, store / "findings", {}, journal, only_new=True, announce=True)
+    return summary.exit, [finding.unannounced for finding in found.new]
+
+
+@pytest.mark.parametrize("journal", ["night/1", "night/2"])
+@pytest.mark.parametrize("recurs", [False, True])
+def test_the_bug_of_a_killed_suite_is_new_once_in_its_next_run(journal, recurs, tmp_path):
+    broken, clean = Story().overlap(1).run(tmp_path), Story().run(tmp_path, name="other")
+    EarlyFiling(tmp_path / "findings", "night/1").file([broken])
+    assert concluded(tmp_path, "another-suite/1", clean) == (0, [])
+    assert concluded(tmp_path, journal, broken if recurs else clean) == (1, [True])
+    assert concluded(tmp_path, "night/3", broken) == (0, [])
+
+
+def test_what_the_whole_test_calls_one_bug_is_one_finding(failure, tmp_path):  # noqa: F811
+    EarlyFiling(tmp_path / "findings", "night/1").file([failure("paused"), failure("delayed")])
+    assert concluded(tmp_path, "night/1", failure("paused"), failure("delayed", bug="paused")) == (1, [True])
+    assert len(storage.load(tmp_path / "findings")) == 1
+
+
+def test_a_full_disk_starts_no_further_run(tmp_path, monkeypatch):
+    run = mock.Mock(side_effect=UserError(atomic_files.unwritable(tmp_path, FULL)))
+    monkeypatch.setattr(run_or_test, "run", run)
+    (tmp_path / "load.yaml").write_text(CALM)
+    done = fencepost("suite", "load.yaml", "load.yaml", cwd=tmp_path)
+    assert (done.returncode, run.call_count, "full disk" in done.stdout.splitlines()[-1]) == (255, 1, True)
+
+
+@pytest.fixture
+def search(tmp_path, monkeypatch):
+    """Runs a suite that searches a model; returns its exit code and the states of its findings."""
+    file = Path(adapter()).with_name("search.yaml")
+    test = {"search": {"periods": 2, "keep_going": True}}
+    file.write_text(json.dumps({"library": "lock.py", "seed": 1, "test": test}))
+    monkeypatch.setattr(terminal, "LIVE_INTERVAL_S", 0.001)
+    monkeypatch.setattr(run_or_test, "replay", mock.Mock(side_effect=UserError("a model has no containers")))
+
+    def run(model, store, *options):
+        monkeypatch.setattr(Sighting, "build", model.__name__)
+        summary = tmp_path / "summary.json"
+        done, _ = models.run(model, "suite", file, "--fail-on", "new", "--store", store, "--summary", summary, *options)
+        return done.returncode, sorted(finding["state"] for finding in json.loads(summary.read_text())["findings"])
+
+    return run
+
+
+@contextlib.contextmanager
+def at_the_first_bug(action):
+    """Call `action` instead of printing FAIL. The search goes on until then, when its disk is full."""
+    run, shown = Searcher.run, mock.Mock(side_effect=action)
+
+    async def endless(searcher):
+        await run(searcher)
+        await asyncio.Event().wait()
+
+    def shortage(folder):
+        return atomic_files.unwritable(folder, FULL) if shown.called else None
+
+    with (
+        mock.patch.object(Searcher, "run", endless),
+        mock.patch.object(terminal, "show_confirmed", shown),
+        mock.patch.object(disk_space, "shortage", shortage),
+    ):
+        yield
+
+
+@pytest.mark.slow
+def test_a_search_that_is_killed_as_it_prints_its_bug(search, tmp_path, monkeypatch):
+    killed = tmp_path / "killed"
+
+    def snapshot(*_):
+        shutil.copytree(tmp_path / "store", killed, symlinks=True)
+        shutil.copy(tmp_path / "summary.json", killed)
+
+    with at_the_first_bug(snapshot):
+        search(models.ElectionRepeatsTokens, tmp_path / "store")
+    assert json.loads((killed / "summary.json").read_text())["complete"] is False
+    (checkpoint,) = killed.glob("*/*/test.json")
+    assert not checkpoint.with_name("results.json").exists()
+    monkeypatch.setattr(Harness, "alive", lambda _: False)
+    gc = "gc", "--store", killed, "--keep", "1", "--age", "1ms", "--delete"
+    assert fencepost(*gc, "--findings", tmp_path).returncode == 0
+    assert checkpoint.exists(), "it is the only evidence"
+    fencepost(*gc)
+    assert not checkpoint.exists()
+    assert search(models.Model, killed, "--resume") == (1, ["new"])
+
+
+@pytest.mark.slow
+def test_a_disk_that_fills_up_after_the_first_bug(search, tmp_path, monkeypatch):
+    store, write = tmp_path / "store", atomic_files._write
+
+    def failing(path, text):
+        if path.is_relative_to(store):
+            raise FULL
+        write(path, text)
+
+    with at_the_first_bug(lambda *_: monkeypatch.setattr(atomic_files, "_write", failing)):
+        assert search(models.ElectionRepeatsTokens, store) == (1, ["new"])
+    assert FULL.strerror in json.loads((tmp_path / "summary.json").read_text())["gaps"][0]
+    assert len(storage.load(store / "findings")) == 1
+
+
+class RepeatsTokensAndForgetsLocks(models.ElectionRepeatsTokens, models.KeepsLocksInMemory):
+    pass
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("model", "first"), [(models.KeepsLocksInMemory, "not seen"), (RepeatsTokensAndForgetsLocks, "ongoing")]
+)
+def test_an_open_bug_hides_no_other_in_a_search(model, first, search, tmp_path):
+    assert search(models.ElectionRepeatsTokens, tmp_path / "store") == (1, ["new"])
+    assert search(model, tmp_path / "store") == (1, ["new", first])
