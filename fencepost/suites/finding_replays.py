@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import contextlib
 import logging
-import math
 import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
@@ -39,6 +38,8 @@ logger = logging.getLogger(__name__)
 
 #: No replay starts after this share of a suite's time, so that known bugs leave time to find new ones.
 TIME_SHARE = 0.5
+#: The time for replays in a suite without a budget. A rare bug would otherwise take a hundred runs.
+UNBUDGETED_S = 600
 _NO_TIME = "its replay needs a longer --for"
 #: The fields of a scenario that say which code runs, and how to reach it.
 _CODE = ("path", "library", "version", "server_version", "mutant", "subject", "python", "deployment")
@@ -58,7 +59,7 @@ class FindingReplays:
 
     def run(self, planned: Sequence[SuiteEntry], shard: tuple[int, int], left_s: float | None) -> Iterator[Finding]:
         """Replay the findings of the shard's entries, yielding each in turn. The suite has `left_s` seconds."""
-        until = math.inf if left_s is None else time.monotonic() + TIME_SHARE * left_s
+        until = time.monotonic() + (UNBUDGETED_S if left_s is None else TIME_SHARE * left_s)
         stored = sorted(storage.load(self.findings), key=_turn)
         loaded = _loaded(planned) if stored else {}
         for finding in stored:
@@ -125,9 +126,13 @@ def passed(replay: replays.Replay, open_findings: Sequence[Finding] = ()) -> boo
     """
     if replay.result is not replays.Result.NOT_REPRODUCED or _limits(replay):
         return False
+    if replay.exit is Exit.VALID:
+        return True
+    if any(outcome.scenario.test for outcome in replay.outcomes):  # a search ends at the other bug
+        return False
     explained = {claim for finding in open_findings for claim in finding.claims}
     shown = {entry.claim for trial in replay.trials for entry in trial.others}
-    return replay.exit is Exit.VALID or (bool(shown) and shown <= explained)
+    return bool(shown) and shown <= explained
 
 
 def _limits(replay: replays.Replay) -> list[str]:
@@ -147,9 +152,9 @@ def _may_be_news(trial: replays.Trial) -> bool:
     return trial.shown is replays.Shown.OTHER_BUG and any(proves_itself(entry.claim) for entry in trial.others)
 
 
-def _turn(finding: Finding) -> tuple[bool, str]:
-    """Return a sort key: open findings first, and then those that have waited longest for a replay."""
-    return finding.gone, max((night.time for night in finding.nights if night.replayed), default="")
+def _turn(finding: Finding) -> tuple[str, bool]:
+    """Return a sort key: first the findings that have waited longest for a replay, and of those the open ones."""
+    return max((night.time for night in finding.nights if night.replayed), default=""), finding.gone
 
 
 def _loaded(planned: Sequence[SuiteEntry]) -> dict[int, Scenario]:

@@ -35,7 +35,7 @@ def split(entry: Entry, store: Path) -> list[Entry]:
     """Split the suite entry of a failed `fencepost test` into one entry per failure. Return any other as `[entry]`."""
     if entry.status is not Status.VIOLATION or entry.folder is None or (test := result.read(entry.folder)) is None:
         return [entry]
-    rest = Entry(entry.file, entry.name, Status.VIOLATION)
+    rest = Entry(entry.file, entry.name, Status.VIOLATION, variant=entry.variant)
     entries = []
     for failure in test.parts:
         described = replace(

@@ -97,7 +97,7 @@ def _replay(scenario: Scenario, claim: str, kinds: Kinds, usual_s: float) -> Sce
     minutes = max(2, math.ceil(REPLAY_PATIENCE * usual_s / 60))
     search = SearchSpec(listed(kinds), scenario.test.search.nodes, until=claim)
     test = dataclasses.replace(scenario.test, search=search, budget_ns=60 * minutes * NANOSECONDS)
-    return dataclasses.replace(scenario, test=test)
+    return dataclasses.replace(scenario, test=test, reproduces=None)  # a replay may have found another bug
 
 
 def _needs(reduction: Reduction, searcher: Searcher, usual_s: float) -> str:
