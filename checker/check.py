@@ -88,7 +88,7 @@ def check(
         # A scripted test case may waive findings of its own, and then needs the last one too.
         lists_all = excuses.possible or bool(options.promises and options.plan and options.plan.scripted)
         narrator = FindingBuilder(timeline, sys.maxsize if lists_all else FINDINGS_MAX)
-        disturbed = DisturbedTime(exemptions, history.operations, options.round_trips)
+        disturbed = DisturbedTime(exemptions, history.operations, options.round_trips, under_load=options.across_keys)
         case = Case(history, settled, timeline, narrator, options, promises, found, exemptions, disturbed, wanted)
         bare = [] if promises.tokens == "none" else [one for one in granted(history) if one.token is None]
         results = {}

@@ -82,10 +82,12 @@ class Options:
     round_trips: Mapping[int, Sequence[tuple[int, int]]] = field(default_factory=dict)
     #: Whether the system replaces a lost primary; None if that is not known. A recorded leader shows that it does.
     fails_over: bool | None = None
-    #: Whether `recovery` includes the rules of `checker.claims.outages`.
+    #: Whether the load has fresh keys, from which `checker.claims.outages` can tell who is served.
     across_keys: bool = False
     #: By the history position of a successful acquire: the writes that a recording proxy saw.
     writes: Mapping[int, Writes] = field(default_factory=dict)
+    #: The ids of the scripted acquires that wait for a service which must serve them.
+    must_serve: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         if self.promises is not None and self.promises.tokens == "all-keys":

@@ -127,6 +127,8 @@ class Timeline:
     unanswered: tuple[tuple[str, int, int], ...] = ()
     #: The balancers through which clients connect. Their calls have one as `node`, so the server is not known.
     entries: frozenset[str] = frozenset()
+    #: The parts of `starved`: a server's name, and from when to when (ns).
+    starved_servers: tuple[tuple[str, int, int], ...] = ()
 
     @classmethod
     def of(cls, events: Iterable[Event]) -> Timeline:
@@ -191,6 +193,7 @@ class TimelineBuilder:
         self._counters: dict[str, int] | None = None
         self._busy: list[tuple[int, int]] = []
         self._starved: list[tuple[int, int]] = []
+        self._starved_servers: list[tuple[str, int, int]] = []
         self._clocks: list[tuple[int, Mapping[str, Any]]] = []
         self._unanswered: list[tuple[str, int, int]] = []
         self._clients: int | None = None
@@ -217,6 +220,8 @@ class TimelineBuilder:
         elif event.f == BUSY and (ms := _whole(value.get("ms")) or 0) > 0:
             start = max(0, event.time - ms * 1_000_000)
             stalls = self._starved if isinstance(value.get("node"), str) else self._busy
+            if stalls is self._starved:
+                self._starved_servers.append((value["node"], start, event.time))
             while stalls and stalls[-1][1] >= start:
                 start = min(start, stalls.pop()[0])
             stalls.append((start, event.time))
@@ -269,6 +274,7 @@ class TimelineBuilder:
             nodes=self._nodes,
             final=self._final,
             starved=tuple(self._starved),
+            starved_servers=tuple(self._starved_servers),
             phases=tuple(self.phases),
             logged=tuple(map(msgspec.structs.replace, self.logged.values())),
             clocks=tuple(self._clocks),

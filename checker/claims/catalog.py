@@ -31,13 +31,14 @@ from checker.claims import (
     renewing_checks,
     replica_agreement,
     semaphore_permits,
+    slow_service,
     sole_holder,
     unexpected_exceptions,
 )
 from checker.claims.claim import Case, Claim, Family, Severity
 from checker.lock import overlaps
 from checker.promises import Promises
-from checker.verdict import COVERAGE, ClaimResult
+from checker.verdict import COVERAGE, ClaimResult, Verdict
 
 #: The rank of claims that are explained last, in the order in which the results list them.
 UNRANKED = 100
@@ -66,18 +67,41 @@ def _mutual_exclusion(case: Case) -> ClaimResult:
 
 def _recovery(case: Case) -> ClaimResult:
     options = case.options
-    if options.across_keys:
-        result = outages.check(case.history, case.narrator, case.time, options)
-    else:
-        result = recovery.check(
-            case.timeline, seconds_max=options.recovery_s_max, leader_changes_max=options.leader_changes_max
-        )
+    judge = outages.Outages(recovery.CLAIM, case.history, case.narrator, case.time, options)
+    result = recovery.check(
+        case.timeline,
+        seconds_max=options.recovery_s_max,
+        leader_changes_max=options.leader_changes_max,
+        accounted_for=judge.accounted_for() if options.across_keys else None,
+    )
     # One defect should violate one claim: `available` applies the same rules, and `ghosts` reports stuck keys.
-    if "available" in case.wanted:
-        return result
-    keys = reacquire_after_heal.unserved_keys(case.history, case.timeline.final, only_granted="ghosts" in case.wanted)
-    add = partial(reacquire_after_heal.add, result, "recovery", case.history, case.narrator)
-    return case.time.judge(partial(add, options=options, keys=list(keys)))
+    if availability.CLAIM not in case.wanted:
+        only_granted = "ghosts" in case.wanted
+        keys = list(reacquire_after_heal.unserved_keys(case.history, case.timeline.final, only_granted=only_granted))
+        add = partial(reacquire_after_heal.add, result, recovery.CLAIM, case.history, case.narrator)
+        result = case.time.judge(partial(add, options=options, keys=keys))
+    return slow_service.measured(judge.add_to(result), case.history, case.exemptions)
+
+
+def _available(case: Case) -> ClaimResult:
+    result = case.time.judge(partial(availability.check, case.history, case.narrator, options=case.options))
+    if recovery.CLAIM not in case.wanted:
+        judge = outages.Outages(availability.CLAIM, case.history, case.narrator, case.time, case.options)
+        with_outages = judge.add_to(result)
+        # A majority that serves no client explains why a step was not served.
+        if (
+            with_outages == result
+            or progress.CLAIM not in case.wanted
+            or _progress(case).verdict is not Verdict.INVALID
+        ):
+            result = with_outages
+    return slow_service.measured(result, case.history, case.exemptions)
+
+
+def _progress(case: Case) -> ClaimResult:
+    return case.time.judge(
+        partial(progress.check, case.history, case.narrator, seconds_max=case.options.progress_s_max)
+    )
 
 
 def _unfenced(promises: Promises) -> str | None:
@@ -254,9 +278,7 @@ _RECORDS = (
     ),
     Claim(
         name="progress",
-        check=lambda case: case.time.judge(
-            partial(progress.check, case.history, case.narrator, seconds_max=case.options.progress_s_max)
-        ),
+        check=_progress,
         severity=Severity.AVAILABILITY,
         family=Family.LIVENESS,
         rank=UNRANKED,
@@ -299,9 +321,7 @@ _RECORDS = (
     ),
     Claim(
         name="available",
-        check=lambda case: case.time.judge(
-            partial(availability.check, case.history, case.narrator, options=case.options)
-        ),
+        check=_available,
         severity=Severity.AVAILABILITY,
         family=Family.LIVENESS,
         rank=6,

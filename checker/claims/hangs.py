@@ -1,14 +1,14 @@
 """Decides whether a call that never returned is a violation. Part of `checker.claims.reacquire_after_heal`.
 
 The harness replaces a hung client before a recovery has to be over, so that bound cannot decide. A hang is a violation
-all the same if it went on after the last fault while its node served other calls, and CPU starvation does not cover
-half of that time.
+all the same if it went on after the last fault while its node served other calls, and CPU starvation does not explain
+that time.
 """
 
 from __future__ import annotations
 
 from checker.bounds import SETTLE_NS
-from checker.faults.disturbed_time import DisturbedTime, covered_ns
+from checker.faults.disturbed_time import DisturbedTime
 from checker.history import Operation
 from checker.timeline import NANOSECONDS
 
@@ -20,12 +20,10 @@ BACKOFF_NS_MAX = 10 * NANOSECONDS
 
 def is_unexplained(call: Operation, free_since_ns: int, time: DisturbedTime, recovery_ns: int) -> bool:
     """Return whether neither a fault nor the machine explains a hang. No other holder has since `free_since_ns`."""
-    timeline = time.exemptions.timeline
     since_ns = max(free_since_ns, _recovered_ns(call, time, recovery_ns))
     unprovoked_ns = call.last_time - since_ns
     needed_ns = min(BACKOFF_NS_MAX, (call.last_time - call.invoke.time) // 2)
-    starved_ns = covered_ns((*timeline.busy, *timeline.starved), since_ns, call.last_time)
-    return unprovoked_ns >= max(needed_ns, 2 * starved_ns)
+    return unprovoked_ns >= needed_ns and not time.starvation_explains(since_ns, call.last_time)
 
 
 def _recovered_ns(call: Operation, time: DisturbedTime, recovery_ns: int) -> int:

@@ -1,16 +1,16 @@
-"""Checks across keys that every node and every client is served again after healing. Part of `recovery`.
+"""Decides whether the service serves again: every node and every client, in every call that the lock offers.
 
-A workload that drops a key at its first error never fails twice on one key, so the rules of
-`checker.claims.reacquire_after_heal` see nothing. But a key that no client has asked for before is certainly free.
+1. A wait that ran out (`checker.claims.waits`) is a violation. While a node is out, service is owed only if the lock
+   promises to survive that. A step that was refused has waited only since its key was certainly free.
+2. Under a load of fresh keys, which are certainly free, the calls show an outage even if nothing waited for its end.
+   Each fault may break a connection again, so the recovery bound starts again after it.
+3. An exit is a matter for the claim `crashes`, and excuses only its own node. If the others are a majority, they get
+   the time of a failover.
+4. CPU starvation makes an outage a doubt. A server that keeps serving is no reason for another's silence, and without
+   load none is, since a node in a busy loop starves itself.
+5. An outage *persists* if a wait ran out under load, and again without it.
 
-1. A node or a client must not fail to get such keys for longer than the recovery bound while no fault is active. Each
-   fault may break a connection again, so the bound starts again after it.
-2. A walk of faults records each wait that it gives up. If the calls prove no violation, for example because none
-   ended, the result is `unknown`. A wait during a fault counts only if the lock promises to survive a node's loss.
-3. CPU starvation may explain an outage only if it hit each silent node for over half of that time. Under full load
-   some server is always short of CPU, but one that keeps serving is no reason for another's silence.
-
-A node that has exited is a matter for the claim `crashes`.
+The findings belong to `recovery` or, if that is not checked, to `available`.
 """
 
 from __future__ import annotations
@@ -18,27 +18,29 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
 from dataclasses import replace
+from functools import cached_property
 from itertools import groupby, pairwise
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
-from checker.bounds import FAILURES_MIN, LONG_NS
-from checker.claims import node_exits, recovery
+from checker.bounds import FAILURES_MIN, LONG_NS, SETTLE_NS
+from checker.claims import node_exits, recovery, waits
+from checker.claims.possible_holds import spans_of_key
+from checker.claims.waits import NO_FAILOVER, Wait
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder
-from checker.faults.disturbed_time import DisturbedTime, covered_ns
+from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import STARVATION, doubted
 from checker.faults.fault_scope import FOREVER, nanoseconds
-from checker.history import NEMESIS, Event, History, Operation
+from checker.history import OPEN, Event, History, Operation
 from checker.intervals import between
+from checker.operations import LOST, refused
 from checker.options import Options
-from checker.timeline import BUSY, NANOSECONDS, Timeline
+from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
 
-#: The events of a walk that gave up: the nodes outside a fault granted no lock; some nodes or clients were not served
-#: after healing; the nodes outside a fault granted no lock, which a correct cluster need not do under that fault.
-NO_FAILOVER, NO_RECOVERY, NO_SERVICE = "no-failover", "no-recovery", "no-service"
-#: The kind of these findings, as `data["kind"]`.
-OUTAGE = "outage"
+#: The kind of these findings, as `data["kind"]`, and the field of `data` that is set by rule 5.
+OUTAGE, PERSISTS = "outage", "persists"
+_FAILED = {"renew": "renew a lock", "release": "release a lock", LOST: "check whether a lock is held"}
 
 
 class _Outage(NamedTuple):
@@ -51,163 +53,224 @@ class _Outage(NamedTuple):
     def last(self) -> Operation:
         return max(self.calls, key=lambda call: call.last_time)
 
-
-def check(history: History, narrator: FindingBuilder, time: DisturbedTime, options: Options) -> ClaimResult:
-    """Return the result of `recovery` by these rules and by the probe of the nodes that no client has heard from."""
-    timeline = time.exemptions.timeline
-    exits = (event.value or {} for event in node_exits.exits(history.events))
-    exited = {value["node"] for value in exits if not value.get("restarted")}
-    probed = recovery.check(
-        timeline,
-        seconds_max=options.recovery_s_max,
-        leader_changes_max=options.leader_changes_max,
-        accounted_for=exited | _serving(history, timeline),
-    )
-    if exited:
-        return probed
-    findings = list(_violations(history, narrator, time, nanoseconds(options.recovery_s_max)))
-    if not findings and probed.verdict is not Verdict.INVALID:
-        findings = [_doubt(event, history, timeline) for event in history.events if _had_to_serve(event, time)][:1]
-    verdict = Verdict.worst([probed.verdict, *(finding.verdict for finding in findings)])
-    return replace(probed, verdict=verdict, findings=(*findings, *probed.findings))
+    @property
+    def asked_ns(self) -> int:
+        """How long it lasted, without long pauses between the calls."""
+        idle_ns = 0
+        asked_until = self.start
+        for earlier, later in pairwise(self.calls):
+            asked_until = max(asked_until, earlier.last_time)
+            idle_ns += max(0, later.invoke.time - asked_until - LONG_NS)
+        return self.last.last_time - self.start - idle_ns
 
 
-def _serving(history: History, timeline: Timeline) -> set[str]:
-    """Return the nodes that have granted a lock since the last fault."""
-    healed = max((FOREVER if fault.end is None else fault.end for fault in timeline.faults), default=-1)
-    later = (call for call in history.operations if call.index > healed)
-    return {call.node for call in later if call.node and (call.f, call.outcome) == ("acquire", "ok")}
+class Outages:
+    """The outages of one history, as findings of `claim`."""
+
+    def __init__(
+        self, claim: str, history: History, narrator: FindingBuilder, time: DisturbedTime, options: Options
+    ) -> None:
+        self._claim = claim
+        self._history = history
+        self._narrator = narrator
+        self._time = time
+        self._options = options
+        self._timeline = time.exemptions.timeline
+        self._impacts = time.exemptions.impacts
+        self._bound_ns = nanoseconds(options.recovery_s_max)
+        self._survives = not {"failover", "minority"}.isdisjoint(time.exemptions.promises.survives)
+        exits = ((event.value or {}, event.time) for event in reversed(node_exits.exits(history.events)))
+        #: When (ns) each node was found to have exited for good.
+        self._exited: dict[str, int] = {value["node"]: at for value, at in exits if not value.get("restarted")}
+
+    def accounted_for(self) -> set[str]:
+        """Return the nodes that need no probe: they owe no service, or have granted a lock since the last fault."""
+        healed = max((FOREVER if fault.end is None else fault.end for fault in self._timeline.faults), default=-1)
+        serving = {call.node for call in self._grants if call.node and call.index > healed}
+        return serving | self._exited.keys()
+
+    def add_to(self, result: ClaimResult) -> ClaimResult:
+        """Return the claim's result with the outages. Its earlier findings explain the failed steps on their keys."""
+        final = self._timeline.final or OPEN
+        recorded = list(waits.recorded(self._history.events))
+        loaded = [found for event, wait in recorded if event.index < final for found in self._of_wait(event, wait)]
+        idle = [found for event, wait in recorded if event.index > final for found in self._of_wait(event, wait)]
+        # They are views of one outage, of which the calls show the most.
+        findings = sorted([*self._of_fresh_keys(), *loaded, *idle], key=_is_doubt)[:1]
+        findings += result.findings
+        unready = [finding for finding in result.findings if finding.data.get("kind") == recovery.NOT_READY]
+        if loaded and not all(map(_is_doubt, (*idle, *unready))):
+            findings = [replace(finding, data={**finding.data, PERSISTS: True}) for finding in findings]
+        explained = {finding.key for finding in result.findings if not _is_doubt(finding)}
+        for attempts in waits.failed_steps(self._history, self._options.must_serve):
+            if attempts[0].key not in explained:
+                findings += self._of_step(attempts)
+        verdict = Verdict.worst([result.verdict, *(finding.verdict for finding in findings)])
+        return replace(result, verdict=verdict, findings=tuple(sorted(findings, key=_is_doubt)))
+
+    @cached_property
+    def _grants(self) -> list[Operation]:
+        return [call for call in self._history.operations if (call.f, call.outcome) == ("acquire", "ok")]
+
+    def _serving(self, start: int, end: int) -> set[str | None]:
+        asked = between(self._grants, start, end, lambda call: call.invoke.time)
+        return {call.node for call in asked if call.last_time < end}
+
+    # What is owed
+
+    def _owes_service(self, node: str | None, time: int) -> bool:
+        """Return whether the exits leave a node bound to serve at this time (ns)."""
+        gone = [name for name, exited in self._exited.items() if exited <= time]
+        if node in self._exited or (gone and (not self._survives or self._impacts.no_majority_without(gone))):
+            return False
+        return self._time.exemptions.promises.quorum != "shrinks" or not any(map(self._left_a_smaller_group, gone))
+
+    def _left_a_smaller_group(self, node: str) -> bool:
+        """Return whether another node may have been out when this one exited."""
+        exited = self._exited[node]
+        outages = [impact for impact in self._impacts.all if impact.outage and impact.start < exited]
+        return any(impact.nodes - {node} - self._serving(impact.heals, exited) for impact in outages)
+
+    def _judged(self, finding: Finding, silences: Collection[tuple[str | None, int, int]]) -> Finding:
+        """Return the finding as a doubt if each silence, of a node from one time to another, may be innocent."""
+        if all(self._starved(*silence) for silence in silences):
+            return doubted(finding, STARVATION)
+        failover_ns = nanoseconds(self._options.progress_s_max)
+        ended = max(end for *_, end in silences)
+        for exited in self._exited.values():
+            if exited <= ended < exited + failover_ns and not self._serving(exited, ended):
+                return replace(finding, verdict=Verdict.UNKNOWN)
+        return finding
+
+    def _starved(self, node: str | None, start: int, end: int) -> bool:
+        serving = self._serving(start, end)
+        is_idle = any(phase.name == "final" and phase.time_ns <= start for phase in self._timeline.phases)
+        if is_idle or node in serving:
+            return self._time.starvation_explains(start, end, servers=())
+        return self._time.starvation_explains(start, end, servers=[node] if node and serving else None)
+
+    def _finding(self, headline: str, calls: Sequence[Operation], key: str | None = None, **data: Any) -> Finding:
+        roles = [(call, "the first failure") for call in calls[:-1][:1]]
+        roles += [(call, f"the last of {len(calls):,} failures" if roles else "failed") for call in calls[-1:]]
+        if calls:
+            headline += f". The last error: {calls[-1].error}"
+        data = {"kind": OUTAGE, **data}
+        return self._narrator.finding(self._claim, Verdict.INVALID, headline, roles, key=key, data=data)
+
+    # Waits
+
+    def _of_wait(self, event: Event, wait: Wait) -> Iterator[Finding]:
+        in_fault = event.f == NO_FAILOVER
+        asked: Sequence[str | None] = [None] if in_fault else wait.nodes or [None]
+        silent = [node for node in asked if self._owes_service(node, event.time)]
+        if not silent or ((in_fault or wait.without) and not self._survives):
+            return
+        since = event.time - wait.ms * 1_000_000
+        nodes = ", ".join(wait.nodes if in_fault else map(str, silent))
+        within = f"within {wait.ms / 1000:.0f} s"
+        data: dict[str, Any] = {"index": event.index, "call": wait.call}
+        failures = []
+        if in_fault:
+            headline = f"during the {wait.kind} of {nodes}, no client of another node was granted a lock {within}"
+        elif wait.clients:
+            failed = _FAILED.get(wait.call, "acquire a free lock")
+            headline = f"after healing, clients of {nodes} failed to {failed} {within}"
+            data["clients"] = list(wait.clients)
+            during = between(self._history.operations, since, event.time, lambda call: call.invoke.time)
+            own = (call for call in during if self._impacts.client(call) in wait.clients and call.node in silent)
+            failures = [call for call in own if call.f == wait.call and call.outcome != "ok"]
+        else:
+            headline = f"{nodes} granted no lock {within}, although healed"
+        yield self._judged(self._finding(headline, failures, **data), [(node, since, event.time) for node in silent])
+
+    def _of_step(self, attempts: Sequence[Operation]) -> Iterator[Finding]:
+        last = attempts[-1]
+        start, end = attempts[0].invoke.time, last.last_time
+        for refusal in list(filter(refused, attempts))[-1:]:
+            holds = spans_of_key(self._history.by_key[last.key], self._time, self._options.late_s_max)
+            start = max(
+                [start, *(min(hold.end, refusal.last_time) for hold in holds if hold.start < refusal.last_time)]
+            )
+        if end - start + SETTLE_NS < self._bound_ns or not self._owes_service(last.node, end):
+            return
+        # One caller may hang on a connection that the fault has cut, while another finds the new leader.
+        if self._time.faults.ends_during_fault(last) and last.node in self._serving(start + SETTLE_NS, end):
+            return
+        seconds = (end - start) / NANOSECONDS
+        headline = f"in the step {last.value['step']}, a client of {last.node} got no lock for {seconds:.1f} s"
+        finding = self._finding(headline, attempts, last.key, seconds=seconds)
+        yield self._judged(finding, [(last.node, start, end)])
+
+    # Fresh keys
+
+    def _of_fresh_keys(self) -> Iterator[Finding]:
+        """Yield a finding for the nodes that had an outage or, if there are none, for such clients."""
+        calls = list(filter(self._is_telling, self._history.operations)) if self._options.across_keys else []
+        client = self._impacts.client
+        seats = Counter(node for node, _ in {(call.node, client(call)) for call in calls})
+        # If only a few of a node's clients were calling, they may be what is broken.
+        nodes = {
+            node: outage
+            for node, outage in self._outages_by(lambda call: call.node, calls).items()
+            if 2 * len(set(map(client, outage.calls))) > seats[outage.calls[0].node]
+        }
+        if nodes:
+            names = sorted(map(str, nodes))
+            yield self._of_outages(", ".join(names), nodes.values(), nodes=names)
+        elif clients := self._outages_by(client, calls):
+            names = sorted(map(str, clients), key=int)
+            who = f"client {names[0]} was" if len(names) == 1 else f"clients {', '.join(names)} were"
+            yield self._of_outages(who, clients.values(), clients=list(map(int, names)))
+
+    def _is_telling(self, call: Operation) -> bool:
+        """Return whether the call is a grant, or an acquire that failed although its key was new."""
+        if call.f != "acquire" or call.completion is None or call.reason is Reason.STAGED:
+            return False
+        return call.outcome == "ok" or self._history.by_key[call.key][0].index == call.index
+
+    def _outages_by(
+        self, owner: Callable[[Operation], Hashable], calls: Sequence[Operation]
+    ) -> dict[Hashable, _Outage]:
+        """Return the first outage of each node or client that exceeds the bound."""
+        series: defaultdict[Hashable, list[Operation]] = defaultdict(list)
+        for call in calls:
+            series[owner(call)].append(call)
+        found: dict[Hashable, _Outage] = {}
+        for name, own in series.items():
+            for granted, group in groupby(own, lambda call: call.outcome == "ok"):
+                for outage in () if granted else self._between_faults(list(group)):
+                    if outage.asked_ns >= self._bound_ns and self._owes_service(
+                        outage.last.node, outage.last.last_time
+                    ):
+                        found.setdefault(name, outage)
+        return found
+
+    def _between_faults(self, failures: Sequence[Operation]) -> Iterator[_Outage]:
+        """Yield the failures of each period without a fault, or the failover after an exit."""
+        start = failures[0].invoke.time
+        end = max(call.last_time for call in failures)
+        if end - start < self._bound_ns:
+            return
+        longer_ns = max(0, nanoseconds(self._options.progress_s_max) - self._bound_ns)
+        faults = [(fault.start, fault.delivered) for fault in self._impacts.all]
+        faults += [(exited, exited + longer_ns) for exited in self._exited.values()]
+        for disturbed, delivered in (*sorted(fault for fault in faults if fault[0] < end), (end, end)):
+            begun = between(failures, start, disturbed, lambda call: call.invoke.time)
+            calls = [call for call in begun if call.last_time <= disturbed]
+            if len(calls) >= FAILURES_MIN:
+                yield _Outage(calls, start)
+            start = max(start, delivered)
+
+    def _of_outages(self, who: str, outages: Collection[_Outage], **data: Any) -> Finding:
+        first = min(outages, key=lambda outage: outage.start)
+        seconds = (first.last.last_time - first.start) / NANOSECONDS
+        headline = (
+            f"{who} granted no lock for {seconds:.1f} s, although no fault was active;"
+            f" the limit is {self._options.recovery_s_max:g} s"
+        )
+        finding = self._finding(headline, sorted(first.calls, key=lambda call: call.last_time), seconds=seconds, **data)
+        return self._judged(finding, [(outage.last.node, outage.start, outage.last.last_time) for outage in outages])
 
 
-def _violations(history: History, narrator: FindingBuilder, time: DisturbedTime, bound_ns: int) -> Iterator[Finding]:
-    """Yield a finding for the nodes that had an outage or, if there are none, for such clients."""
-    calls = [call for call in history.operations if _is_telling(call, history)]
-    client = time.exemptions.impacts.client
-    seats = Counter(node for node, _ in {(call.node, client(call)) for call in calls})
-    # If only a few of a node's clients were calling, they may be what is broken.
-    nodes = {
-        node: outage
-        for node, outage in _outages_by(lambda call: call.node, calls, time, bound_ns).items()
-        if 2 * len(set(map(client, outage.calls))) > seats[outage.calls[0].node]
-    }
-    if nodes:
-        names = sorted(map(str, nodes))
-        finding = _finding(f"{', '.join(names)} granted no lock", nodes, narrator, bound_ns, {"nodes": names})
-        yield _judged(finding, nodes.values(), history)
-    elif clients := _outages_by(client, calls, time, bound_ns):
-        names = sorted(map(str, clients), key=int)
-        who = f"client {names[0]} was" if len(names) == 1 else f"clients {', '.join(names)} were"
-        finding = _finding(f"{who} granted no lock", clients, narrator, bound_ns, {"clients": list(map(int, names))})
-        yield _judged(finding, clients.values(), history)
-
-
-def _is_telling(call: Operation, history: History) -> bool:
-    """Return whether the call is a grant, or an acquire that failed although its key was new."""
-    if call.f != "acquire" or call.completion is None or call.reason is Reason.STAGED:
-        return False
-    return call.outcome == "ok" or history.by_key[call.key][0].index == call.index
-
-
-def _outages_by(
-    owner: Callable[[Operation], Hashable], calls: Sequence[Operation], time: DisturbedTime, bound_ns: int
-) -> dict[Hashable, _Outage]:
-    """Return the first outage of each node or client that exceeds the bound."""
-    series: defaultdict[Hashable, list[Operation]] = defaultdict(list)
-    for call in calls:
-        series[owner(call)].append(call)
-    found: dict[Hashable, _Outage] = {}
-    for name, own in series.items():
-        for granted, group in groupby(own, lambda call: call.outcome == "ok"):
-            for outage in () if granted else _between_faults(list(group), time, bound_ns):
-                if _asked_ns(outage) >= bound_ns:
-                    found.setdefault(name, outage)
-    return found
-
-
-def _between_faults(failures: Sequence[Operation], time: DisturbedTime, bound_ns: int) -> Iterator[_Outage]:
-    """Yield the failures of each period without a fault that is long enough for an outage."""
-    start = failures[0].invoke.time
-    end = max(call.last_time for call in failures)
-    if end - start < bound_ns:
-        return
-    faults = [(fault.start, fault.delivered) for fault in time.exemptions.impacts.all if fault.start < end]
-    for disturbed, delivered in (*faults, (end, end)):
-        begun = between(failures, start, disturbed, lambda call: call.invoke.time)
-        calls = [call for call in begun if call.last_time <= disturbed]
-        if len(calls) >= FAILURES_MIN:
-            yield _Outage(calls, start)
-        start = max(start, delivered)
-
-
-def _asked_ns(outage: _Outage) -> int:
-    """Return how long the outage lasted, without long pauses between the calls."""
-    idle_ns = 0
-    asked_until = outage.start
-    for earlier, later in pairwise(outage.calls):
-        asked_until = max(asked_until, earlier.last_time)
-        idle_ns += max(0, later.invoke.time - asked_until - LONG_NS)
-    return outage.last.last_time - outage.start - idle_ns
-
-
-def _judged(finding: Finding, outages: Collection[_Outage], history: History) -> Finding:
-    """Return the finding as a doubt if starved servers may explain all its outages. Clients retry after a stall."""
-    for outage in outages:
-        start, end = outage.start, outage.last.last_time
-        if not _starved_node(history, outage.last.node, start, end):
-            return finding
-    return doubted(finding, STARVATION)
-
-
-def _starved_node(history: History, node: str | None, start: int, end: int) -> bool:
-    """Return whether starvation may explain why a node granted no lock between two times."""
-    during = between(history.operations, start, end, lambda call: call.invoke.time)
-    serving = {call.node for call in during if (call.f, call.outcome) == ("acquire", "ok") and call.last_time < end}
-    if node in serving:  # so only some of its clients failed
-        return False
-    stalls = [
-        (event.time - event.value["ms"] * 1_000_000, event.time)
-        for event in history.events
-        if event.f == BUSY and event.value and "node" in event.value
-        if event.value["node"] == node or not serving
-    ]
-    return 2 * covered_ns(stalls, start, end) > end - start
-
-
-def _finding(
-    what: str, outages: dict[Hashable, _Outage], narrator: FindingBuilder, bound_ns: int, data: dict[str, object]
-) -> Finding:
-    outage = min(outages.values(), key=lambda one: one.start)
-    seconds = (outage.last.last_time - outage.start) / NANOSECONDS
-    headline = (
-        f"{what} for {seconds:.1f} s, although no fault was active; the limit is {bound_ns / NANOSECONDS:g} s."
-        f" The last error: {outage.last.error}"
-    )
-    roles = [(outage.calls[0], "the first failure"), (outage.last, f"the last of {len(outage.calls):,} failures")]
-    data = {"kind": OUTAGE, "seconds": seconds, **data}
-    return narrator.finding(recovery.CLAIM, Verdict.INVALID, headline, roles, data=data)
-
-
-def _had_to_serve(event: Event, time: DisturbedTime) -> bool:
-    if event.process != NEMESIS or event.f not in (NO_FAILOVER, NO_RECOVERY):
-        return False
-    during_fault = event.f == NO_FAILOVER or (event.value or {}).get("without")
-    return not during_fault or not {"failover", "minority"}.isdisjoint(time.exemptions.promises.survives)
-
-
-def _doubt(event: Event, history: History, timeline: Timeline) -> Finding:
-    value = event.value or {}
-    nodes = ", ".join(value.get("nodes", ()))
-    waited_ns = value.get("ms", 0) * 1_000_000
-    waited = f"within {waited_ns / NANOSECONDS:.0f} s"
-    if event.f == NO_FAILOVER:
-        message = f"during the {value.get('kind')} of {nodes}, no client of another node was granted a lock {waited}"
-    elif clients := value.get("clients"):
-        message = f"after healing, these clients of {nodes} were granted no lock {waited}: {str(clients)[1:-1]}"
-    else:
-        message = f"{nodes} granted no lock {waited}, although healed"
-    finding = Finding(recovery.CLAIM, Verdict.UNKNOWN, message, data={"kind": OUTAGE, "index": event.index})
-    since = event.time - waited_ns
-    silent = [None] if event.f == NO_FAILOVER else value.get("nodes", [None])
-    starved = all(_starved_node(history, node, since, event.time) for node in silent)
-    clients_starved = 2 * timeline.busy_ns(since, event.time) > waited_ns
-    return doubted(finding, STARVATION) if starved or clients_starved else finding
+def _is_doubt(finding: Finding) -> bool:
+    return finding.verdict is not Verdict.INVALID

@@ -24,6 +24,7 @@ from checker.claims import (
     node_exits,
     recovery,
     replica_digests,
+    waits,
 )
 from checker.columns import sweep as column_sweep
 from checker.columns.cross_key_tokens import Locks
@@ -71,6 +72,8 @@ def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int =
         raise UnsupportedHistoryError("a process exited by itself, or replicas were read")
     if options.promises is not None and any(declared_shifts(timeline, options.promises)):
         raise UnsupportedHistoryError("a clock jump is a known limit of the lock")
+    if recovery.CLAIM in wanted and (options.across_keys or options.must_serve or any(waits.recorded(columns.others))):
+        raise UnsupportedHistoryError("the run waited for service")
     if recovery.CLAIM in wanted and timeline.final is not None:
         unserved = (columns.index > timeline.final) & (columns.f == ACQUIRE) & (columns.outcome != OK)
         if unserved.any():

@@ -9,12 +9,15 @@ Three things disturb a client:
   that cost is not known, so it exempts nothing. But a violation that disappears once it counts as a stall is `unknown`.
 
 A rule compares undisturbed time with a bound from `checker.bounds`, and `DisturbedTime.judge` applies the third point.
+
+Only a part of each stall is measured. So starvation may also explain a delay if the measured stalls exceed half of it.
+`starvation_explains` is that formula, for every rule and command.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from operator import attrgetter
@@ -23,6 +26,7 @@ from typing import Any, TypeVar, cast
 from checker.bounds import (
     BLOCKED_TRIP_NS,
     DETECTION_NS,
+    OVERRUN_NS,
     SETTLE_NS,
     SLOW_SHARE_MIN,
     SLOW_TRIP_NS,
@@ -33,11 +37,16 @@ from checker.faults.exemptions import SLOW_REQUESTS, STARVATION, Exemptions, dou
 from checker.faults.faults_during_calls import FaultWindows
 from checker.history import Operation
 from checker.intervals import Interval, IntervalIndex, Postponements, between, indexed
-from checker.operations import setup_ns
-from checker.verdict import ClaimResult, Verdict
+from checker.operations import refused, setup_ns
+from checker.timeline import NANOSECONDS, Timeline
+from checker.verdict import ClaimResult, Finding, Verdict
 
 T = TypeVar("T")
 _ENDED = attrgetter("last_time")
+#: Any machine has stalls of this total length. They explain no more than their own time.
+USUAL_STALLS_NS = 2 * NANOSECONDS
+#: For this long after a stall, servers under load may still be working off their queues.
+BACKLOG_NS = 30 * NANOSECONDS
 
 
 @dataclass(frozen=True)
@@ -49,6 +58,8 @@ class DisturbedTime:
     round_trips: Mapping[int, Sequence[Interval]] = field(default_factory=dict)
     #: The suspected stalls that count, by client; those under None reached every client.
     suspected: Mapping[int | None, Sequence[Interval]] = field(default_factory=dict)
+    #: Whether the clients call as fast as they can, so that a stall leaves a backlog.
+    under_load: bool = False
     _kept: dict[Hashable, Any] = field(default_factory=dict, compare=False, repr=False)
 
     def once(self, name: Hashable, compute: Callable[[], T]) -> T:
@@ -94,8 +105,34 @@ class DisturbedTime:
         grants = between(granted_by.get(call.node, []), healed, call.invoke.time, _ENDED)
         return not any(healed <= one.invoke.time for one in grants)
 
+    def starvation_explains(
+        self, start: int, end: int, servers: Collection[str] | None = None, delay_ns: int | None = None
+    ) -> bool:
+        return starvation_explains(self.exemptions.timeline, start, end, servers, delay_ns)
+
     def judge(self, check: Callable[[DisturbedTime], ClaimResult]) -> ClaimResult:
-        """Return the result of `check`, changed to `unknown` if suspected stalls explain all of its violations."""
+        """Return the result of `check`, with the violations that stalls may explain as `unknown`."""
+        result = self._with_suspected_stalls(check)
+        if not any(map(self._is_starved, result.findings)):
+            return result
+        findings = [doubted(found, STARVATION) if self._is_starved(found) else found for found in result.findings]
+        findings.sort(key=lambda found: found.verdict is not Verdict.INVALID)
+        return replace(result, verdict=Verdict.worst(found.verdict for found in findings), findings=tuple(findings))
+
+    def _is_starved(self, finding: Finding) -> bool:
+        if finding.verdict is not Verdict.INVALID or not finding.operations:
+            return False
+        calls = cited_calls(finding, self.operations)
+        start, end = calls[0].invoke.time, calls[-1].last_time
+        if finding.data.get("kind") == "late-answer":
+            late_ns = round(finding.data["late_s"] * NANOSECONDS)
+            if self.under_load:
+                return self.starvation_explains(start - BACKLOG_NS, end, delay_ns=late_ns - OVERRUN_NS)
+            return self.starvation_explains(start, end, delay_ns=late_ns)
+        # A definite refusal is no matter of time.
+        return not refused(calls[-1]) and self.starvation_explains(start, end)
+
+    def _with_suspected_stalls(self, check: Callable[[DisturbedTime], ClaimResult]) -> ClaimResult:
         result = check(self)
         if result.verdict is not Verdict.INVALID:
             return result
@@ -169,6 +206,25 @@ class DisturbedTime:
             ):
                 found.setdefault(client, []).append((start, end))
         return found
+
+
+def starvation_explains(
+    timeline: Timeline, start: int, end: int, servers: Collection[str] | None = None, delay_ns: int | None = None
+) -> bool:
+    """Return whether the stalls between two times (ns) may explain a delay, by default one that lasted throughout.
+
+    The stalls of the clients count, and those of `servers`; None stands for all.
+    """
+    of_servers = [
+        (since, until) for name, since, until in timeline.starved_servers if servers is None or name in servers
+    ]
+    stalls_ns = covered_ns((*timeline.busy, *of_servers), start, end)
+    return stalls_ns > USUAL_STALLS_NS and 2 * stalls_ns > (end - start if delay_ns is None else delay_ns)
+
+
+def cited_calls(finding: Finding, operations: Sequence[Operation]) -> list[Operation]:
+    """Return the calls that a finding cites, in its own order."""
+    return [operations[bisect_left(operations, cited.index, key=attrgetter("index"))] for cited in finding.operations]
 
 
 def covered_ns(intervals: Iterable[Interval], start: int, end: int) -> int:

@@ -17,6 +17,7 @@ import checker
 from checker import verifier
 from checker.certificates.write import seal
 from checker.claims import availability
+from checker.faults.exemptions import STARVATION
 from checker.history import HistoryError
 from cluster.code_identity import Subject
 from fencepost import audit_folder
@@ -24,7 +25,6 @@ from fencepost.atomic_files import document
 from fencepost.audit import checksums, signing
 from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result
 from fencepost.exits import Exit, UserError
-from fencepost.locktest.judging.symptoms import is_outage
 from fencepost.locktest.results import result as lock_test
 from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.results.verdict import decide
@@ -266,9 +266,9 @@ def _contradicts(stated: State, verdict: str | None) -> bool:
 
 
 def _has_symptom(case: RunFolder, checked: checker.Results, claim: str) -> bool:
-    """Return whether a case has what only several runs together make a failure: a wait or a step that ran out."""
+    """Return whether a case has what earlier releases counted as a violation: a starved call, or a failed step."""
     findings = checked.claims[claim].findings if claim in checked.claims else ()
-    if any(map(is_outage, findings)):
+    if any(finding.data.get("kind") == STARVATION for finding in findings):
         return True
     steps = (call for call in checker.read(case.history).operations if STEP in call.value)
     return claim == availability.CLAIM and any(call.outcome != "ok" for call in steps)

@@ -17,11 +17,11 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from checker import Promises
-from checker.claims import acquire_timeouts, availability, mutual_exclusion
+from checker.claims import acquire_timeouts, availability, mutual_exclusion, slow_service
 from checker.error_reasons import GAVE_UP, HELD, RAISED, REASON, Reason
 from checker.faults.exemptions import RENEWED_WITH_LEFT
 from checker.operations import STEPPED_DOWN
-from checker.promises import OF_SEVERAL, Lease, missing
+from checker.promises import EXPIRY_FACTOR_MAX, OF_SEVERAL, Lease, missing
 from cluster.errors import PlaceError
 from cluster.libraries.adapter_metadata import Adapter
 from cluster.libraries.clients import LibraryClient, LibraryClients
@@ -33,6 +33,8 @@ SHORT_LEASE_S = 3.0
 LONG_LEASE_S = 30.0
 #: A lock that outlives its lease by this much is considered not to expire.
 LATE_S = 4.0
+#: A lock that is refused for this long after its lease would violate `available` in many cases.
+OVERDUE_S = 2.0
 #: How long a server may take to notice that a client's session has ended.
 SESSION_S = 15.0
 #: The timeout of each call, in addition to its wait.
@@ -89,10 +91,13 @@ class AdapterChecks:
     """Runs the checks on clients that have already started.
 
     `short_lease_s` is the lease of the checks that wait for an expiry. Afterwards `lease` is the observed expiry
-    behaviour, as a value of `Promises.lease`, or None if it is unknown.
+    behaviour, as a value of `Promises.lease`, or None if it is unknown. A lock may outlive its lease by `late_s`.
     """
 
-    def __init__(self, clients: LibraryClients, promises: Promises, short_lease_s: float = SHORT_LEASE_S) -> None:
+    def __init__(
+        self, clients: LibraryClients, promises: Promises, short_lease_s: float = SHORT_LEASE_S, late_s: float = 0
+    ) -> None:
+        self._overdue_s = OVERDUE_S + late_s
         self._clients = clients
         self._promises = promises
         self._unpromised = clients.adapter.unpromised
@@ -301,17 +306,22 @@ class AdapterChecks:
         before = time.monotonic()  # other permits that ignore the lease of their call may expire first
         key, what = await self._key(lasting=True), f"an unreleased lock (lease {self._short_s:g} s)"
         first, _ = await self._acquire(0, key)
-        late_s = self._short_s * (self._promises.expiry_factor or 1) + LATE_S
-        free, answer = await self._free_after(before, key, late_s)
+        granted = time.monotonic()
+        # No client asks for this lock meanwhile, and its holder stays alive.
+        control = await self._key(lasting=True) if self._promises.lease == "ends" else None
+        if control is not None and (await self._acquire(2, control))[0].type != "ok":
+            control = None
+        free, answer = await self._free_after(before, key, self._late_s)
+        lasted_s = self._refused_s - granted  # unlike `free`, a busy machine cannot lengthen this
         if unclear := _unclear(what, first, answer):
             yield unclear
-            return
-        if free is not None and free < self._short_s * 0.9:
+        elif free is None:
+            yield await self._lasting_lease(what, key, control, first, granted)
+        elif free < self._short_s * 0.9:
             yield self._overlap(what, f"was granted to another client after {free:.1f} s, before it expired")
-            return
-        if free is not None:
+        else:
             self.lease = "ends"
-            yield self._promised(what, f"ends after {free:.1f} s")
+            yield self._ended(what, f"ends after {free:.1f} s", lasted_s)
             lost = await (await self._client(0)).lost(key, (first.value or {}).get("grant", 0))
             if lost.error == HELD:
                 yield CheckResult(
@@ -319,48 +329,76 @@ class AdapterChecks:
                 )
             elif lost.type == "ok":
                 yield CheckResult("the holder of the expired lock", "is told that it has lost the lock")
-            return
-        if self._promises.lease == "ends" and await self._ends_untouched(late_s):
+
+    @property
+    def _late_s(self) -> float:
+        return self._short_s * (self._promises.expiry_factor or 1) + LATE_S
+
+    async def _lasting_lease(
+        self, what: str, key: str, control: str | None, first: Outcome, granted: float
+    ) -> CheckResult:
+        """Return what ends a lock that has outlived its lease: being left alone, more time, or its client's end."""
+        promises = self._promises
+        if await self._is_free(control, 0):
             self.lease = "ends"
-            found = f"ends only if no other client asks for it: refused acquires kept it held for {late_s:g} s"
-            yield CheckResult(what, found, CheckStatus.WRONG)
-            return
+            if await self._is_free(key, 0):
+                return self._ended(what, f"ends after {self._late_s:g} s", self._late_s)
+            found = f"ends only if no other client asks for it: refused acquires kept it held for {self._late_s:g} s"
+            return CheckResult(what, found, CheckStatus.WRONG)
         await self._client(1)
         before = time.monotonic()
         await self._clients.kill([CLIENTS[0]])
         killed = time.monotonic()
         self._log.killed(0)
-        budget_s = max(
-            SESSION_S, (self._promises.session_timeout_s or 0) * (self._promises.expiry_factor or 1) + LATE_S
-        )
+        budget_s = max(SESSION_S, (promises.session_timeout_s or 0) * (promises.expiry_factor or 1) + LATE_S)
+        if control is not None and promises.permits == 1:  # a semaphore's other permits would expire first
+            budget_s = max(budget_s, min(LONG_LEASE_S, (EXPIRY_FACTOR_MAX - 2) * self._short_s))
         free, answer = await self._free_after(before, key, budget_s)
-        lasted_s = self._refused_s - killed  # unlike `free`, a busy machine cannot lengthen this
+        refused_at = self._refused_s
+        ended_anyway = free is not None and await self._is_free(control, 1)
         await self._clients.restart([CLIENTS[0]])
         if unclear := _unclear(what, first, answer):
-            yield unclear
-        elif free is None:
+            return unclear
+        if free is None:
             self.lease = "never"
-            yield self._promised(what, f"stays held, even {budget_s:g} s after its client is killed")
-        elif self._promises.lease == "renewed" and not self._election and lasted_s > late_s:
+            return self._promised(what, f"stays held, even {budget_s:g} s after its client is killed")
+        if ended_anyway:
+            self.lease = "ends"
+            return self._ended(what, f"ends after {before + free - granted:.1f} s", refused_at - granted)
+        return self._ended_with_client(what, free, refused_at - killed)
+
+    def _ended_with_client(self, what: str, free_s: float, lasted_s: float) -> CheckResult:
+        promised = self._promises.lease
+        if promised == "renewed" and not self._election and lasted_s > self._late_s:
             self.lease = "renewed"
             found = f"was still held {lasted_s:.1f} s after its client was killed; its renewals may add up"
-            yield CheckResult(what, found, CheckStatus.WRONG)
-        else:
-            # A renewed lock has part of its lease left. One that ends at once was tied to its connection.
-            seems: Lease = "session" if lasted_s < self._short_s * RENEWED_WITH_LEFT else "renewed"
-            self.lease = self._promises.lease if self._promises.lease in ("renewed", "session") else seems
-            yield self._promised(
-                what, f"stays while its client lives, and ends {free:.1f} s after the client is killed"
-            )
+            if factor := slow_service.expiry_factor(lasted_s, self._short_s):
+                found += f". If the server expires leases that late, declare `{slow_service.expiry_promise(factor)}`"
+            return CheckResult(what, found, CheckStatus.WRONG)
+        # A renewed lock has part of its lease left. One that ends at once was tied to its connection.
+        seems: Lease = "session" if lasted_s < self._short_s * RENEWED_WITH_LEFT else "renewed"
+        self.lease = promised if promised in ("renewed", "session") else seems
+        found = f"stays while its client lives, and ends {free_s:.1f} s after the client is killed"
+        return self._ended(what, found, lasted_s)
 
-    async def _ends_untouched(self, seconds: float) -> bool:
-        """Return whether a lock ends within `seconds` if no client asks for it meanwhile."""
-        key = await self._key(lasting=True)
-        held, _ = await self._acquire(2, key)
-        await asyncio.sleep(seconds)
-        free, _ = await self._free_after(time.monotonic(), key, 0)
-        await self._release(2, key, held)
-        return held.type == "ok" and free is not None
+    async def _is_free(self, key: str | None, within_s: float) -> bool:
+        return key is not None and (await self._free_after(time.monotonic(), key, within_s))[0] is not None
+
+    def _ended(self, what: str, found: str, lasted_s: float) -> CheckResult:
+        """Return the result for a lock that was still refused `lasted_s` after its lease or session began to run."""
+        promises = self._promises
+        life_s = promises.session_timeout_s if self.lease == "session" else self._short_s
+        # A client that waits for the lock may notice its end late.
+        if self.lease != promises.lease or life_s is None or self._election or not self._timely:
+            return self._promised(what, found)
+        overdue_s = lasted_s - life_s * (promises.expiry_factor or 1)
+        if overdue_s <= self._overdue_s:
+            return CheckResult(what, found)
+        found += f", so locks expire {overdue_s:.0f} s late"
+        if (factor := slow_service.expiry_factor(lasted_s, life_s)) is None:
+            return CheckResult(what, found, CheckStatus.WRONG)
+        found += f". If the server is designed so, declare `{slow_service.expiry_promise(factor)}` in the adapter"
+        return CheckResult(what, found, CheckStatus.WRONG, promise="expiry_factor", observed=factor)
 
     def _promised(self, what: str, found: str) -> CheckResult:
         promised = self._promises.lease

@@ -16,6 +16,7 @@ from typing import NamedTuple
 import checker
 from checker.bounds import SETTLE_NS
 from checker.claims.node_exits import EXIT
+from checker.claims.outages import OUTAGE
 from checker.history import Event
 from fencepost.run_folder import RunFolder
 from fencepost.runs.interrupts import Interrupts
@@ -71,6 +72,9 @@ class EarlyEnd:
             self._judge(checker.History.of(steps))
 
     def _judge(self, history: checker.History) -> None:
-        violated = StoredRun(self._folder).judge(history).violated
+        results = StoredRun(self._folder).judge(history)
+        findings = (finding for claim in results.violated for finding in results.claims[claim].findings)
+        # Only the final phase can tell a late recovery from none.
+        violated = [finding.claim for finding in findings if finding.data.get("kind") != OUTAGE]
         if set(violated).intersection(self._checks or violated):
             self._interrupts.stop_early(REASON)

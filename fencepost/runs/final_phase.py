@@ -14,6 +14,9 @@ The workload `steady` uses thousands of keys, so only one goes from client to cl
 abandoned are demanded too, for twice the time in which they must expire. So are two kinds of the run's own keys, which
 its clients may block only until they exit: those that were last refused although no client held them, and those whose
 renewals should have stopped with a release that raised.
+
+After faults, a `ServiceCheck` tries every call that the lock offers: on all clients of `steady`, and otherwise on one
+client of each node of a cluster, and on those whose last renewal or question got no answer.
 """
 
 from __future__ import annotations
@@ -28,11 +31,14 @@ from typing import Any
 from checker import Promises
 from checker.bounds import FAILURES_MIN
 from checker.claims.reacquire_after_heal import patience_ns
+from checker.claims.waits import NO_RECOVERY
 from checker.error_reasons import Reason
-from checker.history import Event
-from checker.operations import Operation, is_answered, operation_of, refused
+from checker.faults.traits import traits
+from checker.history import NEMESIS, Event
+from checker.operations import Operation, operation_of, refused
 from cluster.libraries.clients import LibraryClients
 from cluster.quantities import NS_PER_MS
+from fencepost.runs.service_check import ServiceCheck, has_worked
 from fencepost.scenario import Scenario, adapters
 from nemesis.faults.clients import client_name
 from workloads import kinds, script_thread_mapping
@@ -71,13 +77,13 @@ def is_judged(scenario: Scenario) -> bool:
 def budget_s(scenario: Scenario) -> float:
     """Return the seconds that the final phase's rounds may take.
 
-    This allows for one round that waits for a grant to expire, one that is repeated, and one that keeps failing.
+    This allows for one round that waits for a grant to expire, one that is repeated, and two that keep failing.
     """
     spec = scenario.workload
     leases = [spec.lease_ms, LEASE_MS_MIN, *(dict(step.value).get("lease_ms", 0) for step in spec.steps or ())]
     patience_s = _patience_s(adapters.promises(scenario) or Promises(), min(max(leases), kinds.OUTLASTED_MS_MAX))
     patience_s += _late_s(scenario)
-    return (FAILURES_MIN + 2) * patience_s + _failing_s(scenario) + (FAILURES_MIN + 1) * spec.timeout_ms / 1000
+    return (FAILURES_MIN + 2) * patience_s + 2 * _failing_s(scenario) + (FAILURES_MIN + 1) * spec.timeout_ms / 1000
 
 
 def demand_s(scenario: Scenario, lease_ms: int) -> float:
@@ -116,9 +122,14 @@ class FinalPhase:
         #: The clients that have had a grant, and whether a call has not succeeded since the phase began.
         self._served: set[int] = set()
         self._troubled = False
-        #: Whether each client's latest acquire was answered.
-        self._answered: dict[int, bool] = {}
-        self._walks = any(spec.is_walk for spec in scenario.nemesis)
+        #: Whether each client's latest renewal, and its latest question, was answered.
+        self._answered: dict[tuple[int, str], bool] = {}
+        self._has_faults = bool(scenario.nemesis)
+        self._hits_cluster = scenario.nodes > 1 and any(
+            traits(spec.fault).group != "clients" for spec in scenario.nemesis
+        )
+        # Runs with other seeds may have left locks on the same servers.
+        self._fresh_prefix = f"{self._spec.prefix}f{scenario.seed:x}-"
         self._last_acquire: dict[str, Operation] = {}
         #: The keys whose latest call was refused.
         self._refused: set[str] = set()
@@ -147,6 +158,8 @@ class FinalPhase:
                 self._invokes[event.process] = event
             else:
                 self._observe(operation_of(event.process, self._invokes.pop(event.process), event), event)
+        elif isinstance(event.process, int) and event.f in self._spec.asks and event.type != "invoke":
+            self._answered[event.process % self._spec.clients, event.f] = has_worked(event)
         return event
 
     def _observe(self, call: Operation, answer: Event) -> None:
@@ -168,7 +181,6 @@ class FinalPhase:
         acquire = call
         if call.f == "acquire":
             self._last_acquire[call.key] = call
-            self._answered[call.process % self._spec.clients] = is_answered(call)
             if (handle := (names(answer) or {}).get("grant")) is not None:
                 self._unreleased[handle] = call
         elif self._promises.lease != "never" or call.reason is not Reason.RAISED:
@@ -191,32 +203,54 @@ class FinalPhase:
         """
         newcomers, self._troubled = set(late).intersection(threads) - self._served, False
         await self._demand_inherited(clients, threads)
-        if self._spec.kind == steady.KIND and (answered := self._answered_threads(threads)):
-            await self._demand_refused(clients, answered)
-            await self._demand_half_released(clients, answered)
-        keys, threads = self._keys(), self._takers(threads)
-        if not threads:
-            return
+        if self._spec.kind == steady.KIND:
+            # A client that still fails is on record by then. One defect should violate one claim.
+            if threads := await self._check_service(clients, threads):
+                await self._demand_refused(clients, threads)
+                await self._demand_half_released(clients, threads)
+                await self._take_turns(clients, threads[: self._nodes], first, newcomers)
+        elif await self._take_turns(clients, threads, first, newcomers) and self._spec.asks:
+            doubtful = {client for (client, _), answered in self._answered.items() if not answered}
+            doubtful.update(threads[: self._nodes] if self._hits_cluster else ())
+            await self._check_service(clients, sorted(doubtful.intersection(threads)))
+
+    async def _check_service(self, clients: Interpreter, threads: Sequence[int]) -> Sequence[int]:
+        """Record each call that does not work again for these clients, and return those for which all do."""
+        # If no release ever worked, the coverage floor reports the adapter.
+        if not (threads and self._has_faults and "release" in self._worked):
+            return threads
+        check = ServiceCheck(threads, self._spec.asks, self._fresh_prefix, self._lease_ms, self._failing_s)
+        await clients.run(check)
+        for wait in check.given_up():
+            self._record(NEMESIS, "info", NO_RECOVERY, value=wait.to_value())
+            threads = [thread for thread in threads if thread not in wait.clients]
+        return threads
+
+    async def _take_turns(
+        self, clients: Interpreter, threads: Sequence[int], first: Generator, newcomers: Collection[int]
+    ) -> bool:
+        """Pass the keys from client to client, and return whether that worked."""
+        keys = self._keys()
         if self._processes is None:
             await clients.run(first)
             keys = [key for key in keys if self._last_acquire[key].outcome == "ok"]
         else:
             await self._release_leftovers(clients)
             if not await self._round(clients, _assign_keys(keys, threads, 0), released=False):
-                return
+                return False
         sample = keys[: max(1, self._pairs_max // len(threads))]
         for shift in range(1, len(threads)):
             if not await self._round(clients, _assign_keys(sample, threads, shift)):
-                return
+                return False
             if not await self._repeat_if_slow(clients, sample, threads, shift):
-                return
+                return False
         if newcomers and sample == keys and not self._troubled:
-            return
+            return True
         clients.reconnect(threads[0])
         if self._processes is not None:
             await self._processes.discard(client_name(threads[0]))
-        if await self._round(clients, dict.fromkeys(keys, threads[0])):
-            await self._repeat_if_slow(clients, sample, threads, 0)
+        served = await self._round(clients, dict.fromkeys(keys, threads[0]))
+        return served and await self._repeat_if_slow(clients, sample, threads, 0)
 
     def _keys(self) -> list[str]:
         """Return the keys that go from client to client."""
@@ -226,14 +260,6 @@ class FinalPhase:
         keys = sorted(self._last_acquire.keys() - abandoned)
         # No fault is aimed at the key with which a client only opened its connection.
         return [key for key in keys if not str(self._last_acquire[key].value.get("step")).startswith(WARM_UP)] or keys
-
-    def _takers(self, threads: Sequence[int]) -> Sequence[int]:
-        """Return the client threads that take turns: all, or for `steady` one of each node."""
-        return self._answered_threads(threads[: self._nodes]) if self._spec.kind == steady.KIND else threads
-
-    def _answered_threads(self, threads: Sequence[int]) -> list[int]:
-        # After a walk, `recovery` judges a client that has failed until now. One defect should violate one claim.
-        return [thread for thread in threads if not self._walks or self._answered.get(thread, True)]
 
     async def _demand_inherited(self, clients: Interpreter, threads: Sequence[int]) -> None:
         if self._inherited:
@@ -347,6 +373,8 @@ class FinalPhase:
     def _limit_s(self, key: str) -> float:
         patience_s = _patience_s(self._promises if key in self._orphans else Promises(), self._orphans.get(key, 0))
         patience_s += self._late_s
+        if self._hits_cluster and self._processes is not None:
+            patience_s *= 2  # only this cluster can show whether its lock is stuck or late
         if key in self._demanded:
             patience_s = max(patience_s, self._demand_s(self._demanded[key]))
         return patience_s if refused(self._last_acquire[key]) else max(patience_s, self._failing_s)

@@ -9,8 +9,8 @@ from functools import partial
 from typing import Any
 
 from checker.bounds import CALL_S
-from checker.claims.outages import NO_FAILOVER as NO_FAILOVER
-from checker.claims.outages import NO_RECOVERY
+from checker.claims.waits import NO_FAILOVER as NO_FAILOVER
+from checker.claims.waits import NO_RECOVERY, Wait
 from checker.history import NEMESIS, Event
 from fencepost.runs.results import judging
 from fencepost.scenario import Scenario, adapters, fault_plan
@@ -76,7 +76,7 @@ class WalkDriver:
         await asyncio.sleep(within_s)
         if clients := watch.unserved_clients(since):
             nodes = sorted({watch.seats[client % len(watch.seats)] for client in clients})
-            self._give_up(NO_RECOVERY, {"nodes": nodes, "clients": clients, "ms": round(1000 * within_s)})
+            self._give_up(NO_RECOVERY, Wait(round(1000 * within_s), tuple(nodes), tuple(clients)).to_value())
 
     def _give_up(self, event: str, value: dict[str, object]) -> None:
         self._record(NEMESIS, "info", event, value=value)

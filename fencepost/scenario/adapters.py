@@ -100,7 +100,8 @@ def promises(scenario: Scenario) -> Promises | None:
         part = "system" if scenario.library is None else "library"
         recorded = {} if scenario.path is None else RunFolder(scenario.path.parent).recorded().get(part)
         declared = recorded.get("promises") if isinstance(recorded, dict) else None
-    return Promises.of(declared) if isinstance(declared, Mapping) else None
+    assumed = {"expiry_factor": scenario.expiry_factor} if scenario.expiry_factor else {}
+    return Promises.of({**declared, **assumed}) if isinstance(declared, Mapping) else None
 
 
 def wall_clock_limit(scenario: Scenario) -> str | None:

@@ -17,7 +17,7 @@ from cluster.libraries.client_process import ClientProcess
 from cluster.libraries.clients import LibraryClients
 from cluster.places.base import CutsClients, Place, ProcessState
 from nemesis.faults.link_probes import HEAL_BUDGET_S, PASS_TIMEOUT_S, until_healed
-from nemesis.injector import Fault, Skipped
+from nemesis.injector import Fault, Inapplicable, Skipped
 from nemesis.kinds import CLIENT_PARTITION, CLIENT_PAUSE
 from nemesis.partition_shapes import majority, minority
 from nemesis.schedule import PlannedFault
@@ -66,6 +66,8 @@ class ClientFaults:
         target = planned.spec.target
         assert target is not None
         threads = await self._choose(target, planned.draws())
+        if not threads and not isinstance(target, str):
+            raise Inapplicable(f"another fault has already paused or ended {', '.join(target)}")
         if not threads:
             raise Skipped(f"no unpaused client matches the target {target}")
         names = tuple(map(client_name, threads))

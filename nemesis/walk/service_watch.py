@@ -16,8 +16,8 @@ class ServiceWatch:
     def __init__(self, seats: Sequence[str], clients: int) -> None:
         self.seats = tuple(seats[:clients])
         self.leader: str | None = None
-        #: Whether a node has exited for good, so that waiting for it is futile.
-        self.lost_node = False
+        #: The nodes that have exited for good, so that waiting for them is futile.
+        self.exited: set[str] = set()
         #: The history position of the latest event.
         self.position = 0
         self._clients = clients
@@ -36,8 +36,8 @@ class ServiceWatch:
                 self._see_acquire(event, event.process % self._clients)
         elif event.f == "leader":
             self.leader = value["node"]
-        elif event.f == EXIT and not value.get("restarted"):
-            self.lost_node = True
+        elif event.f == EXIT and "node" in value and not value.get("restarted"):
+            self.exited.add(value["node"])
             self._changed.set()
 
     def _see_acquire(self, event: Event, client: int) -> None:
@@ -68,11 +68,12 @@ class ServiceWatch:
     async def _await_grants(
         self, enough: Callable[[list[bool]], bool], without: Collection[str], within_s: float
     ) -> bool:
+        """Return whether `enough` nodes grant a lock. The exit of one that is not left out ends the wait."""
         since = self.position
         nodes = [node for node in self.seats if node not in without]
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(within_s):
-                while not self.lost_node:
+                while self.exited.issubset(without):
                     if enough([self._granted[node] > since for node in nodes]):
                         return True
                     self._changed.clear()

@@ -15,6 +15,7 @@ request shows nothing. So each step waits for what the clients see:
 
 The walk's gait says how often each of these happens. Every wait that it gives up is recorded, and
 `checker.claims.outages` judges those events. A service that does not come back ends the walk, with everything healed.
+So does the exit of a node, after which the others must still serve.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ import random
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
-from checker.claims.outages import NO_FAILOVER, NO_RECOVERY, NO_SERVICE
+from checker.claims.waits import NO_FAILOVER, NO_RECOVERY, NO_SERVICE, Wait
 from checker.faults.traits import Effect, traits
 from nemesis import kinds
 from nemesis.injector import Fault
@@ -119,7 +120,18 @@ class Walk:
                 serving = await self._steps_without_one(end_s - duration_s / 3)
             if serving:
                 serving = await self._steps(end_s)
-        return serving and await self._recovered()
+        serving = serving and await self._recovered()
+        if self._watch.exited:
+            await self._await_survivors()
+        return serving
+
+    async def _await_survivors(self) -> None:
+        """Wait for the nodes that have not exited, for as long as they are a majority. They may need an election."""
+        nodes, gone = self._terrain.nodes, set[str]()
+        while gone != self._watch.exited:
+            gone = set(self._watch.exited)
+            if len(set(nodes) - gone) >= majority(len(nodes)):
+                await self._all_serve(gone, max(self._terrain.recovery_s, self._terrain.failover_s))
 
     async def _steps_without_one(self, end_s: float) -> bool:
         if (kind := self._kind(Part.OUTAGE)) is None:
@@ -194,12 +206,12 @@ class Walk:
     async def _others_serve(self, fault: Fault, within_s: float, otherwise: str = NO_SERVICE) -> bool:
         served = await self._watch.any_serves(self._out(fault), within_s)
         if not served:
-            self._give_up(otherwise, within_s, kind=fault.kind, nodes=list(fault.targets))
-        return served
+            self._give_up(otherwise, Wait(round(1000 * within_s), fault.targets, kind=fault.kind), self._out(fault))
+        return served and not self._watch.exited
 
-    def _give_up(self, event: str, waited_s: float, **value: object) -> None:
-        if not self._watch.lost_node:  # otherwise the exit has ended the wait, and is on record
-            self._on_give_up(event, {**value, "ms": round(1000 * waited_s)})
+    def _give_up(self, event: str, wait: Wait, out: set[str]) -> None:
+        if self._watch.exited <= out:  # otherwise an exit has cut the wait short
+            self._on_give_up(event, wait.to_value())
 
     async def _crash_others(self, fault: Fault) -> bool:
         """Crash and restart one or all of the nodes that the fault has spared. Return whether they serve again."""
@@ -307,14 +319,18 @@ class Walk:
 
     async def _recovered(self, failover_s: float = 0) -> bool:
         """Return whether all nodes serve again in time, apart from one that stays out."""
+        served = await self._all_serve(self._out(), max(self._terrain.recovery_s, failover_s))
+        return served and not self._watch.exited
+
+    async def _all_serve(self, out: set[str], within_s: float) -> bool:
         time = asyncio.get_running_loop().time
         began_s = time()
         since = self._watch.position
-        out = self._out()
-        within_s = max(self._terrain.recovery_s, failover_s) + max(0, self._silent_until_s - began_s)
+        within_s += max(0, self._silent_until_s - began_s)
         served = await self._watch.all_serve(out, within_s)
         if not served:
-            self._give_up(NO_RECOVERY, within_s, nodes=self._watch.silent_nodes(since, out), without=sorted(out))
+            silent = tuple(self._watch.silent_nodes(since, out))
+            self._give_up(NO_RECOVERY, Wait(round(1000 * within_s), silent, without=tuple(sorted(out))), out)
         self._rejoin_s = max(self._rejoin_s, time() - began_s)
         return served
 

@@ -150,10 +150,11 @@ def test_only_a_majority_that_had_to_serve_and_did_not_is_a_stall(shrinks, fixed
 
 
 @pytest.mark.parametrize("exits", [False, True])
-def test_a_dead_cluster_ends_the_walk_once_its_silence_or_its_exit_is_on_record(exits):
+def test_a_dead_cluster_ends_the_walk_once_the_silence_of_its_living_nodes_is_on_record(exits):
     cluster = Cluster(survives=4, exits=exits).walked(seconds=1000)
     assert len(cluster.specs) <= 6
-    assert (cluster.silence_s < PATIENCE_S) == exits
+    event, value = cluster.given_up[-1]
+    assert (event, len(value["nodes"])) == ("no-recovery", 3 - exits)
 
 
 @pytest.mark.parametrize("size", [3, 5])

@@ -96,6 +96,17 @@ NEW_OBJECTS = Absent("the adapter builds a new lock object for each acquire; ret
 LASTING = NEVER_WAITS, NEW_OBJECTS
 
 
+@dataclass(frozen=True, slots=True)
+class OfStep:
+    """A requirement that is `Unserved` unless the service answers this step."""
+
+    step: str
+    unmet: Requirement
+
+    def __call__(self, evidence: Evidence) -> str | None:
+        return self.unmet(evidence)
+
+
 def _never_waits(step: str, evidence: Evidence) -> str | None:
     """Return a reason if, before any fault, a step's acquire was refused at once although it had time to wait."""
     start = min((one.start for one in evidence.timeline.faults), default=OPEN)
@@ -132,7 +143,7 @@ def _of_last_call(
         proper = last.outcome == "ok" or last.error == UNABLE or (may_refuse and operations.refused(last))
         return _never_waits(step, evidence) or (Absent(reason) if proper else Unserved.of(reason, calls))
 
-    return unmet
+    return OfStep(step, unmet)
 
 
 def _outcome(call: Operation) -> str:
@@ -148,7 +159,7 @@ def granted(step: str, who: str) -> Requirement:
 
 def granted_if_asked(step: str, who: str) -> Requirement:
     """Require that an acquire succeeded if the run reached it."""
-    return lambda evidence: granted(step, who)(evidence) if evidence.calls(step) else None
+    return OfStep(step, lambda evidence: granted(step, who)(evidence) if evidence.calls(step) else None)
 
 
 def granted_in_fault(step: str, who: str) -> Requirement:
@@ -177,7 +188,7 @@ def refused(step: str, who: str, *, outlasted: bool = False) -> Requirement:
         reason = f"{who} found it free: {free}"
         return reason if outlasted else Absent(reason)
 
-    return unmet
+    return OfStep(step, unmet)
 
 
 def _why_free(grant: Operation, history: History) -> str | None:

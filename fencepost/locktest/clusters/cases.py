@@ -270,6 +270,8 @@ class Plan:
         fault = self._fault(planned, pace)
         aim = self.aim(planned.target, roles)
         timing = self.timing(fault, pace, follows=aim.follows)
+        if pace is not None and not fresh:
+            timing = pace.on_used_cluster(timing)
         script = ClusterScript(self._lock(fault, pace), self.base, timing, fresh=fresh)
         round = script.add_round(fault, aim, self._placements(fault))
         own = round.requirements() if isinstance(round, PowerRound) else self._requirements(round, roles.get(aim.node))
@@ -277,7 +279,7 @@ class Plan:
         if planned.target in self.roles and roles.get(aim.node) != planned.target:
             requires.insert(0, lambda _: f"no node reported the role {planned.target}")
         title = fault.title.format(f"the {roles[aim.node]} {aim.node}" if aim.node in roles else aim.node)
-        scenario = script.scenario(planned.name)
+        scenario = _with_waits(script.scenario(planned.name), script, requires)
         if fault is not faults.NONE:  # `errors` judges calls before any fault, and this cluster has had some
             scenario = replace(scenario, checks=tuple(one for one in scenario.checks if one != ERRORS))
         # Losing a follower shows nothing about a failover.
@@ -342,7 +344,8 @@ class Plan:
             script.add_round(fault, aim, placements)
         state = "locks are in use" if placement is None else placement.state.title
         name = f"{PREFIX}.{fault.name}.{'all' if placement is None else placement.state.name}.alone"
-        case = self._case(planned, fault, f"{state}, and {fault.title.format(who)}", script, script.scenario(name))
+        scenario = _with_waits(script.scenario(name), script, self.shared(planned, roles, pace).case.requires)
+        case = self._case(planned, fault, f"{state}, and {fault.title.format(who)}", script, scenario)
         if len(aims) == 1:
             return case
         return replace(
@@ -383,7 +386,19 @@ class Plan:
         failed_over = partial(failovers.unmet, round, loses_a_shard)
         yield failed_over if self.must_fail_over(round.fault) else requirements.if_offered(failed_over)
         if self.resilient:
-            yield partial(failovers.majority_served, round)
+            served = partial(failovers.majority_served, round)
+            yield served if round.script.timing.is_tentative else requirements.OfStep(round.served, served)
+
+
+def _with_waits(scenario: Scenario, script: ClusterScript, requires: Sequence[Requirement]) -> Scenario:
+    """Return the scenario with `must_serve` on the required steps of each round, so that the checker judges them."""
+    required = [requirement.step for requirement in requires if isinstance(requirement, requirements.OfStep)]
+    ids = {step + round.suffix for step in required for round in script.rounds}
+    steps = (
+        replace(step, must_serve=True) if step.id in ids and step.do == "acquire" and step.retry_ns else step
+        for step in script.steps
+    )
+    return replace(scenario, workload=replace(scenario.workload, steps=tuple(steps)))
 
 
 def _cause(fault: ClusterFault, script: ClusterScript, circumstance: str, claim: str, key: str | None) -> Cause:

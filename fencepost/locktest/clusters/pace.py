@@ -10,6 +10,8 @@ promoted in a minute. A case that is too short for its service passes without a 
 3. A one-way cut stops some correct services for as long as it lasts. It waits only as long as a failover may take.
 4. A node that is only cut off from its peers can still answer, through a load balancer or a redirect. Without a
    `leader` probe, nothing tells such a reply from a failover, so the fault lasts as long as a failover has taken.
+5. On a used cluster, a node may still be recovering from an earlier case. So a fault there waits only twice as long as
+   a failover may take. The first such wait to run out is *tentative*: a fresh cluster may prove as slow.
 """
 
 from __future__ import annotations
@@ -18,8 +20,9 @@ import math
 import statistics
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
+from checker.bounds import CALL_S
 from checker.faults.exemptions import RENEWED_WITH_LEFT
 from fencepost.locktest.clusters.faults import ClusterFault
 from fencepost.locktest.lock_under_test import LockUnderTest
@@ -52,6 +55,8 @@ class Timing:
     progress_s: float = 0
     #: Whether a key can have a short lease at one time and a long one at another.
     mixes_leases: bool = False
+    #: Whether a correct service may need more than `patience_s`.
+    is_tentative: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +90,10 @@ class Pace:
     partitioned: bool = False
     #: How often each fault has waited for `GIVE_UP_S` without a failover.
     given_up: Counter[ClusterFault] = field(default_factory=Counter)
+    #: The recovery time that the scenario declares.
+    declared_s: float = RECOVERY_S
+    #: Whether a tentative wait has run out, and a fresh cluster has then measured that fault.
+    has_run_out: bool = False
     _first_s: float = 0
     #: The seconds that each case took, apart from its failover.
     _cases_s: list[float] = field(default_factory=list)
@@ -115,7 +124,7 @@ class Pace:
     @property
     def recovery_s(self) -> int:
         """The time that a restarted node may take: it boots, and may have to wait for an election."""
-        return math.ceil(max(RECOVERY_S, 1.5 * self.boot_s + (self.failover_s or 0)))
+        return math.ceil(max(RECOVERY_S, self.declared_s, 1.5 * self.boot_s + (self.failover_s or 0)))
 
     @property
     def progress_s(self) -> int:
@@ -156,6 +165,13 @@ class Pace:
             recovery_s=math.ceil(self.recovery_s + fault.min_s),
             mixes_leases=self.mixes_leases,
         )
+
+    def on_used_cluster(self, timing: Timing) -> Timing:
+        """Return the durations of a case whose cluster has had other faults."""
+        patience_s = max(2 * timing.failover_s, timing.recovery_s, timing.progress_s) + CALL_S
+        if self.failover_s is None or patience_s >= timing.patience_s:
+            return timing
+        return replace(timing, patience_s=patience_s, is_tentative=not self.has_run_out)
 
     def was_too_short(self, failover: Failover, timing: Timing) -> bool:
         """Return whether a fault ended sooner than a failover has since taken, and would last longer with `timing`."""

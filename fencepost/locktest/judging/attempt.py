@@ -3,9 +3,6 @@
 A *violation* is a finding that the history proves, and a *doubt* one that it cannot decide. A *gap* is why the run does
 not show its case. The checker has set aside what its known limits excuse. A case's waiver adds those that follow
 from what the case makes a client do.
-
-Two kinds of finding change sides here (`symptoms`). A wait for service that ran out is a violation. In a period of a
-search, a violation that CPU starvation may explain is a doubt, since a long search is bound to have some.
 """
 
 from __future__ import annotations
@@ -20,7 +17,7 @@ from pathlib import Path
 from checker import COVERAGE, Finding, History, Promises, Results, Verdict
 from checker.claims import acquire_timeouts, availability, node_exits
 from checker.claims.catalog import EXCLUSION
-from checker.faults.exemptions import STARVATION, doubted
+from checker.faults.disturbed_time import USUAL_STALLS_NS
 from checker.faults.fault_scope import FOREVER
 from checker.faults.known_limits import LIMITS
 from checker.severity import is_safety, worst_first
@@ -28,11 +25,13 @@ from checker.verdict import Excused
 from cluster import systems
 from fencepost.locktest.cases.case_scenario import KEY, Case
 from fencepost.locktest.cases.requirements import Absent, Evidence, Unserved
-from fencepost.locktest.judging import lock_coverage, surprises, symptoms
+from fencepost.locktest.judging import lock_coverage, surprises
 from fencepost.locktest.results.result import State
 from fencepost.runs.results import judging
 from fencepost.runs.results.outcome import Outcome
-from workloads.behaviours import steady
+
+#: A run lacked CPU if its clients were starved for more than this share of it.
+STARVED_SHARE = 0.1
 
 
 @dataclass(frozen=True)
@@ -60,7 +59,7 @@ class Attempt:
     @property
     def violated(self) -> tuple[str, ...]:
         """The violated claims, whether or not they are waived."""
-        return tuple(dict.fromkeys([*self.evidence.results.violated, *(one.claim for one in self._outages)]))
+        return tuple(self.evidence.results.violated)
 
     @cached_property
     def _findings(self) -> list[Finding]:
@@ -101,43 +100,16 @@ class Attempt:
 
     @cached_property
     def violations(self) -> list[Finding]:
-        found = [finding for finding in self._proven if finding not in self._starved_in_search]
-        return sorted([*found, *self._outages], key=lambda finding: worst_first(finding.claim))
+        return [found for found in self._findings if found.verdict is Verdict.INVALID and found not in self.waived]
 
     @cached_property
     def doubts(self) -> list[Finding]:
-        found = [doubt for doubt in self._undecided if not symptoms.is_outage(doubt)]
-        return [*found, *(doubted(finding, STARVATION) for finding in self._starved_in_search)]
-
-    def starvation_explains(self, violation: Finding) -> bool:
-        recovery_ns = self.case.scenario.recovery_ns
-        return symptoms.starvation_explains(violation, self.evidence, recovery_ns, in_search=self._is_period)
-
-    @property
-    def _is_period(self) -> bool:
-        return self.case.scenario.workload.kind == steady.KIND
-
-    @cached_property
-    def _proven(self) -> list[Finding]:
-        return [one for one in self._findings if one.verdict is Verdict.INVALID and one not in self.waived]
-
-    @cached_property
-    def _starved_in_search(self) -> list[Finding]:
-        return list(filter(self.starvation_explains, self._proven)) if self._is_period else []
-
-    @cached_property
-    def _outages(self) -> list[Finding]:
-        """The waits that ran out, as violations. One that starvation may explain has another kind."""
-        return [replace(doubt, verdict=Verdict.INVALID) for doubt in self._undecided if symptoms.is_outage(doubt)]
-
-    @cached_property
-    def _undecided(self) -> list[Finding]:
         """The undecided findings, except those about availability that a violation or an early end explains."""
         found = (one for one in self._findings if one.verdict is Verdict.UNKNOWN and one not in self.waived)
-        broken = {finding.key for finding in self._proven if finding.claim != acquire_timeouts.CLAIM}
+        broken = {finding.key for finding in self.violations if finding.claim != acquire_timeouts.CLAIM}
         if self._ended_early or None in broken:  # the run had no chance to show that its locks become free
             return [doubt for doubt in found if is_safety(doubt.claim)]
-        cited = {call.index for finding in self._proven for call in finding.operations}
+        cited = {call.index for finding in self.violations for call in finding.operations}
 
         def is_unrelated(doubt: Finding) -> bool:
             return doubt.key not in broken and cited.isdisjoint(call.index for call in doubt.operations[-1:])
@@ -194,7 +166,8 @@ class Attempt:
     @cached_property
     def starved(self) -> bool:
         """Whether its clients lacked CPU. If it passed, it may have missed a violation."""
-        return symptoms.lacked_cpu(self.evidence.timeline.busy_ns(0, FOREVER), self.evidence)
+        length_ns = max((event.time for event in self.evidence.history.events[-1:]), default=0)
+        return self.evidence.timeline.busy_ns(0, FOREVER) > max(USUAL_STALLS_NS, STARVED_SHARE * length_ns)
 
     @cached_property
     def overlaps(self) -> dict[str, int]:

@@ -1,7 +1,7 @@
 """Decides which violations are failures, from all runs of a test.
 
 1. A safety violation or a node's exit is a failure at once. Any other violation fails if a rerun repeats it, or
-   if its symptom occurs twice without CPU starvation to explain it: in two runs of any cases, or by persisting in one.
+   if its symptom occurs twice: in two runs of any cases, or by persisting in one.
 2. A violation is cleared only if an experiment shows its innocent cause. Failing to recur is not enough. If such a
    cause exists, but was not shown for this violation, the violation is a doubt.
 3. Two innocent causes are known, both of Fencepost's own making. *Forks*: the clients of first runs are forks of one
@@ -67,10 +67,8 @@ def is_repeated(log: RunLog, cause: Cause) -> bool:
     showing = [run for run in log.runs if cause in run.causes]
     siblings = {other for run in showing for other in run.causes if other.claim == cause.claim}
     repeats = list(filter(None, (confirming_run(log, sibling) for sibling in siblings)))
-    if cause.proves_itself or not repeats:
-        return bool(repeats)
-    # CPU starvation also causes repeated late answers, so one occurrence must have happened without it.
-    return any(other.claim == cause.claim for run in (*showing, *repeats) for other in run.symptoms_without_starvation)
+    # A harness failure explains any symptom, so one occurrence must have happened without it.
+    return bool(repeats) and (cause.proves_itself or not all(run.attempt.error for run in (*showing, *repeats)))
 
 
 def is_confirmed(log: RunLog, cause: Cause) -> bool:
@@ -88,7 +86,7 @@ def _persists(log: RunLog, cause: Cause) -> bool:
 
 def _recurs(log: RunLog, cause: Cause, unclear: Collection[Run]) -> bool:
     """Return whether two runs show the symptom of a cause. Any cases count, as a race rarely recurs in one case."""
-    shown = [run.symptoms_without_starvation for run in log.runs if run.causes and run not in unclear]
+    shown = [run.symptoms for run in log.runs if run.causes and run not in unclear]
     own = {of_run[cause] for of_run in shown if cause in of_run}
     return any(sum(symptom in of_run.values() for of_run in shown) > 1 for symptom in own)
 

@@ -1,17 +1,21 @@
 """Decides which doubts and harness errors of a run still count, given the later runs of its case.
 
-A doubt is settled only by a repeat that exercised the case and lacked the doubt's cause. For availability, that cause
-is CPU starvation, or a run that ended before the lock had had its time. `symptoms` and `surprises` find the others.
+A repeat settles a doubt if it exercised the case and lacked the doubt's cause: CPU starvation, or a run that ended
+before the lock had had its time. But a repeat has another cluster, and is a new sample of any race. So it settles no
+doubt about safety under random load, nor one about a cluster that had not recovered when its own run ended.
 """
 
 from __future__ import annotations
 
 from checker import Finding
+from checker.claims import waits
 from checker.faults.exemptions import STARVATION
+from checker.operations import refused
 from checker.severity import is_safety
 from fencepost.locktest.judging import surprises
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.judging.run_log import Run, RunLog
+from workloads.behaviours import steady
 
 
 def unsettled(log: RunLog, run: Run) -> list[Finding]:
@@ -40,20 +44,35 @@ def may_be_transient(doubt: Finding) -> bool:
     return not is_safety(doubt.claim) or doubt.data.get("kind") in (STARVATION, "undecided")
 
 
+def is_of_its_own_cluster(attempt: Attempt, doubt: Finding) -> bool:
+    """Return whether a clean run on another cluster would say nothing about a doubt."""
+    scenario = attempt.case.scenario
+    if is_safety(doubt.claim):
+        return scenario.workload.kind == steady.KIND and doubt.data.get("kind") == STARVATION
+    history, final = attempt.evidence.history, attempt.evidence.timeline.final
+    if attempt.case.cause_of is None or not scenario.nemesis or final is None:
+        return False
+    if doubt.key is None:
+        return any(event.index > final for event, _ in waits.recorded(history.events))
+    last = history.by_key[doubt.key][-1]
+    may_be_held = refused(last) and doubt.data.get("kind") != STARVATION
+    return last.index > final and last.f == "acquire" and last.outcome != "ok" and not may_be_held
+
+
 def _settles(repeat: Attempt, doubted: Attempt, doubt: Finding) -> bool:
     if repeat.error or not may_be_transient(doubt):
+        return False
+    if any(violation.claim == doubt.claim for violation in repeat.violations):
+        return True  # that says what is wrong
+    if is_of_its_own_cluster(doubted, doubt):
         return False
     if any(again.claim == doubt.claim for again in repeat.doubts):
         return False
     if doubt.data.get("kind") == surprises.UNPROVOKED:
         return bool(repeat.violations)  # a clean repeat is only another sample, but a violation says what is wrong
+    if doubt.data.get("kind") == surprises.LONG_WAIT and not surprises.is_slow_too(doubt, repeat.evidence):
+        return False
     exercised = repeat.gap is None
     if not is_safety(doubt.claim):
         return exercised or doubted.gap is not None  # a lock may be unable to reach the case's situation
-    had_more_cpu = not repeat.starved and _longest_stall_ns(repeat) < max(1, _longest_stall_ns(doubted))
-    return exercised and had_more_cpu
-
-
-def _longest_stall_ns(attempt: Attempt) -> int:
-    timeline = attempt.evidence.timeline
-    return max((end - start for start, end in (*timeline.busy, *timeline.starved)), default=0)
+    return exercised and not repeat.starved

@@ -105,6 +105,8 @@ def of_cause(cause: Cause, showing: Sequence[Run], log: RunLog, folder: Path, ro
     if cause.fault and cause.safety and not mistakes.blames_client(failure.mistake):
         marks += failure_marks.of_diagnosis(attempt, finding, diagnosis)
     failure = replace(failure, marks=marks, diagnosis=diagnosis)
+    if example.earlier:  # no fresh cluster has shown it
+        failure = replace(failure, rows=(("After", f"{', '.join(example.earlier)}, on the same cluster"),))
     if blame.request is not None:
         labels.add(blame.request.label)
         failure = _with_command(failure, blame.request.label, traces.label(blame.request))

@@ -27,6 +27,10 @@ def of_failure(failure: Found, all_found: Sequence[Found]) -> list[Named]:
     cause = failure.cause
     if cause.ending == root_causes.CLIENT_EXIT:  # they reported only the exits of nodes
         return []
+    if cause.circumstance == root_causes.KEEPS_FAILING.format("release"):  # they saw it as a stuck lock
+        return [(availability.CLAIM, failure.plain_trigger)]
+    if cause.circumstance.endswith(root_causes.KEEPS_FAILING.format("")):  # and did not check the other calls
+        return []
     named = list(dict.fromkeys(_before_details(failure, all_found)))
     if triggers.details(cause):
         named.insert(0, (cause.claim, failure.plain_trigger))

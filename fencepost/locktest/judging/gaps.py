@@ -142,7 +142,7 @@ def _settled_notes(log: RunLog) -> Iterator[str]:
     doubted = (run for run in log.runs if any(is_safety(doubt.claim) for doubt in run.attempt.doubts))
     if settled := [run.name for run in doubted if run.confirms is None and not doubts.unsettled(log, run)]:
         cases = ", ".join(dict.fromkeys(settled))
-        yield Aside(f"undecided about safety under load, but not in a repeat without it: {cases}")
+        yield f"undecided about safety under load, but not in a repeat without it: {cases}"
 
 
 def _used_cluster_notes(log: RunLog) -> Iterator[str]:

@@ -97,6 +97,9 @@ def _case(run: Run, subject: LockUnderTest, log: RunLog, folder: Path, *, distur
         doubted = [one.claim for one in attempt.violations]  # with their consequences
         state = State.UNKNOWN
         reason = f"{reason}; {UNCONFIRMED}"
+    # Another cluster may pass the same case, so what this one had been through is part of the evidence.
+    used = f"; its cluster had been through {', '.join(run.earlier)}" if run.earlier else ""
+    reason += used if attempt.doubts and not run.causes else ""
     return CaseResult(
         case.name,
         case.row,
@@ -113,7 +116,7 @@ def _case(run: Run, subject: LockUnderTest, log: RunLog, folder: Path, *, distur
         exempted=attempt.overlaps,
         waived=tuple(dict.fromkeys(claim for claim, _ in attempt.limits if is_safety(claim))),
         disturbed=disturbed,
-        doubts={one.claim: headline(one) for one in reversed(doubts.unsettled(log, run))},
+        doubts={one.claim: headline(one) + used for one in reversed(doubts.unsettled(log, run))},
         error=doubts.lasting_error(log, run),
         starved=attempt.starved and state in (State.HELD, State.NOT_PROMISED),
     )

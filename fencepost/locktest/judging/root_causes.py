@@ -10,6 +10,7 @@ from itertools import groupby, islice
 
 from checker import Finding
 from checker.claims import client_exits, mutual_exclusion, node_exits
+from checker.claims.outages import OUTAGE
 from checker.explain.finding_messages import FINDINGS_MAX
 from checker.severity import is_safety
 from fencepost.diagnosis import first_violations
@@ -24,6 +25,7 @@ from nemesis.kinds import CLIENT_KILL
 from workloads.script_thread_mapping import STEP
 
 CLIENT_EXIT = "a client exited"
+KEEPS_FAILING = "{} keeps failing"
 NO_PANIC = "without a message"
 #: The circumstances of a safety violation in a search, and of a violation that precedes the fault of a cluster case.
 BEFORE_ANY_FAULT, AFTER_A_FAULT, BEFORE_THE_FAULT = "before any fault", "after a fault", "before the fault"
@@ -179,6 +181,8 @@ def _cause(attempt: Attempt, finding: Finding) -> Cause:
     cause = cause_of(finding.claim, finding.key)
     if finding.claim == node_exits.CLAIM:
         cause = _with_ending(cause, finding)
+    if finding.data.get("kind") == OUTAGE and (call := finding.data.get("call", "acquire")) != "acquire":
+        return cause._replace(circumstance=KEEPS_FAILING.format(call))  # or an accepted outage would hide it
     if cause.circumstance and _precedes_node_faults(attempt, finding):
         return cause._replace(circumstance=BEFORE_THE_FAULT)
     return cause

@@ -41,17 +41,16 @@ class Run:
         return self.attempt.case.name
 
     @property
-    def symptoms_without_starvation(self) -> dict[Cause, Hashable]:
-        """The symptom of each cause that needs a second occurrence, unless CPU starvation may explain it."""
+    def symptoms(self) -> dict[Cause, Hashable]:
+        """The symptom of each cause that needs a second occurrence."""
         if self.attempt.error:  # a harness failure, such as a fault that was never healed, explains any symptom
             return {}
         unproven = ((cause, finding) for cause, finding in self.causes.items() if not cause.proves_itself)
-        starved = self.attempt.starvation_explains
-        return {cause: symptoms.identity(finding) for cause, finding in unproven if not starved(finding)}
+        return {cause: symptoms.identity(finding) for cause, finding in unproven}
 
     def shows_twice(self, cause: Cause) -> bool:
-        """Return whether the symptom of a cause persisted through a second wait, without starvation to explain it."""
-        if cause not in self.causes or cause not in self.symptoms_without_starvation:
+        """Return whether the symptom of a cause persisted through a second wait."""
+        if cause not in self.symptoms:
             return False
         return symptoms.persists(self.causes[cause], self.attempt.evidence, self.attempt.case.scenario)
 

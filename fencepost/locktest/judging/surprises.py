@@ -1,15 +1,15 @@
 """Accounts for the requirements that a run did not meet. Whatever these rules do not explain keeps a test from passing.
 
-The checker reads only the history, so it cannot know that a step had to succeed. Such a failed step is explained if:
+The checker judges a step that has waited for as long as a recovery may take. One that gave up sooner is explained if:
 
 1. the checker has a finding or a known limit on its lock, which says more;
 2. the case does not check `available`, because the lock does not promise it or the case misuses the lock;
 3. it was refused after the run had already left its script, as when a holder was never killed, or a library's own
-   retry passed a delayed message and took or renewed the lock; or
+   retry passed a delayed message and took or renewed the lock, or an acquire of unknown outcome may have; or
 4. its case tries something that an adapter need not offer, or it blocked and the lock does not promise `timely`.
 
-Any other is a doubt. If the step asked a cluster for as long as a recovery may take, that is an *outage*: rules 3 and 4
-do not explain it, and it is a symptom (`symptoms`). No clean repeat settles a step that kept failing before any fault.
+Any other is a doubt. No clean repeat settles a step that kept failing before any fault. A long wait, as
+for a failover on a used cluster, is settled only if its repeat shows that the service is that slow anyway.
 """
 
 from __future__ import annotations
@@ -19,17 +19,17 @@ from collections.abc import Collection, Iterator
 from checker import Finding, Verdict
 from checker.bounds import FREE_NS, SETTLE_NS
 from checker.claims import acquire_timeouts, availability
-from checker.claims.outages import OUTAGE
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder
+from checker.faults.disturbed_time import starvation_explains
 from checker.operations import Operation, refused
 from checker.timeline import NANOSECONDS
 from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.cases.requirements import Evidence, Unserved
-from fencepost.locktest.judging import symptoms
+from workloads.script_thread_mapping import STEP
 
 #: The kinds of doubt, as `data["kind"]` of a finding.
-FAILED_STEP, UNPROVOKED = "failed-step", "unprovoked"
+FAILED_STEP, UNPROVOKED, LONG_WAIT = "failed-step", "unprovoked", "long-wait"
 
 
 def failed_steps(case: Case, evidence: Evidence, explained: Collection[str | None]) -> Iterator[Finding]:
@@ -44,18 +44,12 @@ def failed_steps(case: Case, evidence: Evidence, explained: Collection[str | Non
             continue
         if reason.calls[-1].key in explained:
             continue
-        outage = _is_outage(case, reason)
-        if outage or not _is_expected(case, evidence, reason, on_script=on_script):
-            yield _doubt(evidence, reason, outage=outage)
+        if not _is_expected(case, evidence, reason, on_script=on_script):
+            yield _doubt(case, evidence, reason)
 
 
 def _asked_ns(step: Unserved) -> int:
     return step.calls[-1].last_time - step.calls[0].invoke.time
-
-
-def _is_outage(case: Case, step: Unserved) -> bool:
-    on_cluster = case.cause_of is not None
-    return on_cluster and _asked_ns(step) + SETTLE_NS >= case.scenario.recovery_ns
 
 
 def _is_expected(case: Case, evidence: Evidence, step: Unserved, *, on_script: bool) -> bool:
@@ -76,7 +70,22 @@ def _is_unprovoked(evidence: Evidence, step: Unserved) -> bool:
     return not evidence.timeline.with_attempts().during(0, last.last_time)
 
 
-def _doubt(evidence: Evidence, step: Unserved, *, outage: bool) -> Finding:
+def _kind(case: Case, evidence: Evidence, step: Unserved) -> str:
+    if starvation_explains(evidence.timeline, step.calls[0].invoke.time, step.calls[-1].last_time):
+        return FAILED_STEP
+    if _is_unprovoked(evidence, step):
+        return UNPROVOKED
+    is_long = case.cause_of is not None and _asked_ns(step) + SETTLE_NS >= case.scenario.recovery_ns
+    return LONG_WAIT if is_long else FAILED_STEP
+
+
+def is_slow_too(doubt: Finding, repeat: Evidence) -> bool:
+    """Return whether a step that gave up took over half as long in a repeat. Elections have random timeouts."""
+    calls = repeat.calls(doubt.data["step"])
+    return bool(calls and 2 * (calls[-1].last_time - calls[0].invoke.time) > doubt.data["asked_ns"])
+
+
+def _doubt(case: Case, evidence: Evidence, step: Unserved) -> Finding:
     first = step.calls[0]
     last = step.calls[-1]
     headline = f"{step} (it asked for {_asked_ns(step) / NANOSECONDS:.1f} s)"
@@ -84,22 +93,19 @@ def _doubt(evidence: Evidence, step: Unserved, *, outage: bool) -> Finding:
     if first is not last:
         roles.insert(0, (first, "the first attempt"))
     # CPU starvation for most of that time is a cause that a repeat can lack.
-    starved = 2 * symptoms.stalled_ns(evidence.timeline, first.invoke.time, last.last_time) > _asked_ns(step)
-    if outage and not starved:
-        data = {"kind": OUTAGE}
-    elif _is_unprovoked(evidence, step) and not starved:
-        data = {"kind": UNPROVOKED}
-    else:
-        data = {"kind": FAILED_STEP}
+    data = {"kind": _kind(case, evidence, step), "step": last.value.get(STEP), "asked_ns": _asked_ns(step)}
     narrator = FindingBuilder(evidence.timeline)
     return narrator.finding(availability.CLAIM, Verdict.UNKNOWN, headline, roles, key=last.key, data=data)
 
 
 def _overtaken(evidence: Evidence, first: Operation, last: Operation) -> bool:
-    """Return whether another client took or renewed the lock between these attempts, and held it at the last."""
+    """Return whether a grant that the script did not intend may have held the lock at the last of these attempts."""
     calls = evidence.history.by_key[last.key]
     for call in calls:
         granted = call.f in ("acquire", "renew") and call.outcome == "ok" and first.index < call.end < last.end
+        unknown = (call.f, call.outcome) == ("acquire", "info") and not refused(call) and call.end < last.end
+        if unknown:  # the checker knows when that grant must have ended, and has no finding on this key
+            return True
         if not granted or call.last_time + (call.lease_ns or 0) <= last.invoke.time:
             continue
         if not any(one.f == "release" and call.end < one.index < last.index for one in calls):

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import random
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import IntEnum
 
 from checker import Promises
+from checker.claims.slow_service import AGE_MS
 from checker.error_reasons import KILLED, Reason
 from checker.faults.exemptions import lifetime_ns
 from checker.history import Event, Operation
@@ -38,6 +39,8 @@ class Taken(IntEnum):
 class Abandoned:
     acquire: Operation
     taken: Taken
+    #: For how long its lease had run when its period ended.
+    age_ms: int = 0
 
     @property
     def lease_ms(self) -> int:
@@ -72,7 +75,14 @@ class AbandonedKeys:
 def left_by(attempt: Attempt) -> list[Abandoned]:
     """Return the keys that a period may have left taken."""
     evidence = attempt.evidence
-    return [one for calls in evidence.history.by_key.values() if (one := _abandoned(calls, evidence.timeline))]
+    history, timeline = evidence.history, evidence.timeline
+    elected_ns = max((round(new.time_s * NANOSECONDS) for _, new in timeline.leader_changes()), default=0)
+    left = []
+    for calls in history.by_key.values():
+        if (key := _abandoned(calls, timeline)) is not None:
+            began_ns = max(elected_ns, *(call.last_time for call in calls if not refused(call)))
+            left.append(replace(key, age_ms=max(0, history.events[-1].time - began_ns) // 1_000_000))
+    return left
 
 
 def events_of(keys: Sequence[Abandoned], clients: int) -> list[Event]:
@@ -81,7 +91,7 @@ def events_of(keys: Sequence[Abandoned], clients: int) -> list[Event]:
     for generation, key in enumerate(keys, FIRST_GENERATION):
         call = key.acquire
         process = generation * clients + call.process % clients
-        terms = {"lease_ms": key.lease_ms, "wait_ms": 0}
+        terms = {"lease_ms": key.lease_ms, "wait_ms": 0, AGE_MS: key.age_ms}
         events.append(Event(0, 0, process, "invoke", "acquire", call.key, terms, None, call.node))
         events.append(Event(0, 0, process, "info", "acquire", call.key, None, KILLED, call.node))
     return events

@@ -39,6 +39,8 @@ def _longest_silence_s(grants: Sequence[Operation]) -> float:
 
 @dataclass(slots=True)
 class Measurements:
+    #: The recovery time that the scenario declares.
+    declared_s: float = RECOVERY_S
     #: Whether a period has taken the leader away until it was replaced.
     has_failover: bool = False
     #: The longest time without a grant in a period that passed. It sizes leases, and no bound.
@@ -84,9 +86,9 @@ class Measurements:
         election_s = self._election_s + min(self._election_s, RECOVERY_S)
         if kinds and not (self.has_failover or outages(kinds)):
             election_s = GIVE_UP_S  # these faults may cause an election, but cannot measure one
-        recovery_s = math.ceil(max(RECOVERY_S, 1.5 * boot_s + election_s))
+        recovery_s = math.ceil(max(RECOVERY_S, self.declared_s, 1.5 * boot_s + election_s))
         progress_s = min(GIVE_UP_S, max(recovery_s, math.ceil(2 * self._failover_s)))
         if any(self._measured[kind] < MEASURED_AFTER for kind in outages(kinds)):
             progress_s = GIVE_UP_S
         late_s = math.ceil(EXTENSION * max(0, self._election_s - QUICK_ELECTION_S))
-        return Bounds(self.outage_s, progress_s, recovery_s, late_s)
+        return Bounds(self.outage_s, max(progress_s, math.ceil(self.declared_s)), recovery_s, late_s)

@@ -68,7 +68,7 @@ class Chooser:
     def __init__(self, plan: Plan, *, replays: bool) -> None:
         self._plan = plan
         self._replays = replays
-        self.measurements = Measurements()
+        self.measurements = Measurements(declared_s=plan.base.recovery_ns / 1e9)
         self.rotation = Rotation()
         #: How long the first cluster took to start.
         self.boot_s = 0.0

@@ -24,6 +24,8 @@ from fencepost.locktest.results.result import Failure
 
 #: Has a line for each period with a violation, as soon as it is checked.
 SIGHTINGS = "sightings.jsonl"
+#: So many periods stay on disk whose doubt was settled, or is like one in the result. A starved night has hundreds.
+DOUBTED_MAX = 100
 
 
 class SearchLog:
@@ -35,8 +37,9 @@ class SearchLog:
         #: The bugs that are failures.
         self.confirmed: set[SearchKey] = set()
         self.effort = Effort()
-        #: How many periods were undecided until a repeat settled that.
-        self.settled = 0
+        #: The directories of the periods that were undecided until a repeat settled that.
+        self.settled: list[str] = []
+        self._doubted = 0
         self._shown: Counter[Hashable] = Counter()
         self._first_diagnoses: dict[Cause, str] = {}
 
@@ -64,6 +67,12 @@ class SearchLog:
         elif self._is_news(attempt):
             self._log.add(attempt)
         else:
+            self._discard(attempt)
+
+    def _discard(self, attempt: Attempt) -> None:
+        """Delete a period that does not enter the result, unless it is the evidence of a doubt."""
+        self._doubted += bool(attempt.doubts)
+        if not attempt.doubts or self._doubted > DOUBTED_MAX:
             _delete(attempt)
 
     def _is_news(self, attempt: Attempt) -> bool:
@@ -74,19 +83,19 @@ class SearchLog:
         return True
 
     def _add_repeat(self, attempt: Attempt) -> None:
-        """Add the repeat of an undecided period. If that settles it, forget it, so that its like is news again."""
+        """Add the repeat of an undecided period. If that settles it, its like is news again."""
         log = self._log
         first = log.of(attempt.case.name)[0]
         repeat = log.add(attempt)
         if first.causes or doubts.unsettled(log, first) or doubts.lasting_error(log, first):
             return
-        self.settled += 1
+        self.settled.append(first.attempt.relative_to(self._folder))
         self._shown.subtract(_traits(first.attempt))
         log.remove([first])
-        _delete(first.attempt)
+        self._discard(first.attempt)
         if not self._is_news(attempt):
             log.remove([repeat])
-            _delete(attempt)
+            self._discard(attempt)
 
     def _add_violation(self, attempt: Attempt, earlier: Sequence[str]) -> None:
         log = self._log
@@ -187,7 +196,8 @@ def first_shown_s(attempt: Attempt, claim: str) -> float:
 def _traits(attempt: Attempt) -> set[Hashable]:
     """Return everything about a period, apart from its violations, that can change a result."""
     traits: set[Hashable] = {(attempt.case.row, *guarantee) for guarantee in attempt.guarantees.items()}
-    traits |= {("doubt", one.claim, one.data.get("kind")) for one in attempt.doubts}
+    for doubt in attempt.doubts:
+        traits.add(("doubt", doubt.claim, doubt.data.get("kind"), doubts.is_of_its_own_cluster(attempt, doubt)))
     traits |= {("limit", *limit) for limit in attempt.limits}
     return traits | {("error", bool(attempt.error)), ("gap", bool(attempt.gap)), ("starved", attempt.starved)}
 

@@ -40,7 +40,7 @@ from fencepost.locktest.periods.search_log import SearchLog, kinds_until
 from fencepost.locktest.periods.totals import Totals
 from fencepost.locktest.planning import machine_gaps
 from fencepost.locktest.planning.state import LockTestState
-from fencepost.locktest.results.result import EXPIRY, Aside
+from fencepost.locktest.results.result import EXPIRY
 from fencepost.locktest.running.case_executor import Executor
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
@@ -305,8 +305,9 @@ class Searcher:
                 omissions.not_tested(kind, reason, blocks=self.spec.kinds is not None)
         if self._errors >= ERRORS_MAX:
             self.problems.append((Exit.HARNESS, f"the search gave up after {self._errors} errors in a row"))
-        if self.log.settled:
-            omissions.note(Aside(f"{counted(self.log.settled, 'period')} had no verdict, but passed when repeated"))
+        if settled := self.log.settled:
+            where = ", ".join(settled[:3]) + ", ..." * (len(settled) > 3)
+            omissions.note(f"{counted(len(settled), 'period')} had no verdict, but passed when repeated: {where}")
         if not (omissions.unusable or self._has_its_bug()):
             self._note_gaps()
         return self.problems

@@ -79,7 +79,7 @@ class ClusterPlan:
         self._plan = plan
         self._executor = executor
         self._state = state
-        self._pace = Pace()
+        self._pace = Pace(declared_s=plan.base.recovery_ns / 1e9)
         self.pool = Pool(plan, executor.folder)
         self._disks = disk_follow_ups.DiskFollowUps(plan, state.omissions.notes)
         self._cases: dict[str, tuple[Planned, Case]] = {}
@@ -184,6 +184,13 @@ class ClusterPlan:
         if attempt.unmet is not None and timing.failover_s > built.script.timing.failover_s:
             return True
         return failover is not None and pace.was_too_short(failover, timing) and planned.fault not in pace.given_up
+
+    def _gave_up_early(self, planned: Planned) -> bool:
+        """Return whether the latest run of a case saw no failover in the shorter wait of a used cluster."""
+        if planned.name not in self._latest or not planned.fault.fails_over:
+            return False
+        built, _, failover = self._latest[planned.name]
+        return not built.script.fresh and failover is not None and math.isinf(failover.seconds)
 
     def _is_required(self, planned: Planned) -> bool:
         plan = self._plan
@@ -294,6 +301,8 @@ class ClusterPlan:
         if self._needs_probe(job):
             await self._probe_quorum(planned.fault)
             return None
+        if self._gave_up_early(planned):
+            await pool.discard_idle()  # only a fresh cluster gets the whole wait
         if (cluster := await self._cluster(planned.fault)) is None:
             return None
         try:
@@ -407,6 +416,7 @@ class ClusterPlan:
             attempt = replace(attempt, case=replace(attempt.case, essential=True))
         if failover and failover.interrupted:
             self._hit.add(fault.name)
+        pace.has_run_out |= self._gave_up_early(planned)
         pace.saw(fault, attempt.seconds, failover)
         self._latest[planned.name] = built, attempt, failover
         return built, self._state.log.add(attempt, earlier=earlier)

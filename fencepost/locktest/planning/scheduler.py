@@ -133,7 +133,10 @@ class Scheduler:
             return subject
         claims = dict.fromkeys((*subject.base.checks, mutual_exclusion.CLAIM, *OF_SEVERAL))
         checks = (one for one in claims if not missing(one, promises))
-        return replace(subject, promises=promises, base=replace(subject.base, checks=tuple(checks)))
+        # Each run sizes its waits by its own scenario, and so does its replay.
+        factor = self._state.log.observed.get("expiry_factor", subject.base.expiry_factor)
+        base = replace(subject.base, checks=tuple(checks), expiry_factor=factor)
+        return replace(subject, promises=promises, base=base)
 
     async def _dispatch(self, group: asyncio.TaskGroup) -> None:
         while True:

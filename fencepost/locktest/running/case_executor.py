@@ -207,7 +207,7 @@ class Executor:
         turn = self.load.server(exclusive=alone) if shared else contextlib.nullcontext()
         async with turn, started(placed, folder, owner) as service:
             assert service.clients.processes is not None
-            yield AdapterChecks(service.clients.processes, subject.promises, short_s)
+            yield AdapterChecks(service.clients.processes, subject.promises, short_s, (scenario.late_ns or 0) / 1e9)
 
     def _new_folder(self, name: str) -> RunFolder:
         name = folder_name(name)

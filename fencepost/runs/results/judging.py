@@ -47,6 +47,7 @@ def rules_of(scenario: Scenario, tokens_span_keys: bool, promises: checker.Promi
         outlive=scenario.workload.overrun > 0,
         fails_over=fails_over(scenario.system),
         across_keys=walks or is_steady,
+        must_serve=tuple(step.id for step in scenario.workload.steps or () if step.must_serve and step.id),
         plan=checker.Plan(
             clients=scenario.workload.clients,
             scripted=scenario.workload.steps is not None,

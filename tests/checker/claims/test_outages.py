@@ -82,6 +82,49 @@ def test_only_a_server_that_starved_for_long_and_did_not_serve_makes_an_outage_a
     assert recovery(fault(1, 3), calls(failing, 40), starved).verdict is verdict
 
 
+@pytest.mark.parametrize(
+    ("gone", "survives", "verdict"),
+    [
+        (["n2"], ("minority",), Verdict.INVALID),
+        (["n2"], (), Verdict.VALID),
+        (["n2", "n3"], ("minority",), Verdict.VALID),
+    ],
+)
+def test_the_others_must_serve_after_an_exit_if_they_are_a_majority(gone, survives, verdict):
+    exits = [(4, nemesis("exit", node=node)) for node in gone]
+    assert recovery(fault(1, 3), calls(EVERYONE, 100), exits, promises=Promises(survives=survives)).verdict is verdict
+
+
+def test_an_exit_leaves_the_others_the_time_of_a_failover():
+    exited = [(4, nemesis("exit", node="n2"))]
+    assert recovery(fault(1, 3), calls(EVERYONE, 60), exited, progress_s_max=60).verdict is Verdict.VALID
+    assert recovery(fault(1, 3), calls(EVERYONE, 70), exited, progress_s_max=60).verdict is Verdict.INVALID
+
+
+@pytest.mark.parametrize(("starved", "verdict"), [({"node": "n2"}, Verdict.INVALID), ({}, Verdict.UNKNOWN)])
+def test_without_load_only_a_busy_machine_explains_a_silent_node(starved, verdict):
+    final = [(50, nemesis("phase", name="final")), (90, nemesis("busy", ms=90_000, **starved))]
+    waits = [(time_s, nemesis("no-recovery", nodes=["n2"], ms=38_000)) for time_s in (41, 90)]
+    assert recovery(fault(1, 3), final, waits[:1]).verdict is Verdict.UNKNOWN
+    (finding,) = recovery(fault(1, 3), final, waits).findings
+    assert (finding.verdict, "persists" in finding.data) == (verdict, verdict is Verdict.INVALID)
+
+
+@pytest.mark.parametrize(
+    ("first", "later", "verdict"),
+    [
+        ("info timeout", "fail held", Verdict.VALID),
+        ("fail held", "fail held", Verdict.INVALID),
+        ("info timeout", "fail not-connected", Verdict.INVALID),
+    ],
+)
+def test_a_required_step_may_be_refused_because_of_its_own_unknown_grant(first, later, verdict):
+    asks = 'acquire a lease_ms=35000 step="own" node="n1"'
+    step = [(2, f"0 {asks}\n0 {first}"), *((time_s, f"6 {asks}\n6 {later}") for time_s in range(3, 33))]
+    assert recovery(fault(1, 40), step, across_keys=False, must_serve=("own",)).verdict is verdict
+    assert recovery(fault(1, 40), step, across_keys=False).verdict is Verdict.VALID
+
+
 def test_a_node_that_has_exited_is_not_blamed_twice():
     exited = [(4, nemesis("exit", node="n2"))]
     ready = {"seconds": 0.1, "error": "n2 is dead", "missing": ["n2"]}
@@ -103,14 +146,14 @@ def test_the_probe_decides_only_for_a_node_that_has_granted_nothing(ready, verdi
 @pytest.mark.parametrize(
     ("event", "value", "if_promised", "otherwise"),
     [
-        ("no-recovery", {}, Verdict.UNKNOWN, Verdict.UNKNOWN),
-        ("no-recovery", {"clients": [1]}, Verdict.UNKNOWN, Verdict.UNKNOWN),
-        ("no-recovery", {"without": ["n1"]}, Verdict.UNKNOWN, Verdict.VALID),
-        ("no-failover", {"kind": "kill"}, Verdict.UNKNOWN, Verdict.VALID),
+        ("no-recovery", {}, Verdict.INVALID, Verdict.INVALID),
+        ("no-recovery", {"clients": [1]}, Verdict.INVALID, Verdict.INVALID),
+        ("no-recovery", {"without": ["n1"]}, Verdict.INVALID, Verdict.VALID),
+        ("no-failover", {"kind": "kill"}, Verdict.INVALID, Verdict.VALID),
         ("no-service", {"kind": "reset"}, Verdict.VALID, Verdict.VALID),
     ],
 )
-def test_a_wait_that_the_walk_gave_up_is_no_pass_if_the_service_had_to_serve(event, value, if_promised, otherwise):
+def test_a_wait_that_the_walk_gave_up_is_a_violation_if_the_service_had_to_serve(event, value, if_promised, otherwise):
     history = fault(1, 3), [(41, nemesis(event, nodes=["n2"], ms=38_000, **value))]
     assert recovery(*history, promises=Promises(survives=("failover", "minority"))).verdict is if_promised
     assert recovery(*history, promises=Promises(survives=())).verdict is otherwise

@@ -18,7 +18,7 @@ from fencepost.libraries.adapter_checks import CheckStatus
 
 
 class Clients:
-    """All clients and their server. A lock lasts `lasts_s` (0: its lease), or `outlives_s` past a client's kill."""
+    """All clients and their server. A lock lasts `lasts_s` (0: its lease), or `outlives_s` past its client's kill."""
 
     gone = False
     blocking_calls = ()
@@ -26,12 +26,13 @@ class Clients:
     def __init__(self, now: Callable[[], float], lasts_s: float, outlives_s: float) -> None:
         self.now, self.lasts_s, self.outlives_s = now, lasts_s, outlives_s
         self.until: dict[str, float] = {}
+        self.holders: dict[str, str] = {}
         self.leases: dict[str, int] = {}
         self.raises: Callable[[bool], bool] = lambda _: False
         self.waits: Callable[[int], bool] = lambda _: False
 
     async def connect(self, name: str, timeout: float) -> Clients:
-        self.timeout_s = timeout
+        self.name, self.timeout_s = name, timeout
         return self
 
     def using(self, **_: object) -> Clients:
@@ -51,6 +52,7 @@ class Clients:
                 return Outcome("info", error="raised LeaseSettingsMismatch: no")
             return Outcome("fail", error="held")
         self.until[key], self.leases[key] = self.now() + (self.lasts_s or self.lease_s), lease_ms
+        self.holders[key] = self.name
         return Outcome("ok", {"grant": 1})
 
     async def release(self, key: str, grant: int) -> Outcome:
@@ -64,7 +66,8 @@ class Clients:
 
     async def kill(self, names: Collection[str]) -> None:
         await asyncio.sleep(vars(self).get("kill_s", 0))
-        self.until = {key: min(until, self.now() + self.outlives_s) for key, until in self.until.items()}
+        for key in (key for key, holder in self.holders.items() if holder in names):
+            self.until[key] = min(self.until[key], self.now() + self.outlives_s)
 
     async def restart(self, names: Collection[str]) -> None:
         pass
@@ -147,6 +150,16 @@ def test_a_kept_promise_is_fine(unreleased, promised, lasts_s, outlives_s):
 def test_a_renewed_lock_outlives_its_client_by_one_lease_at_most(unreleased, outlives_s, mark):
     answer = unreleased("renewed", math.inf, outlives_s)
     assert (answer.mark, answer.claim, answer.promise) == (mark, "available", None)
+
+
+@pytest.mark.parametrize(("lasts_s", "factor"), [(4.5, None), (6, 2), (7.05, 3), (9, 3), (20, 7), (30, 10)])
+def test_a_lock_that_expires_late_is_neither_stuck_nor_renewed(unreleased, lasts_s, factor):
+    answer = unreleased("ends", lasts_s, math.inf)
+    assert (answer.promise, answer.observed) == (factor and "expiry_factor", factor)
+
+
+def test_a_renewed_lock_can_expire_late_too(unreleased):
+    assert unreleased("renewed", math.inf, 5.8).observed == 2
 
 
 def test_a_slow_kill_does_not_make_a_session_look_renewed(unreleased):

@@ -28,6 +28,8 @@ from workloads.scripted_steps import SIGNAL
 NODES = "n1", "n2", "n3"
 #: Slow calls keep the histories short.
 CALL_S = 0.4
+#: The faults under which a node of the model keeps serving.
+HARMLESS = "delay", "disk-slow", "reset"
 ERROR = Outcome("info", error="raised OSError: unavailable")
 
 
@@ -36,7 +38,8 @@ class Model:
 
     timeout_s = 1
     has_probe = True
-    renews = False
+    #: Whether its adapter offers `renew`, and `held`.
+    renews = asks = False
     lease = "ends"
 
     def __init__(self, number):
@@ -93,7 +96,7 @@ class Model:
     async def inject(self, planned):
         spec = planned.spec
         fault = Fault(planned.id, spec.fault, tuple(spec.target), {}, spec, "")
-        self.faults[fault.id] = fault.targets
+        self.faults[fault.id] = () if fault.kind in HARMLESS else fault.targets
         await self.report(fault, "inject", "injected")
         return fault
 
@@ -139,8 +142,15 @@ class Model:
         self.locks[key].end_s = self.expiry_s(lease_ms / 1000)
         return Outcome("ok")
 
+    async def lost(self, node, client, key, token):
+        await asyncio.sleep(CALL_S)
+        if not self.serves(node, client):
+            return ERROR
+        is_held = key in self.locks and self.locks[key].token == token and self.now_s <= self.locks[key].end_s
+        return Outcome("fail", error="held") if is_held else Outcome("ok")
+
     async def connect(self, node, client):
-        calls = {name: partial(getattr(self, name), node, client) for name in ("acquire", "release", "renew")}
+        calls = {name: partial(getattr(self, name), node, client) for name in ("acquire", "release", "renew", "lost")}
         return SimpleNamespace(**calls, close=partial(asyncio.sleep, 0))
 
     async def period(self, scenario, folder, earlier, cut_off_s=None):

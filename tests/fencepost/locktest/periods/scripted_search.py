@@ -74,11 +74,12 @@ class Executor:
 changed = msgspec.structs.replace
 
 
-def adapter(*, renews=False, lease="ends"):
+def adapter(*, renews=False, asks=False, lease="ends"):
     folder = Path(tempfile.mkdtemp())
     (folder / "compose.yaml").write_text(json.dumps(stories.COMPOSE))
     source = stories.ADAPTER.format(place=stories.CLUSTER, promises={"tokens": "per-key", "lease": lease})
     source += "    def renew(self, lock, lease_s): ...\n" * renews
+    source += "    def held(self, lock): ...\n" * asks
     (folder / "lock.py").write_text(source + "    def token(self, lock): ...\n")
     return str(folder / "lock.py")
 

@@ -36,7 +36,7 @@ from fencepost.locktest.results.result import State
 from fencepost.locktest.running import case_directories, case_executor
 from fencepost.locktest.running.case_executor import Executor
 from fencepost.run_folder import RunFolder
-from fencepost.runs import userns_fork
+from fencepost.runs import phases, userns_fork
 from fencepost.scenario.lock_test import LockTestSpec
 from tests.fencepost.locktest import replay
 from tests.fencepost.locktest.scripted_lock import FixedLoad
@@ -165,6 +165,16 @@ def replaying(runs):
         for patch in patches:
             stack.enter_context(patch)
         yield histories
+
+
+def repeating(case):
+    """Return a patch under which every plain run gets the history of a case's directory."""
+
+    async def record(run):
+        for name in ("history", "wire"):
+            shutil.copy(getattr(case, name), getattr(run._folder, name))
+
+    return mock.patch.object(phases.Run, "run", record)
 
 
 # Recording

@@ -296,6 +296,61 @@ class RenewalHangs(ReleaseHangs):
     call, renews = "renew", True
 
 
+class RenewalsFail(Model):
+    """After the first election, this call raises for good at these nodes."""
+
+    call, nodes, outcome, renews = "renew", NODES, ERROR, True
+
+    async def connect(self, node, client):
+        connection = await super().connect(node, client)
+        usual = getattr(connection, self.call)
+
+        async def failing(*arguments, **terms):
+            is_broken = self.term > 1 and node in self.nodes
+            return await (asyncio.sleep(CALL_S, self.outcome) if is_broken else usual(*arguments, **terms))
+
+        setattr(connection, self.call, failing)
+        return connection
+
+
+class RenewalsFailAtOneNode(RenewalsFail):
+    nodes = ("n3",)
+
+
+class RenewalsAreRefused(RenewalsFail):
+    outcome = Outcome("fail", error="not-held")
+
+
+class ReleasesFail(RenewalsFail):
+    call = "release"
+
+
+class QuestionsFail(RenewalsFail):
+    call, asks = "lost", True
+
+
+class NodeRejoinsLate(NodeReturnsWithErrors):
+    back_s = math.inf
+
+    def healed(self, fault):
+        super().healed(fault)
+        self.back_s = min(self.back_s, self.now_s + 50)
+
+    def serves(self, node, client):
+        return Model.serves(self, node, client) if self.now_s > self.back_s else super().serves(node, client)
+
+
+class NodeOnceRejoinsLate(NodeRejoinsLate):
+    def healed(self, fault):
+        if self.number == 1:
+            super().healed(fault)
+
+
+class ExpiresFiveTimesLate(Model):
+    def expiry_s(self, lease_s):
+        return super().expiry_s(5 * lease_s)
+
+
 #: A cluster, the periods that it gets, the claims that it violates, and what the second opinion notices.
 TABLE = [
     (Model, 2, set(), set()),
@@ -309,7 +364,7 @@ TABLE = [
     (HeartbeatOutlivesAFailedRelease, 1, {"available"}, set()),
     (NodeOnceMissesItsProbe, 1, {"recovery"}, {OUTAGE, NOT_BACK}),
     (NodeReturnsWithErrors, 1, {"recovery"}, {OUTAGE}),
-    (NodeReturnsAndHangs, 1, {"available", "timely"}, {HANG}),
+    (NodeReturnsAndHangs, 1, {"available", "timely"}, {HANG, OUTAGE}),
     (NeverFailsOver, 1, {"recovery"}, set()),
     (CircuitBreaker, 1, {"recovery"}, {OUTAGE}),
     (OneClientNeverReconnects, 1, {"recovery"}, {OUTAGE}),
@@ -325,22 +380,30 @@ TABLE = [
     (ReleaseHangs, 2, {"available"}, {HANG}),
     (AcquireHangs, 2, {"available"}, {HANG}),
     (RenewalHangs, 2, {"available"}, {HANG}),
+    (NodeOnceNeverReturns, 1, {"recovery"}, {OUTAGE}),
+    (NodeRejoinsLate, 1, {"recovery"}, {OUTAGE}),
+    (RenewalsFail, 1, {"recovery"}, set()),
+    (RenewalsFailAtOneNode, 1, {"recovery"}, set()),
+    (RenewalsAreRefused, 1, {"answers"}, set()),
+    (QuestionsFail, 1, {"recovery"}, set()),
+    (ReleasesFail, 1, {"recovery"}, set()),
 ]
 
 
-def run(model, *command, cut_off=None):
+def run(model, *command, cut_off=None, kinds=("kill",)):
     """Return the command's process, and what the second opinion has noticed in its periods."""
     noticed = set()
     with (
-        constructed_search.searching(workers(model, noticed, cut_off), ["kill"]),
+        constructed_search.searching(workers(model, noticed, cut_off), kinds),
         mock.patch.object(reduction, "TRIALS_MAX", 1),
     ):
         return typed.fencepost(*command), noticed
 
 
-def fuzz(model, store, periods=1, cut_off=None):
-    options = "--seeds", f"1..{periods}", "--json", "--store", store
-    done, noticed = run(model, "fuzz", adapter(renews=model.renews, lease=model.lease), *options, cut_off=cut_off)
+def fuzz(model, store, periods=1, seed=1, **settings):
+    options = "--seeds", f"{seed}..{seed + periods - 1}", "--json", "--store", store
+    lock = adapter(renews=model.renews, asks=model.asks, lease=model.lease)
+    done, noticed = run(model, "fuzz", lock, *options, **settings)
     return json.loads(done.stdout), noticed
 
 
@@ -352,10 +415,29 @@ def test_fuzz(model, periods, claims, items, tmp_path):
     assert {part["claim"] for bug in result["failures"] for part in (bug, *bug["also"])} == claims
     assert (result["exit_code"], noticed) == (1 if claims else 0, items)
     assert EXPIRY not in result["not_tested"]
+    for bug in result["failures"]:
+        assert typed.fencepost("check", Path(result["folder"], bug["folder"])).returncode == 1
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("model", [NodeOnceNeverReturns, StarvesAndOnceKeepsAReleasedKey])
+@pytest.mark.parametrize(
+    ("model", "line"), [(NodeRejoinsLate, "recovery: 80s"), (ExpiresFiveTimesLate, "expiry_factor")]
+)
+def test_a_slow_cluster_gets_one_entry_with_the_line_that_declares_it(model, line, tmp_path):
+    (bug,) = fuzz(model, tmp_path / "store")[0]["failures"]
+    assert line in json.dumps(bug)
+
+
+@pytest.mark.slow
+def test_a_late_rejoin_passes_once_it_is_declared(tmp_path):
+    scenario = {"library": str(adapter()), "assumptions": {"recovery": "80s"}, "test": {"search": {"periods": 2}}}
+    (tmp_path / "lock.yaml").write_text(json.dumps(scenario))
+    done, _ = run(NodeRejoinsLate, "run", tmp_path / "lock.yaml", "--store", tmp_path / "store")
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("model", [NodeOnceRejoinsLate, StarvesAndOnceKeepsAReleasedKey])
 def test_a_symptom_that_no_other_cluster_repeats_is_no_pass(model, tmp_path):
     assert fuzz(model, tmp_path / "store")[0]["exit_code"] == 2
 

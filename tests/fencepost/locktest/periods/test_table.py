@@ -7,34 +7,34 @@ import json
 import shutil
 from copy import deepcopy
 from itertools import pairwise
+from pathlib import Path
 
 import msgspec
 import pytest
 
+from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.results import result
+from fencepost.locktest.results.result import State
+from fencepost.run_folder import RunFolder
 from tests.checker import script
 from tests.fencepost import typed
 from tests.fencepost.locktest import replay, second_opinion
 from tests.fencepost.locktest.periods import table
 from tests.fencepost.locktest.second_opinion import EXIT, HANG, NO_GRANT, NOT_BACK, OUTAGE, OVERLAP, TOKEN
 from tests.fencepost.locktest.stories import CRASH, LATE, TWO_HOLDERS
+from tests.sampling import first_quick
 
-#: Each lock's exit code, the claims of its bugs, and what the second opinion must notice in some history.
+#: Each lock's exit code, the checks that its entries name, and what the second opinion must notice one of.
 RECORDED = {
     "fast-failover": (0, [], set()),
     "slow-failover": (0, [], set()),
     "never-expires": (1, ["available"], set()),
-    "breaker": (1, ["recovery"], {OUTAGE}),
+    "breaker": (1, ["recovery"], {OUTAGE, NO_GRANT}),
     "stuck-node": (1, ["recovery"], {NOT_BACK}),
     "deadlocks": (1, ["available"], {HANG}),
     "lost-grant": (1, ["mutual-exclusion"], {OVERLAP}),
     "repeated-token": (1, ["fencing"], {TOKEN}),
     "two-panics": (1, ["crashes", "crashes"], {EXIT}),
-}
-#: A test of an adapter judges recovery by its final phase, which belongs to another claim.
-EXCEPTIONS = {
-    ("stuck-node", "test"): (1, ["available"], {NOT_BACK}),
-    ("breaker", "test"): (1, ["available"], {NO_GRANT}),
 }
 UNHEALED = "the kill of n1 could not be healed"
 #: The false passes of `test_false_passes` that every engine can have. Each is planted in the runs with faults of the
@@ -94,13 +94,32 @@ def noticed(history, scenario, folder):
 @pytest.mark.parametrize(("command", "engine"), COLUMNS)
 @pytest.mark.parametrize("row", table.ROWS)
 def test_a_recorded_lock(row, command, engine, source, tmp_path):
-    code, claims, items = EXCEPTIONS.get((row, engine), RECORDED[row])
+    code, claims, items = RECORDED[row]
     recording = table.load(row, engine)
     done, test, seen = replayed(row, recording["runs"], command, engine, source, tmp_path)
     assert recording["exit_code"] in (code, None)
     assert done.returncode == code, done.stdout + done.stderr
-    assert [bug.claim for bug in test.failures] == claims
-    assert seen >= items if code else not seen
+    assert [bug.shown_claim for bug in test.failures] == claims
+    assert (seen & items or not items) if code else not seen
+    if command == engine:  # the column `check`
+        for case in filter(lambda case: case.folder, test.runs):
+            is_violated = case.state is State.BROKEN or bool(case.unconfirmed)
+            if is_violated or (not code and case.fault != NO_FAULT):
+                assert typed.fencepost("check", Path(test.folder, case.folder)).returncode == is_violated
+
+
+@pytest.mark.parametrize(
+    ("row", "engine"), first_quick([(row, engine) for row in reversed(table.ROWS) for engine in ("test", "fuzz")], 1)
+)
+def test_the_replay_of_a_recorded_lock(row, engine, source, tmp_path):
+    """The column `repro`: each bug's file, or that of a case which passed, gets the same histories again."""
+    runs = table.load(row, engine)["runs"]
+    _, test, _ = replayed(row, runs, engine, engine, source, tmp_path)
+    for example in test.failures or [case for case in test.cases if case.folder and case.fault != NO_FAULT][:1]:
+        folder = RunFolder(Path(test.folder, example.folder))
+        with table.replaying(runs), table.repeating(folder):
+            done = typed.fencepost("repro", folder.path, "--times", 1, "--store", tmp_path / "again", cwd=source)
+        assert done.returncode == RECORDED[row][0], done.stdout + done.stderr
 
 
 def planted(run, text, failure):

@@ -1,0 +1,55 @@
+"""The one record of a wait for service that ran out. `checker.claims.outages` judges it, and no waiter does.
+
+A walk of faults, its roll call and the final phase write it as an event. The calls of a step with `must_serve` are
+their own record.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator
+
+import msgspec
+
+from checker.history import NEMESIS, Event, History, Operation
+
+#: The event's name says what was owed: service by any node outside a fault; by each healed node or client; nothing,
+#: since a correct cluster need not serve under that fault.
+NO_FAILOVER, NO_RECOVERY, NO_SERVICE = "no-failover", "no-recovery", "no-service"
+
+
+class Wait(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The event's value: `call` did not work for the last `ms`, at these `nodes` or only for their `clients`.
+
+    During a fault of some `kind`, `nodes` are its targets, and all others were asked. `without` has nodes that a fault
+    kept out meanwhile.
+    """
+
+    ms: int
+    nodes: tuple[str, ...] = ()
+    clients: tuple[int, ...] = ()
+    call: str = "acquire"
+    kind: str | None = None
+    without: tuple[str, ...] = ()
+
+    def to_value(self) -> dict[str, object]:
+        return msgspec.json.decode(msgspec.json.encode(self), type=dict[str, object])
+
+
+def recorded(events: Iterable[Event]) -> Iterator[tuple[Event, Wait]]:
+    """Yield the waits in which service may have been owed, each with its event."""
+    for event in events:
+        if event.f in (NO_FAILOVER, NO_RECOVERY) and event.process == NEMESIS:
+            try:
+                yield event, msgspec.convert(event.value, Wait)
+            except msgspec.ValidationError:  # another tool's history may have any event
+                continue
+
+
+def failed_steps(history: History, steps: Collection[str]) -> list[list[Operation]]:
+    """Return the attempts of each of these steps that got no grant."""
+    attempts: defaultdict[tuple[str, str], list[Operation]] = defaultdict(list)
+    for call in history.operations if steps else ():
+        if call.f == "acquire" and call.value.get("step") in steps:
+            attempts[call.value["step"], call.key].append(call)
+    return [calls for calls in attempts.values() if all(call.outcome != "ok" for call in calls)]
