@@ -115,7 +115,7 @@ class _Key:
 
     @cached_property
     def proper(self) -> dict[int, int]:
-        return dict(_proper_calls(self._operations, self._exemptions))
+        return dict(proper_calls(self._operations, self._exemptions))
 
     @cached_property
     def holds(self) -> IntervalIndex[Span]:
@@ -205,7 +205,7 @@ def warnings(result: ClaimResult | None) -> Iterator[str]:
         yield f"{UNDECLARED_REFUSAL} ({count:,} time{'s' * (count > 1)}), and {UNDECLARED_REFUSAL_REMEDY}"
 
 
-def _proper_calls(operations: Sequence[Operation], exemptions: Exemptions) -> Iterator[tuple[int, int]]:
+def proper_calls(operations: Sequence[Operation], exemptions: Exemptions) -> Iterator[tuple[int, int]]:
     """Yield the position of each call that is no misuse, and the time (ns) from which a stall could have upset it."""
     holders = Holders(operations, exemptions.strict)
     for hold in holders.holds:

@@ -99,6 +99,19 @@ def test_a_fault_that_the_lock_promises_to_survive_explains_one_recovery(faults,
     assert not is_violated("available", USED + held + faults + attempts(6, 60, answer), **promises)
 
 
+@pytest.mark.parametrize(("connects_to", "violated"), [("assigned", True), ("any", False)])
+def test_served_clients_do_not_hide_one_whose_healthy_node_fails_it(connects_to, violated):
+    served = [line for at in range(6, 60) for line in acquire(at + 0.2, 2) + release(at + 0.4, 2)]
+    lines = [LEADER, *fault("kill", "n3", 5, 61), *served, *attempts(6, 60, RAISES)]
+    assert is_violated("available", lines, connects_to=connects_to) is violated
+
+
+@pytest.mark.parametrize(("held_s", "violated"), [(0.5, True), (3, False)])
+def test_releases_within_their_leases_must_work_without_a_minority(held_s, violated):
+    turns = [line for at in range(6, 58, 4) for line in acquire(at, 1, lease_s=2) + release(at + held_s, 1, RAISES)]
+    assert is_violated("available", [LEADER, *USED, *fault("kill", "n3", 5, 61), *turns]) is violated
+
+
 def test_a_failover_that_no_probe_sees_does_not_take_for_ever():
     assert is_violated("available", USED + fault("kill", "n3", 5, 200) + attempts(6, 190, RAISES))
 
