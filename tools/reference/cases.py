@@ -19,6 +19,7 @@ from fencepost.locktest.cases import (
     combined_cases,
     contention_cases,
     lease_cases,
+    node_cases,
     request_cases,
     server_cases,
     usage_cases,
@@ -96,6 +97,8 @@ def blocks() -> Iterator[str]:
             confirmation = contention_cases.many_calls(locks[0])
             rows.append((confirmation.name, f"{confirmation.title} (only to confirm a hang)"))
         yield from _section(f"## {title}", module, rows)
+    through = [(node_cases.EACH_NODE, node_cases.EACH_NODE_TITLE), ("CASE.via-NODE", "the case, through that node")]
+    yield from _section("## Through each node", node_cases, through)
     yield from _section(
         "## Sequences of actions", scripts, ((one.code, one.phrase) for one in actions.ACTIONS.values())
     )

@@ -74,6 +74,8 @@ class Cause(NamedTuple):
     panic: str = ""
     #: In a search: its diagnosis, if the first sighting with this bug ID had another. It is not part of the ID.
     diagnosis: str = ""
+    #: Whether its lock state extends a plainer one, so that it may be only another route to that state's bug.
+    extends: bool = False
 
     @property
     def safety(self) -> bool:

@@ -231,7 +231,9 @@ class Plan:
         }.get(fault)
         usual = [one for one in self.placements if not fault.min_s or one.state in lock_states.LASTING]
         usual = kind_of(fault).placements(usual, self.subject)
-        return [*usual, Placement(own, inside=True)] if own is not None and own.applies(self.subject) else usual
+        if own is not None and own.applies(self.subject):
+            usual = [*usual, Placement(own, inside=True)]
+        return [*usual, *lock_states.of_calls(fault, self.subject)]
 
     def _fault(self, planned: Planned, pace: Pace | None) -> ClusterFault:
         fault = planned.fault
@@ -408,8 +410,14 @@ def _cause(fault: ClusterFault, script: ClusterScript, circumstance: str, claim:
     origin = "cluster" if placement is None or claim == fencing.CLAIM else placement.state.title
     # That fault may explain a lock that stays taken, but hardly a second holder that comes with a jump.
     origin = faults.FORWARD.row if fault.shifts_clock and (not gone or claim in EXCLUSION) else origin
+    extends = any(origin == state.title for state in lock_states.EXTENDING)
     return Cause(
-        claim, origin, faultless=fault is faults.NONE and not gone, fault=fault.name, circumstance=circumstance
+        claim,
+        origin,
+        faultless=fault is faults.NONE and not gone,
+        fault=fault.name,
+        circumstance=circumstance,
+        extends=extends,
     )
 
 

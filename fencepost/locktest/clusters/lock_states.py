@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
+from checker.bounds import CALL_S, LATE_S
+from fencepost.locktest.cases.node_cases import FRESH_GRANTS, asks_about_grants
+from fencepost.locktest.clusters import faults
 from fencepost.locktest.clusters.rounds import ClusterScript, Key, LockState, Placement
 from fencepost.locktest.lock_under_test import LockUnderTest
 from nemesis.step_signals import STARTED
@@ -62,6 +65,45 @@ def _waited_for(key: Key) -> None:
     witness = key.compete("witness", key.witness, at_s=2 * QUEUE_S)
     for grant in (waiter, witness):
         key.release(grant, round.healed)
+
+
+def _queued(key: Key) -> None:
+    round = key.round
+    own = key.set_up()
+    # A fault explains a wait for one recovery. Only a waiter that misses the release uses all of this time.
+    wait_s = _past_recovery_s(round.script) + key.recovery_s + LATE_S
+    waiter = key.wait("waiter", key.rival, (own,), wait_s)
+    round.prepared.append(key.turns("joined", key.witness, (waiter + STARTED,), at_s=QUEUE_S))
+    key.release(own, (*round.healed, round.recovered))
+    key.release(waiter, ())
+
+
+def _ousted(do: str, key: Key) -> None:
+    round = key.round
+    kept_alive = key.subject.kept_alive
+    own = key.set_up()
+    # A holder that can reach another node keeps its lock alive, so the fault does not wait for that one to end.
+    until = (round.settled if kept_alive else round.over,)
+    lane = round.lane_after_failover(key.rival)
+    rival = key.acquire("rival", lane, round.replaced, retry_s=round.script.fault_s, until=until)
+    question = key.use("question", do, own, (rival,))
+    if do == "renew" and not kept_alive:  # some libraries acquire a free lock when asked to renew it
+        key.keep("renew", rival, until=question)
+    # A paused node answers when it resumes. Otherwise the fault lasts until the answer, or beyond common timeouts.
+    patience_s = QUEUE_S if round.fault.silences else CALL_S
+    round.awaited.append(key.turns("overdue", key.witness, (rival,), at_s=patience_s, until=(question,)) + STARTED)
+    key.release(rival, (question,))
+    if kept_alive:
+        key.release(own, round.healed)
+
+
+def _fresh(key: Key) -> None:
+    done: Sequence[str] = key.round.struck
+    for number, lane in enumerate((key.holder, key.rival, key.witness) * FRESH_GRANTS, 1):
+        own = key.acquire(f"own{number}", lane, done, retry_s=key.recovery_s)
+        key.question(own, (), str(number))
+        done = (key.release(own, ()),)
+    key.round.awaited += done
 
 
 def _expiring(key: Key) -> None:
@@ -145,6 +187,16 @@ def _can_check(subject: LockUnderTest) -> bool:
     return _can_refuse(subject) and subject.promises.lease != "never" and subject.can("held")
 
 
+def _can_lose(call: str, subject: LockUnderTest) -> bool:
+    losable = _can_refuse(subject) and subject.promises.lease != "never"
+    return losable and asks_about_grants(subject) and subject.can(call)
+
+
+def _can_queue(subject: LockUnderTest) -> bool:
+    """Return whether a waiter needs a key of its own. If acquires can only block, the rival of a held lock is one."""
+    return _can_refuse(subject) and subject.promises.permits == 1
+
+
 def _past_failover_s(script: ClusterScript) -> float:
     """Return a lease that just outlasts a failover. The run must wait for a lost grant's lease to end."""
     return script.timing.failover_s
@@ -184,6 +236,23 @@ CHECKED = LockState("checked", "a holder keeps asking whether it holds a lock", 
 MISSED = LockState(
     "missed", "a lock is granted while a node is away", _missed, _can_refuse, lease_s=_past_recovery_s, outlasts=True
 )
+#: The faults that cut a node off or pause it have these. Each call has its own key, since the other may block.
+OUSTED_CHECK = LockState(
+    "ousted-check",
+    "a cut-off holder checks a lock that a rival has",
+    partial(_ousted, "lost"),
+    partial(_can_lose, "held"),
+)
+OUSTED_RENEW = LockState(
+    "ousted-renew",
+    "a cut-off holder renews a lock that a rival has",
+    partial(_ousted, "renew"),
+    partial(_can_lose, "renew"),
+)
+#: The kill of one node and the restart of all have it. The waiter must restore its watch or its place in the queue.
+QUEUED = LockState("queued", "a client waits until after the fault", _queued, _can_queue, lease_s=_past_recovery_s)
+#: Only the case without a fault has it. A follower may not yet know a grant that it has passed on.
+FRESH = LockState("fresh", "a new holder checks and renews its lock", _fresh, asks_about_grants, symmetric=True)
 
 #: The simplest first: a failure is attributed to the first state that shows it.
 STATES = (
@@ -200,12 +269,37 @@ STATES = (
     GONE,
     HEALED,
     RACED,
+    OUSTED_CHECK,
+    OUSTED_RENEW,
+    QUEUED,
+    FRESH,
     CONTENDED,
 )
 #: The states that are still there when a long fault ends.
 LASTING = (HELD, RENEWED, CONTENDED)
 _BASIC = (HELD, GRANTED)
-_OF_SINGLE_CASES = (RACED, HEALED, LATEST, CHECKED, MISSED)
+#: The states that add one call to a plainer state, and so show its bugs too.
+EXTENDING = (OUSTED_CHECK, OUSTED_RENEW, QUEUED, FRESH)
+_OF_SINGLE_CASES = (RACED, HEALED, LATEST, CHECKED, MISSED, *EXTENDING)
+_OUSTED = (OUSTED_CHECK, OUSTED_RENEW)
+#: By the name of a fault: the states in which it tests one call of the adapter.
+_OF_CALLS = {
+    faults.NONE.name: (FRESH,),
+    faults.ISOLATE.name: _OUSTED,
+    faults.SPLIT.name: _OUSTED,
+    faults.STOPPED.name: _OUSTED,
+    faults.KILLED.name: (QUEUED,),
+    faults.RESTART_ALL.name: (QUEUED,),
+}
+
+
+def of_calls(fault: faults.ClusterFault, subject: LockUnderTest) -> list[Placement]:
+    """Return the keys with which a fault tests `held`, `renew` and waiting."""
+    states = [state for state in _OF_CALLS.get(fault.name, ()) if state.applies(subject)]
+    found = [Placement(state, inside=True) for state in states]
+    if QUEUED in states and not fault.untargeted and "thread" in subject.adapter.usages():
+        found.append(Placement(QUEUED, inside=False))  # this waiter loses its own node
+    return found
 
 
 def placements(subject: LockUnderTest, *, short: bool = False, sharded: bool = False) -> list[Placement]:

@@ -520,6 +520,13 @@ class Key:
         self._grants[id := self.id(name)] = lane
         return self._add(name, lane, "acquire", after, value=self._terms(wait_s), grant=id, **options)
 
+    def wait(self, name: str, lane: Lane, after: Sequence[str], wait_s: float) -> str:
+        """Add an acquire that waits, with a short lease if possible: the run must outlast a grant that it loses."""
+        self._has_short_lease = self.round.script.timing.mixes_leases
+        waiter = self.acquire(name, lane, after, wait_s=wait_s)
+        self._has_short_lease = False
+        return waiter
+
     def turns(
         self, name: str, lane: Lane, after: Sequence[str], count: int = 1, *, hold_s: float = 0, **options: Any
     ) -> str:
@@ -563,24 +570,25 @@ class Key:
         if self.round.can_be_served(lane):
             self.round.awaited.append(step)
 
-    def _use(self, name: str, do: str, grant: str, after: Sequence[str], **options: Any) -> str:
+    def use(self, name: str, do: str, grant: str, after: Sequence[str], **options: Any) -> str:
+        """Add a call on a grant by its holder."""
         lease = self._terms()[:1] if do == "renew" else ()
         return self._add(name, self._grants[grant], do, after, grant=grant, value=lease, **options)
 
-    def keep(self, do: str, grant: str) -> str:
-        """Add a step that renews or checks a grant until the fault ends or the lock is lost."""
-        return self._use(do, do, grant, (), retry_s=self._past_fault_s, until=(self.round.over,))
+    def keep(self, do: str, grant: str, until: str = "") -> str:
+        """Add a step that renews or checks a grant until the lock is lost, or a signal: by default, the fault's end."""
+        return self.use(do, do, grant, (), retry_s=self._past_fault_s, until=(until or self.round.over,))
 
-    def question(self, grant: str, after: Sequence[str]) -> None:
+    def question(self, grant: str, after: Sequence[str], suffix: str = "") -> None:
         """Add steps in which the holder checks its grant with `held` and `renew`, if the adapter has them."""
         for do, call in (("lost", "held"), ("renew", "renew")):
             if self.subject.can(call):
-                self._use(do, do, grant, after)
+                self.use(do + suffix, do, grant, after)
 
     def release(self, grant: str, after: Sequence[str], *, at_s: float = 0) -> str:
         name = f"release-{grant.removeprefix(self._prefix).removesuffix(self.round.suffix)}"
         until = (self.round.recovered,)
-        return self._use(name, "release", grant, after, at_s=at_s, retry_s=self._past_fault_s, until=until)
+        return self.use(name, "release", grant, after, at_s=at_s, retry_s=self._past_fault_s, until=until)
 
     def kill(self, lane: Lane) -> str:
         """Kill a caller's process once the round's fault is in effect."""

@@ -20,8 +20,8 @@ from pathlib import Path
 from typing import Any
 
 from checker.claims import node_exits
-from checker.claims.catalog import EXCLUSION
 from checker.history import Event
+from checker.severity import proves_itself
 from cluster.errors import PlaceError
 from cluster.libraries import fork_launcher
 from cluster.libraries.fork_launcher import Launcher, shared_launcher
@@ -168,7 +168,7 @@ class _Cluster:
     async def record(self, scenario: Scenario, folder: RunFolder, earlier: Sequence[Event]) -> str | None:
         """Run a case, and return the reason if it stopped early.
 
-        On a cluster of its own, too many holders or a crash skip the remaining rounds.
+        On a cluster of its own, a safety violation or a crash skips the remaining rounds.
         """
         interrupts = Interrupts()
         self._recovery_s = scenario.recovery_ns / 1e9
@@ -177,11 +177,7 @@ class _Cluster:
         def observe(event: Event) -> None:
             end_early(event)
             round_over = (event.value or {}).get("action") == "healed" or event.f == node_exits.EXIT
-            if (
-                self.service is None
-                and round_over
-                and {*EXCLUSION, node_exits.CLAIM} & {*StoredRun(folder).judge().violated}
-            ):
+            if self.service is None and round_over and any(map(proves_itself, StoredRun(folder).judge().violated)):
                 interrupts.stop_early(REASON)
 
         fork_launcher.current.set(self.launcher)

@@ -58,7 +58,7 @@ def _only_recurred(found: Found, log: RunLog) -> bool:
 def _rank(found: Found) -> tuple[object, ...]:
     """Return a sort key that puts first the failure that says most: one with a run, the simplest, with a request."""
     cause = found.cause
-    complex_case = not found.runs, found.clues.hangs, found.is_generated, not found.clues.faultless
+    complex_case = not found.runs, found.clues.hangs, found.is_generated, cause.extends, not found.clues.faultless
     has_request = cause.late is not None and found.failure.request is not None
     vague = cause.origin == CONTENTION, not has_request, cause.origin != NO_FAULT
     unrepeated = not any(run.confirms for run in found.runs)
@@ -72,6 +72,8 @@ def _with_other_ids(found: Found, earlier_parts: Sequence[Found], all_found: Seq
     others = former_ids.of_failure(found, all_found)
     others += ((cause.claim, wider) for wider in triggers.of_longer_test(found.plain_trigger, cause, log))
     # A new seed, or chance, finds other routes to an accepted bug, which must not fail the test.
-    if found.is_generated or found.clues.hangs or _only_recurred(found, log):
+    if found.is_generated or cause.extends or found.clues.hangs or _only_recurred(found, log):
         others += ((part.failure.claim, part.failure.trigger) for part in earlier_parts if part.failure.trigger)
+    for part in earlier_parts if cause.extends else ():
+        others += former_ids.of_failure(part, all_found)
     return replace(found.failure, former=tuple(others))

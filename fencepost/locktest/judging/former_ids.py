@@ -10,11 +10,13 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from checker.claims import acquire_timeouts, availability
+from checker.claims import acquire_timeouts, availability, release_answers
+from checker.claims.catalog import EXCLUSION
 from checker.severity import worst_first
 from fencepost.findings.lock_tests import Trigger
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
 from fencepost.locktest.cases.contention_cases import CONTENTION
+from fencepost.locktest.cases.server_cases import CLOCK_JUMP
 from fencepost.locktest.judging import root_causes, triggers
 from fencepost.locktest.judging.failures import Found
 
@@ -41,7 +43,17 @@ def of_failure(failure: Found, all_found: Sequence[Found]) -> list[Named]:
         unaimed = cause._replace(circumstance="after the fault began")
         for earlier in dict.fromkeys((unaimed, unaimed._replace(panic=""))):
             named.append((cause.claim, triggers.with_details(failure.plain_trigger, *triggers.details(earlier))))
+    if (cause.claim, cause.origin) == (release_answers.CLAIM, CLOCK_JUMP):
+        named += _of_second_holders(failure, all_found)
     return named
+
+
+def _of_second_holders(failure: Found, all_found: Sequence[Found]) -> Iterator[Named]:
+    """Yield the names of the overlaps under the same clock jump, which used to exempt every answer."""
+    for other in all_found:
+        if other.cause.claim in EXCLUSION and other.cause.fault == failure.cause.fault and other.failure.trigger:
+            yield other.cause.claim, other.failure.trigger
+            yield from of_failure(other, all_found)
 
 
 def _before_details(failure: Found, all_found: Sequence[Found]) -> Iterator[Named]:

@@ -24,6 +24,7 @@ from fencepost.locktest.cases import (
     combined_cases,
     contention_cases,
     neighbour_cases,
+    node_cases,
     request_cases,
     server_cases,
     standard_cases,
@@ -67,6 +68,8 @@ class RequestPlan:
         self._unfinished: set[str] = set()
         for situation in self._unplanned:
             self._add(situation.traced(subject), Value.URGENT)
+        for case in node_cases.each_node(subject):
+            self._add(case, Value.URGENT)
 
     async def run(self, job: Job) -> Done:
         case = job.case
@@ -163,7 +166,9 @@ class RequestPlan:
             self._state.omissions.give_up(reason)
             return
         self.works = True
-        self._add_all([*standard_cases.cases(subject), *named_cases.cases(subject), *server_cases.cases(subject)])
+        listed = [*standard_cases.cases(subject), *named_cases.cases(subject)]
+        traces = [self.jobs[name].case for name in self._situations]
+        self._add_all([*listed, *server_cases.cases(subject), *node_cases.moved(subject, [*traces, *listed])])
 
     def _explore(self, unsettled: Collection[str]) -> None:
         explorer = self._explorer

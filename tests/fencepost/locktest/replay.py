@@ -15,6 +15,7 @@ A recording shows what the rules decide, but not that a changed case still provo
   recorded case no longer exists. Merge a new run of the case, or remove it with `replay --remove NAME PATTERN...`.
 - A case that was not recorded is deselected. But each kind of cluster fault needs a run in the recording that
   `CLUSTER_FAULTS` names, or the replay is stale.
+- So is a lock state of `lock_states.of_calls` that no run of the recording has.
 - A case that is asked for more often than it was recorded gets its last run again.
 """
 
@@ -42,8 +43,8 @@ from cluster.libraries.runtime import line_trace
 from fencepost.atomic_files import document, write_json
 from fencepost.diagnosis import client_traces
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
-from fencepost.locktest.cases import combined_cases, contention_cases
-from fencepost.locktest.clusters import worker
+from fencepost.locktest.cases import combined_cases, contention_cases, node_cases
+from fencepost.locktest.clusters import lock_states, worker
 from fencepost.locktest.clusters.cases import Plan, cluster_of
 from fencepost.locktest.judging.attempt import Attempt
 from fencepost.locktest.judging.tolerance import Tolerance
@@ -308,6 +309,22 @@ def _only_recorded_kinds(recorded):
         yield
 
 
+@contextlib.contextmanager
+def _only_recorded_calls(runs):
+    """Plan the tests of single calls only if the recording has them. They run whatever `-k` selects."""
+    of_calls, each_node = lock_states.of_calls, node_cases.each_node
+    steps, cases = {step for run in runs for step in run["script"]}, {run["case"] for run in runs}
+
+    def states(*arguments):
+        return [key for key in of_calls(*arguments) if f"{key.state.name}-warm-up1" in steps]
+
+    with (
+        mock.patch.object(lock_states, "of_calls", states),
+        mock.patch.object(node_cases, "each_node", each_node if node_cases.EACH_NODE in cases else lambda _: ()),
+    ):
+        yield
+
+
 def replayed(name, folder, tolerance=None, only=None):
     """Return the result of the recording `name`, or of its cases `only`. `folder` becomes the test's directory."""
     recording, offered = load(name), set()
@@ -332,6 +349,7 @@ def replayed(name, folder, tolerance=None, only=None):
             mock.patch.object(LockTestSpec, "selects", selects),
             mock.patch.object(worker, "started", _cluster_for(lock)),
             mock.patch.object(Plan, "no_disks", None),
+            _only_recorded_calls(recording["runs"]),
             _only_recorded_kinds(list(filter(selected, executor.recorded))),
             mock.patch("cluster.places.networks.privileges.unsupported", return_value=None),
         ):

@@ -5,9 +5,11 @@ from pathlib import Path
 import pytest
 
 from fencepost.exits import Exit
+from fencepost.findings.accepted import Accepted
 from fencepost.locktest.clusters import lock_states
 from fencepost.locktest.clusters.cases import Plan, Planned, cluster_of
 from fencepost.locktest.clusters.faults import KILLED
+from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.lock_under_test import subject_of
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
@@ -78,7 +80,16 @@ def test_pysyncobj_follows_its_wall_clocks_and_its_fixed_lease_may_end_in_a_stal
     ],
 )
 def test_a_whole_test_fails_only_for_the_known_weaknesses(name, faults, tmp_path):
-    assert faults_of(replayed(name, tmp_path)) == {("mutual-exclusion", fault) for fault in faults}
+    told_so = {("answers", "clock-forward")}  # a holder learns that the jump has ended its lease
+    assert faults_of(replayed(name, tmp_path)) - told_so == {("mutual-exclusion", fault) for fault in faults}
+
+
+@pytest.mark.slow
+def test_accepted_leases_on_the_wall_clock_cover_their_wrong_answers(tmp_path):
+    earlier = Tolerance(accepted={name: Accepted(name, "reported") for name in ("fb138abf", "fac945b3")})
+    (failure,) = replayed("patroni-sync", tmp_path, earlier, only=("cluster.clock",)).failures
+    assert {part.claim for part in failure.parts} == {"mutual-exclusion", "answers"}
+    assert all(part.tolerated for part in failure.parts)
 
 
 @pytest.mark.slow

@@ -188,6 +188,16 @@ def test_accepting_a_lost_grant_at_failover_does_not_accept_one_at_a_restart(tmp
     assert result.exit_code != 0, told(result)
 
 
+def test_a_state_that_extends_another_needs_no_second_id_for_its_bug(tmp_path):
+    only = ("cluster.kill.leader",)
+    held, queued = map(two_holders_in, (lock_states.HELD, lock_states.QUEUED))
+    known = accepting(cluster_result(tmp_path / "before", only, {"*": held}))
+    assert (
+        cluster_result(tmp_path / "both", only, {only[0]: f"{queued}\n{held}", "*.alone": held}, known).exit_code == 0
+    )
+    assert cluster_result(tmp_path / "alone", only, {only[0]: queued, "*.alone": held}, known).exit_code == 1
+
+
 def test_an_accepted_lock_state_does_not_hide_another_in_the_same_run(tmp_path):
     only = ("cluster.kill.leader",)
     held, waited = map(two_holders_in, (lock_states.HELD, lock_states.WAITED_FOR))
