@@ -91,6 +91,12 @@ def test_two_leaders_fail_although_no_question_met_them(tmp_path):
 
 
 @pytest.mark.slow
+def test_a_check_that_falls_back_to_a_stale_read_fails_when_its_node_is_cut_off(tmp_path):
+    (failure,) = replayed("consul-stale-fallback", tmp_path).failures
+    assert (failure.claim, failure.cases) == ("told", ("cluster.isolate.leader",))
+
+
+@pytest.mark.slow
 def test_a_race_is_one_entry(tmp_path):
     (failure,) = replayed("GetThenDelete", tmp_path).failures
     assert (failure.claim, failure.request, failure.also) == ("mutual-exclusion", "DEL in release", ())
