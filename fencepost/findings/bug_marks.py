@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 
-from checker.claims import acquire_timeouts, lost_lock, release_answers, unexpected_exceptions
+from checker.claims import acquire_timeouts, fencing, lost_lock, release_answers, unexpected_exceptions
 from checker.error_reasons import Reason
 from checker.faults.traits import Effect, traits
 from checker.run_warnings import message_kind
@@ -22,10 +22,9 @@ from fencepost.diagnosis.blame import Blame
 OF_ONE_CALL = (lost_lock.CLAIM, release_answers.CLAIM, acquire_timeouts.CLAIM, unexpected_exceptions.CLAIM)
 #: The weakness of every bug that a search finds after a fault.
 RANDOM_FAULTS = "random faults"
-#: Which write a cluster loses is chance.
-_SAME_DIAGNOSIS = {"lost release": "lost grant"}
-#: Unless their cause is known, these diagnoses only repeat their check: a lost write leads to them too.
-_SYMPTOMS = ("token went back", "replicas diverged")
+#: Which write a cluster loses is chance, and any bug can make its replicas diverge.
+_SAME_DIAGNOSIS = {"lost release": "lost grant", "replicas diverged": ""}
+_TOKEN_WENT_BACK = "token went back"
 
 
 class Basis(StrEnum):
@@ -49,6 +48,8 @@ class Mark:
     what: str
     call: str = ""
     function: str = ""
+    #: Whether a diagnosis may only be the effect of another, as a repeated token is of a lost grant.
+    vague: bool = False
 
     def matches(self, other: Mark) -> bool:
         untraced = not (self.function and other.function)
@@ -76,8 +77,9 @@ def of_violation(blame: Blame, function: str = "") -> Iterator[Mark]:
 
 def of_diagnosis(claim: str, name: str, cause: str) -> Mark:
     """Return the mark of a cluster's safety violation. The `name` and `cause` of its diagnosis may be empty."""
-    is_symptom = name in _SYMPTOMS and not cause
-    return Mark(Basis.DIAGNOSIS, "" if is_symptom else _SAME_DIAGNOSIS.get(name, name), claim)
+    if name == _TOKEN_WENT_BACK:  # a repeated token violates mutual exclusion too
+        return Mark(Basis.DIAGNOSIS, name, fencing.CLAIM, vague=not cause)
+    return Mark(Basis.DIAGNOSIS, _SAME_DIAGNOSIS.get(name, name), claim)
 
 
 def weakness(blame: Blame, situation: str) -> Iterator[Mark]:

@@ -7,8 +7,9 @@ A violation belongs to the first of these that does not contradict it:
 3. the finding of a cluster with the same diagnosis;
 4. the finding of another failure in its test's entry.
 
-On changed code, another mistake contradicts a finding, and so does another diagnosis under other faults. A cluster's
-finding whose replay has passed takes no violation unless one resembles its example: its other IDs were another bug's.
+On changed code, another mistake contradicts a finding, and so does a diagnosis that it has never shown.
+A cluster's finding whose replay has passed takes no violation unless one resembles its example: what outlives a fix
+was another bug.
 
 Otherwise it starts a finding. It makes a stored finding new again (`news`) if it is more severe than all that finding
 has shown, or has its ID but another mistake. Stored findings are never merged: each has its history.
@@ -72,8 +73,12 @@ class Filing:
         candidates = self._candidates(sighting, violation)
         fitting = (finding for finding in candidates if not self._contradicts(finding, sighting, violation))
 
-        def rank(finding: Finding) -> tuple[bool, bool]:
-            return same_bug.has_other_diagnosis(finding.marks, violation.marks), self._is_last_resort(finding, sighting)
+        def rank(finding: Finding) -> tuple[bool, ...]:
+            differs = same_bug.has_other_diagnosis(finding.marks, violation.marks)
+            # An ID that an earlier release stored has no diagnosis to agree with.
+            is_former = bool(finding.id_of(violation.signature)) and not _is_of_cluster(finding.marks)
+            agrees = is_former or same_bug.share_a_diagnosis(finding.marks, violation.marks)
+            return differs, self._is_last_resort(finding, sighting), not agrees
 
         best = min(fitting, key=rank, default=None)
         return best or self.known.get(self._distinct(violation).signature.id)  # an ID names at most one directory
@@ -82,9 +87,13 @@ class Filing:
         """Return the violation with its diagnosis in its ID, if a finding with another one is named after that ID."""
         signature = violation.signature
         owner = self.known.get(signature.id)
-        if owner is None or violation.repeat or not same_bug.has_other_diagnosis(owner.marks, violation.marks):
+        diagnosis = next((mark.what for mark in violation.marks if mark.basis is Basis.DIAGNOSIS), "")
+        if (
+            owner is None
+            or not diagnosis
+            or same_bug.share_a_diagnosis(owner.example_marks or owner.marks, violation.marks)
+        ):
             return violation
-        diagnosis = next(mark.what for mark in violation.marks if mark.basis is Basis.DIAGNOSIS)
         narrower = replace(signature, situation=f"{signature.situation}, {diagnosis}")
         return replace(violation, signature=narrower, former=(signature,))
 
@@ -121,8 +130,7 @@ class Filing:
         if (stored := self._stored.get(finding.id)) is None or violation.repeat:
             return False
         same_id = stored.id_of(violation.signature) is not None
-        same_story = same_id and not sighting.by_chance  # a search's ID says nothing about its faults
-        if same_bug.has_other_diagnosis(_marks(stored, same_id=same_id), violation.marks) and not same_story:
+        if same_bug.has_other_diagnosis(_marks(stored, same_id=same_id), violation.marks):
             # The bug's symptoms vary, so what its own first build shows is taken to be one of them.
             return not sighting.has_code_of(stored.first)
         return same_bug.rules_out(
@@ -151,7 +159,11 @@ class Filing:
         if news:
             self.news[finding.id].add(finding.id_of(signature) or finding.id)
         if not violation.repeat:
-            finding = replace(finding, marks=tuple(dict.fromkeys((*finding.marks, *violation.marks))))
+            # On later code, the other claims that its lock violates may be those of a new bug.
+            marks = (
+                mark for mark in violation.marks if mark.basis is not Basis.CHECK or finding.id not in self._stored
+            )
+            finding = replace(finding, marks=tuple(dict.fromkeys((*finding.marks, *marks))))
         if sighting.bug is not None:
             self._of_entry[sighting.bug].append(finding.id)
         self.known[finding.id] = finding

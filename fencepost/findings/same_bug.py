@@ -22,7 +22,7 @@ from checker.claims.catalog import EXCLUSION
 from checker.severity import is_safety
 from fencepost.diagnosis import mistakes
 from fencepost.diagnosis.observations.overlaps import OWN_LOCKS_ONLY
-from fencepost.findings.bug_marks import OF_ONE_CALL, RANDOM_FAULTS, Basis, Mark
+from fencepost.findings.bug_marks import OF_ONE_CALL, RANDOM_FAULTS, Basis, Mark, of_diagnosis
 from fencepost.report.bug_entry import BugEntry
 
 UNSAFE = "unsafe"
@@ -307,9 +307,9 @@ def share_a_diagnosis(known: Collection[Mark], seen: Collection[Mark]) -> bool:
 def has_other_diagnosis(known: Collection[Mark], seen: Collection[Mark]) -> bool:
     """Return whether a cluster is unsafe in a way that the `known` bug has never shown.
 
-    If either side has no diagnosis, the violated claims stand in for it.
+    If either side has no diagnosis, or the one `seen` is vague, the violated claims stand in for it.
     """
-    if _diagnoses(known) and _diagnoses(seen):
+    if _diagnoses(known) and _diagnoses(mark for mark in seen if not mark.vague):
         return not share_a_diagnosis(known, seen)
     old = _diagnosed_claims(known) | _names(known, Basis.CHECK)
     new = _diagnosed_claims(seen) - {_AGREEMENT}
@@ -354,14 +354,19 @@ def rules_out(
     return other_mistake or (not same_code and _contradict(known, seen, Basis.WEAKNESS))
 
 
-def in_a_replay(known: BugEntry, violated: Collection[str], entries: Iterable[BugEntry]) -> bool:
+def in_a_replay(known: BugEntry, violated: Collection[str], entries: Collection[BugEntry]) -> bool:
     """Return whether a replay with these violated claims and entries shows the `known` bug again.
 
-    It has the same faults, so the same diagnosis is the same bug, whichever check noticed it this time.
+    It has the same faults, so the same diagnosis is the same bug, whichever check noticed it this time. So is the same
+    check, unless each entry has another diagnosis.
     """
-    if known.claim in violated:
+    own = of_diagnosis(known.claim, known.diagnosis, known.cause)
+    shown = [of_diagnosis(entry.claim, entry.diagnosis, entry.cause) for entry in entries]
+    if known.diagnosis and any(entry.diagnosis == known.diagnosis for entry in entries):
         return True
-    return bool(known.diagnosis) and any(entry.diagnosis == known.diagnosis for entry in entries)
+    is_comparable = bool(own.what and shown) and not own.vague
+    is_other = is_comparable and all(mark.what and has_other_diagnosis([own], [mark]) for mark in shown)
+    return known.claim in violated and not is_other
 
 
 def gravity(claim: str) -> int:

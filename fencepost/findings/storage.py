@@ -161,6 +161,8 @@ class _Night:
                 result.known[name] = self._stored[name]
                 continue
             counts = replace(counts, causes=causes or counts.causes)
+            if self._stamp.provisional and changed.nights:  # the final filing compares with what was known before
+                changed = replace(changed, marks=self._stored[name].marks)
             result.known[name] = self._with_night(changed, counts, filed.get(name, ()), announce=announce)
             result.counted.append(name)
             with result.writing(self._folder):

@@ -174,7 +174,8 @@ def likeness(story: Scenario, current: Scenario) -> list[bool]:
 
     def traits(scenario: Scenario) -> tuple[object, ...]:
         files = [Path(file).name for file in scenario.deployment.files] if scenario.deployment else []
-        return scenario.library, files, scenario.server_version, scenario.version, scenario.mutant, scenario.place
+        versions = scenario.server_version, scenario.version, scenario.mutant
+        return scenario.path, scenario.library, files, *versions, scenario.place
 
     return [old == new for old, new in zip(traits(story), traits(current), strict=True)]
 

@@ -6,11 +6,14 @@ import pytest
 import yaml
 
 from fencepost.findings.bug_marks import Basis, Mark, of_diagnosis
+from fencepost.findings.same_bug import in_a_replay
 from fencepost.findings.sightings import REPLAY
 from fencepost.locktest.judging.failure_marks import of_search
+from fencepost.report.bug_entry import BugEntry
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import read
 from fencepost.scenario.replay_code_lookup import stored_compose_file
+from fencepost.suites.early_filing import EarlyFiling
 from tests.fencepost.findings.filed_failures import OVERLAP, built, outcome, replayed
 from tests.fencepost.suites.made_up_runs import Story, night
 
@@ -34,6 +37,7 @@ def searched(failure):
     ("known", "then", "is_new"),
     [
         ([TOKEN], LOST, True),
+        ([TOKEN, Mark(Basis.CHECK, OVERLAP)], LOST, True),
         ([LOST], TOKEN, True),
         ([LOST], EARLY, True),
         ([LOST], of_diagnosis("told", "", ""), True),
@@ -56,7 +60,7 @@ def test_another_diagnosis_in_a_search_is_another_finding(known, then, is_new, s
 @pytest.mark.parametrize(
     ("situation", "marks", "is_new"),
     [
-        ("kill", (OUTAGE, EARLY), False),
+        ("kill", (OUTAGE, EARLY), True),
         ("isolate", (replace(OUTAGE, call="renewed"), LOST), False),
         ("isolate", (OUTAGE, EARLY), True),
         ("power", (DISK, LOST), True),
@@ -70,6 +74,45 @@ def test_cases_on_changed_code(situation, marks, is_new, failure, tmp_path):
 def test_a_case_shows_the_bug_that_a_search_has_found(failure, searched, tmp_path):
     night(tmp_path, searched(LOST))
     assert outcome(tmp_path, failure("kill", OUTAGE, LOST, build="2")) == (0, 1)
+
+
+def test_seven_nights_with_two_bugs_that_share_a_case_and_an_id(failure, tmp_path):
+    ids, results = {}, []
+    for build, bugs in enumerate(["", "a", "a", "ab", "b", "b", "ab"]):
+        options = {"bug": "kill", "build": str(build)}
+        runs = [built(Story().run(tmp_path), str(build))]
+        if "a" in bugs:
+            runs.append(failure("kill", OUTAGE, LOST, **options))
+        if bugs == "ab":
+            runs.append(failure("held", OUTAGE, replace(LOST, call="fencing"), claim="fencing", **options))
+        if "b" in bugs:
+            runs += [failure("kill", OUTAGE, TOKEN, claim=claim, **options) for claim in (OVERLAP, "fencing")]
+        replays = {
+            name: replayed(tmp_path, str(build), reproduced=bug in bugs, passed=bug not in bugs)
+            for bug, name in ids.items()
+        }
+        for confirmed in range(len(runs)):
+            EarlyFiling(tmp_path / "findings", "", replays).file(runs[: confirmed + 1])
+        summary, found = night(tmp_path, *runs, only_new=True, replays=replays)
+        for finding in found.new:
+            ids.setdefault(bugs[-1], finding.id)
+        results.append((summary.exit, len(found.known), len(found.fixed)))
+    assert results == [(0, 0, 0), (1, 1, 0), (0, 1, 0), (1, 2, 0), (0, 2, 1), (0, 2, 0), (1, 2, 0)]
+
+
+@pytest.mark.parametrize(
+    ("claim", "known", "shown", "is_same"),
+    [
+        (OVERLAP, "lost grant", "token went back", False),
+        (OVERLAP, "lost grant", "lease ended early", False),
+        ("fencing", "lost grant", "token went back", True),
+        ("fencing", "token went back", "lost grant", True),
+        (OVERLAP, "lost grant", "", True),
+        (OVERLAP, "", "lost grant", True),
+    ],
+)
+def test_a_replay_that_violates_the_same_check(claim, known, shown, is_same):
+    assert in_a_replay(BugEntry(claim, "", diagnosis=known), [claim], [BugEntry(claim, "", diagnosis=shown)]) is is_same
 
 
 def test_what_outlives_a_fix_was_another_bug(failure, tmp_path):
