@@ -41,7 +41,9 @@ class Checkpoints:
         self.known: Collection[str] = ()
 
     def is_due(self, so_far: LockTestResult) -> bool:
-        return not _symptoms(so_far) <= self._stored
+        # A further ID of a known bug would be reduced again, unless the suite is asked about it.
+        has_further_ids = bool(self.known) and any(part.id not in self._stored for part in so_far.parts)
+        return has_further_ids or not _symptoms(so_far) <= self._stored
 
     def store(self, so_far: LockTestResult) -> None:
         """Write and file a checkpoint. A failure is only logged, since the end of the test tries again."""
@@ -53,7 +55,7 @@ class Checkpoints:
             except OSError as problem:
                 logger.warning("the bugs found so far could not be stored: %s", problem)
             else:
-                self._stored |= _symptoms(so_far)
+                self._stored |= _symptoms(so_far) | {part.id for part in so_far.parts}
 
     def close(self) -> None:
         """Wait for a thread that is storing a checkpoint, which would otherwise overwrite the final result."""
