@@ -357,7 +357,7 @@ class RecordedPhases:
         threads = [thread for thread in self._clients.threads if self._clients.node(thread) in self._serving]
         if not threads:
             return  # no node is serving
-        first = self._workload.final(threads)
+        first = (self._director or self._workload).final(threads)
         late = self._unconnected - self._wiretap.unconnected() if self._undisturbed else ()
         rounds = self._rounds
         work = self._clients.run(first) if rounds is None else rounds.run(self._clients, threads, first, late)

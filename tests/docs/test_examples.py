@@ -28,7 +28,8 @@ from workloads import kinds
 GUIDE, FAULTS, PLACES, SUITES, SERVERS, PYTHON = (
     DOCS / "reference" / f"{name}.md" for name in ("scenarios", "nemesis", "places", "suites", "servers", "python")
 )
-SCENARIOS = [block for file in (GUIDE, FAULTS) for block in blocks(file, "yaml")]
+STORIES = DOCS / "reference/stories.md"
+SCENARIOS = [block for file in (GUIDE, FAULTS, STORIES) for block in blocks(file, "yaml")]
 WRONG = list(zip(blocks(GUIDE, "yaml wrong"), blocks(GUIDE, "text"), strict=True))
 
 
@@ -42,7 +43,7 @@ def test_every_scenario_can_be_loaded(block: Block, tmp_path: Path) -> None:
 
 
 def test_there_are_scenarios_in_each() -> None:
-    assert {block.file for block in SCENARIOS} == {GUIDE, FAULTS}
+    assert {block.file for block in SCENARIOS} == {GUIDE, FAULTS, STORIES}
 
 
 @pytest.mark.parametrize("pair", WRONG, ids=lambda pair: str(pair[0]))

@@ -28,14 +28,16 @@ ATTEMPTS_MAX = 10
 PAUSE_NS = 200 * NS_PER_MS
 
 
-def recovery(spec: WorkloadSpec, threads: Sequence[int], longest_ms: int | None = None) -> Generator:
-    """Return the final operations on every key of `spec`.
+def recovery(
+    spec: WorkloadSpec, threads: Sequence[int], longest_ms: int | None = None, more_keys: Sequence[str] = ()
+) -> Generator:
+    """Return the final operations on every key of `spec`, and on `more_keys`.
 
     `longest_ms` is the longest lease that may remain: by default the spec's; 0 if every lock must have been released.
     """
     longest_ms = spec.lease_ms if longest_ms is None else longest_ms
     # Each abandoned key costs a full wait, so they are skipped if there are many.
-    keys = spec.key_names()[: spec.keys + (spec.left if spec.left <= FEW else 0)]
+    keys = *spec.key_names()[: spec.keys + (spec.left if spec.left <= FEW else 0)], *more_keys
     neighbours = [*threads[1:], *threads[:1]]
     take = Step("acquire", "", {"lease_ms": spec.lease_ms, "wait_ms": longest_ms + PATIENCE_MS})
     look = Step("inspect", "")

@@ -6,9 +6,12 @@ import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from checker.history import Event
+from checker.bounds import CALL_S
+from checker.claims.waits import NO_RECOVERY, Wait
+from checker.faults.traits import Effect, traits
+from checker.history import NEMESIS, Event
+from checker.story import CAVEAT
 from cluster.concurrency import all_of
-from cluster.plurals import counted
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.stories.narrator import Narrator, Record
 from fencepost.runs.stories.round import Means, Round
@@ -20,6 +23,7 @@ from nemesis.schedule import PlannedFault
 from nemesis.step_signals import Signals
 from workloads import kinds, script_thread_mapping
 from workloads.behaviours import steady
+from workloads.behaviours.final_generator import recovery
 from workloads.generators.generator import Generator, Nothing
 from workloads.interpreter import Interpreter
 from workloads.scripted_steps import scripted
@@ -73,6 +77,7 @@ class Director:
                 while await self._round():
                     pass
         except TimeoutError:
+            self._note_missing_rounds("the run reached its time limit")
             return  # `end` records what was left
         if scenario.workload.steps is not None:
             self.stage.close(load_winds_down=scenario.workload.kind == steady.KIND)
@@ -93,12 +98,14 @@ class Director:
         self._rounds += 1
         plan = plan_of_round(scenario, self._rounds)
         narrator = self._narrator = Narrator(scenario, plan, self._record, self._rounds, self._served_by)
-        round = Round(scenario, self._fresh_steps(), means, narrator, scenario.seed + self._rounds - 1)
+        round = Round(scenario, self._steps_of(self._rounds), means, narrator, scenario.seed + self._rounds - 1)
         means.signals.clear()
         means.seats.forget()
         means.nemesis.on_outlasted = narrator.outlasted
         self.stage.script = scripted(round.script(), means.signals.from_step, narrator)
         narrator.begin()
+        time = asyncio.get_running_loop().time
+        began_s = time()
         await round.run(plan)
         self.stage.script = Nothing()
         narrator.end()
@@ -110,32 +117,50 @@ class Director:
             return False
         if not is_last and self._is_violated():
             return False
-        recovered = await self._recovered()
-        if not recovered and not is_last:
-            narrator.caveat(
-                f"only {self._rounds} of {counted(scenario.repeat, 'round')} ran: not every node served again"
-            )
-        return recovered and not is_last
+        return await self._recovered(time() - began_s) and not is_last
 
-    def _fresh_steps(self) -> Sequence[Step]:
-        suffix = f"-round{self._rounds}" if self._rounds > 1 else ""
+    def final(self, threads: Sequence[int]) -> Generator:
+        """Return the final phase's operations, on the keys of every round and of the load."""
+        spec = self._scenario.workload
+        keys = [step.key for number in range(2, self._rounds + 1) for step in self._steps_of(number) if step.is_call]
+        if spec.load and spec.kind != steady.KIND:
+            keys += spec.background().key_names()[: spec.keys]
+        return recovery(spec, threads, kinds.longest_lease_ms(spec), list(dict.fromkeys(keys)))
+
+    def _steps_of(self, number: int) -> Sequence[Step]:
+        suffix = f"-round{number}" if number > 1 else ""
         return [replace(step, key=step.key + suffix) for step in self._steps]
 
     def _served_by(self, step: Step) -> str | None:
         is_wanted = step.node is not None or step.id in self._observed
         return self._means.seats.served_by(step.client) if is_wanted else None
 
-    async def _recovered(self) -> bool:
-        """Return whether all nodes serve within the recovery bound, and the calls of an abandoned round have ended."""
-        budget_s = self._scenario.recovery_ns / 1e9
+    async def _recovered(self, round_s: float) -> bool:
+        """Return whether all nodes serve again in time. If not, record that wait for the checker to judge."""
+        # TCP doubles its pauses, so a connection may stay silent for as long again as it was cut.
+        cuts = any(traits(fault.fault).effect is Effect.LOSES_PACKETS for fault in fault_plan.faults(self._scenario))
+        budget_s = self._scenario.recovery_ns / 1e9 + CALL_S + (round_s if cuts else 0)
+        silent = list(self._means.place.nodes)
+
+        async def serves(node: str) -> None:
+            await self._means.seats.await_service(node, budget_s)
+            silent.remove(node)
+
         try:
             async with asyncio.timeout(budget_s):
-                await all_of(self._means.seats.await_service(node, budget_s) for node in self._means.place.nodes)
-                while any(thread not in self._loaded for thread in self._clients.calling()):
-                    await asyncio.sleep(RETRY_S)
+                await all_of(map(serves, self._means.place.nodes))
         except TimeoutError:
+            self._record(NEMESIS, "info", NO_RECOVERY, value=Wait(round(1000 * budget_s), tuple(silent)).to_value())
+            self._note_missing_rounds(f"{', '.join(silent)} did not serve again")
             return False
+        while any(thread not in self._loaded for thread in self._clients.calling()):  # those of an abandoned round
+            await asyncio.sleep(RETRY_S)
         return True
+
+    def _note_missing_rounds(self, why: str) -> None:
+        if self._rounds < self._scenario.repeat:
+            says = f"only {self._rounds} of {self._scenario.repeat} rounds ran: {why}"
+            self._record(NEMESIS, "info", CAVEAT, value={"says": says})
 
 
 def plan_of_round(scenario: Scenario, number: int) -> Sequence[PlannedFault]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import replace
 
 import pytest
@@ -9,6 +10,7 @@ import pytest
 from checker import story
 from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.runs.results import step_table
+from fencepost.runs.stories.seats import Seats
 from fencepost.scenario import load
 from nemesis import elections
 
@@ -182,3 +184,16 @@ def test_a_story_that_its_time_limit_cuts_off_did_not_happen(perform):
 def test_a_second_leader_can_be_made_instead_of_awaited(perform):
     run = perform([f"{FIRST}, node: old", "after: first, do: lead, node: new"], (), ROLES)
     assert [leader["node"] for leader in values(run, "leader")] == [cast(run)["old"], cast(run)["new"]]
+
+
+def test_the_final_phase_takes_the_keys_of_every_round_and_of_the_load(perform):
+    run = perform([f"{FIRST}, at: 200ms"], (), "repeat: 2", "checks: [ghosts]", workload="load: 2, kind: mutex,")
+    assert run.results.exit_code == 0
+    assert run.results.claims["ghosts"].judged == 3
+
+
+def test_a_node_that_does_not_serve_between_rounds_is_an_outage(perform, monkeypatch):
+    monkeypatch.setattr(Seats, "await_service", lambda _, node, __: asyncio.sleep(99 * (node == "n2")))
+    run = perform([FIRST], (), "repeat: 2")
+    assert run.violated == ("recovery",)
+    assert len(story.rounds(run.events)) == 1
