@@ -20,7 +20,7 @@ class LogFollower:
 
     def __init__(self, container: Container, log: NodeLog) -> None:
         log.path.parent.mkdir(parents=True, exist_ok=True)
-        stream = container.attach(stream=True)
+        stream = container.attach(stream=True, demux=True)
         self._thread = threading.Thread(target=_copy, args=(stream, log), name="container log", daemon=True)
         self._thread.start()
 
@@ -29,10 +29,14 @@ class LogFollower:
         self._thread.join(DRAIN_BUDGET_S)
 
 
-def _copy(stream: Iterable[bytes], log: NodeLog) -> None:
-    redactor = StreamRedactor()
+def _copy(stream: Iterable[tuple[bytes | None, bytes | None]], log: NodeLog) -> None:
+    # Standard output and standard error each wait for the end of their line, or one would tear the other's lines.
+    redactors = StreamRedactor(), StreamRedactor()
     with contextlib.suppress(OSError):
         log.path.touch()
-        for chunk in stream:
-            log.append(redactor.feed(chunk))
-        log.finish(redactor.finish())
+        for chunks in stream:
+            for redactor, chunk in zip(redactors, chunks, strict=True):
+                if chunk:
+                    log.append(redactor.feed(chunk))
+        for redactor in redactors:
+            log.finish(redactor.finish())

@@ -2,10 +2,12 @@
 
 import random
 import string
+from types import SimpleNamespace
 
 import pytest
 
 import checker
+from cluster.places.docker.log_follower import LogFollower
 from cluster.places.processes import log_limits
 from cluster.places.processes.node_log import NodeLog
 from fencepost.report import log_lines, node_logs, timed_log
@@ -59,6 +61,12 @@ async def test_a_reader_gets_each_line_once_while_the_file_is_cut(tmp_path, mask
     log.begin()
     log.append(b"restarted\n")
     assert log.tail().splitlines()[1:] == ["  restarted"]
+
+
+def test_a_containers_flood_does_not_tear_the_lines_of_its_other_stream(tmp_path):
+    chunks = [(b"appen", None), (None, RARE), (b"ded\n", None)]
+    LogFollower(SimpleNamespace(attach=lambda **_: chunks), log := NodeLog(tmp_path / "node.log")).drain()
+    assert log.path.read_bytes() == RARE + b"appended\n"
 
 
 @pytest.mark.parametrize("judged", [True, False])
