@@ -10,8 +10,10 @@ import statistics
 import time
 from collections.abc import Collection, Sequence
 
+from checker.parallel import usable_cpus
 from fencepost.locktest.planning.agenda import Agenda
 from fencepost.locktest.planning.next_cases import STARVED, Job, Value
+from fencepost.locktest.running.load import CLUSTER_CORES_MAX
 
 #: Until the request cases of a replicated service have run for this long, their traces show how many end in a second.
 RATE_KNOWN_S = 30
@@ -20,6 +22,7 @@ RATE_KNOWN_S = 30
 class Forecast:
     def __init__(self, agenda: Agenda) -> None:
         self._agenda = agenda
+        self._clusters_min = max(1, usable_cpus() // CLUSTER_CORES_MAX)
         #: When the first run of each case began.
         self._began_s: dict[str, float] = {}
         #: When each trace ended.
@@ -39,7 +42,7 @@ class Forecast:
         """Write the estimates to the agenda."""
         agenda = self._agenda
         agenda.needed_s = None
-        agenda.required_s = 0
+        agenda.required_s = self._planned_required_s(waiting, running)
         agenda.owed_s = _owed_s([*waiting, *running])
         agenda.beyond_limit = []
         ends_s = [0.0]
@@ -56,6 +59,12 @@ class Forecast:
                 ends = self._request_ends(begun, queue)
             ends_s += (end_s for _, end_s in ends)
         agenda.needed_s = max(ends_s)
+
+    def _planned_required_s(self, waiting: Sequence[Job], running: Collection[Job]) -> float:
+        """Return the seconds of the required faults as planned. A short test may end before it has measured one."""
+        left_s = [self._left_s(job) for job in running if job.required]
+        queued_s = sum(job.seconds for job in waiting if job.required)
+        return (sum(left_s) + queued_s) / max(len(left_s), self._clusters_min)
 
     def _cluster_ends(self, begun: Sequence[Job], queue: Sequence[Job], clusters: int) -> list[tuple[Job, float]]:
         ends = [(job, self._left_s(job)) for job in begun]

@@ -23,6 +23,8 @@ class CaseProgress(Status):
         self._advanced_s = 0.0
         self._explores = explores
         self._announced = (0, 0.0, False)
+        #: The latest estimate of the required faults, and whether they would not fit when it was made.
+        self._required_s, self._lacks_time = 0.0, False
         self._warned = False
 
     def line(self) -> str:
@@ -75,12 +77,14 @@ class CaseProgress(Status):
         """Return how long the whole test takes and what its limit leaves out; None if the user knows that already."""
         agenda = self._state.agenda
         (total, earlier_s, limited) = self._announced
+        if agenda.required_s != self._required_s:  # it is renewed only when a case ends
+            self._required_s, self._lacks_time = agenda.required_s, agenda.required_s > max(0, agenda.spare_s)
+        owes_warning = self._lacks_time and not self._warned
         if agenda.needed_s is None or self._explores:
-            return None
+            return self._required_faults().strip() if owes_warning else None
         whole_s = self.elapsed_s + agenda.needed_s
         cut = {case.name: case.row for case in agenda.beyond_limit}
         alike = math.isclose(total, agenda.total, rel_tol=0.1) and math.isclose(earlier_s, whole_s, rel_tol=0.3)
-        owes_warning = self._lacks_time() and not self._warned
         if alike and (limited or not cut) and not owes_warning:
             return None
         self._announced = agenda.total, whole_s, bool(cut)
@@ -99,13 +103,10 @@ class CaseProgress(Status):
         if not agenda.required_s:
             return ""
         text = f"The node faults that a verdict requires take {about(self.elapsed_s + agenda.required_s)} in all"
-        if not self._lacks_time():
+        if not self._lacks_time:
             return f"{text}. "
         self._warned = True
         return f"{text}, which is more than --for allows{time_needed.report(self.elapsed_s + agenda.required_s)}. "
-
-    def _lacks_time(self) -> bool:
-        return self._state.agenda.required_s > max(0, self._state.agenda.spare_s)
 
     def _rows_left_out(self, cut: Mapping[str, str]) -> list[str]:
         """Return the kinds of fault of which no case will run. `cut` has the row of each case that is left out."""

@@ -45,6 +45,14 @@ def test_the_required_faults_get_their_own_estimate_and_a_warning_if_they_do_not
         assert [word in forecast for word in (" 5 min", " 15 min", "--for")] == [True, True, warns]
 
 
+def test_a_lack_of_time_is_reported_once_before_any_measurement_but_not_for_an_ageing_estimate():
+    progress, agenda, _ = started()
+    warned = []
+    for agenda.required_s, agenda.spare_s in ((60, 70), (60, 50), (55, 40), (50, 30)):
+        warned.append(bool(progress.forecast()))
+    assert warned == [False, False, True, False]
+
+
 def test_a_changed_total_duration_or_cut_is_announced():
     progress, agenda, _ = started()
     for name, value in (("needed_s", 540), ("total", 247), ("needed_s", 960), ("beyond_limit", [agenda.open["d"]])):
