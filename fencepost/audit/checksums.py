@@ -5,6 +5,7 @@ audit/audit.html             the human-readable report
       statement.json.sig     its detached SSH signature, if signed
       statement.dsse.json    the statement in a DSSE envelope, if signed
       SHA256SUMS             checksums of all other files, in the format of `sha256sum --check`
+      earlier-bugs/          the scenarios that replay the baseline's bugs
       runs/                  a store; each run has a certificate for the verdicts that can be proved
 """
 

@@ -17,7 +17,6 @@ from urllib.parse import quote
 #: A path starts after anything but a part of a longer path or URL. JSON has escapes such as \n before it.
 _START = rb"(?:(?<![\w.~-])|(?<=\\[nt]))"
 _END = rb"(?![\w-]|\.\w)(?P<entry>/[\w.-]*)?"
-_SCENARIOS = ("scenario.yaml", "repro.yaml")
 
 
 def remove(folder: Path, files: str = "**/*") -> list[Path]:
@@ -44,7 +43,7 @@ def remove(folder: Path, files: str = "**/*") -> list[Path]:
         if b"\0" in content or _is_tested_code(file, folder) or not os.access(file, os.W_OK):
             left.append(file)
         else:  # in place, since the cases of a test share files through hard links
-            file.write_bytes(pattern.sub(in_scenario if file.name in _SCENARIOS else rb"~\g<entry>", content))
+            file.write_bytes(pattern.sub(in_scenario if file.suffix == ".yaml" else rb"~\g<entry>", content))
     return left
 
 

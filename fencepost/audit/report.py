@@ -9,10 +9,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import msgspec
+
 from checker.severity import harm_of
 from cluster.code_identity import Subject
 from fencepost import version, vocabulary
 from fencepost.audit import gaps
+from fencepost.audit.fault_table import FaultTable
+from fencepost.audit.overview import Overview
 from fencepost.audit.result import AuditedRun, Result
 from fencepost.audit_folder import SUMS
 from fencepost.command_hints import NAME
@@ -45,6 +49,11 @@ class Audit:
     only_safety: bool = False
     #: The stored files that still name the user's home directory.
     private: Sequence[Path] = ()
+    baseline_table: FaultTable | None = None
+
+    @property
+    def overview(self) -> Overview:
+        return Overview(self.result.table or FaultTable(), self.baseline_table)
 
     @property
     def worse(self) -> list[str]:
@@ -67,7 +76,10 @@ class Audit:
         found: dict[str, tuple[BugEntry, AuditedRun]] = {}
         for run in self.result.runs:
             for entry in () if run.planted else _bugs(run):
-                found.setdefault(entry.id or entry.sentence, (entry, run))
+                kinds = {known.diagnosis or known.claim for known, _ in found.values()}
+                # A replay's entry has no ID by which to recognize it.
+                if not (self.result.is_replay(run) and (entry.diagnosis or entry.claim) in kinds):
+                    found.setdefault(entry.id or entry.sentence, (entry, run))
         return sorted(found.values(), key=lambda pair: not pair[0].safety)
 
     def limits(self) -> list[str]:
@@ -100,7 +112,7 @@ class Audit:
     def facts(self) -> Mapping[str, str | None]:
         return {
             "sha256": self.subject.sha256,
-            "compared with": self.baseline or "nothing",
+            "baseline": self.baseline or "none",
             "suite, seed": f"{self.summary.name}, {self.seed}",
             "runs": str(len(self.summary.entries)),
             "Fencepost": version.own(),
@@ -123,6 +135,8 @@ class Audit:
                 "failOn": "safety" if self.only_safety else "any",
                 "ran": list(self.ran),
                 "gotWorse": self.worse,
+                "lessThanBaseline": list(self.result.shortfalls),
+                "earlierBugs": msgspec.to_builtins(self.result.earlier),
                 "distrust": self.result.distrust,
                 "tests": [scope.to_dict() for scope in self.result.scopes],
                 "untested": [*self.untested, *self.result.gaps],

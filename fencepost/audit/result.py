@@ -7,16 +7,22 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from checker.severity import worst_first
 from cluster.plurals import counted
+from fencepost import vocabulary
+from fencepost.audit.earlier_bugs import EarlierBug, Fate
+from fencepost.audit.fault_table import FaultTable
 from fencepost.audit.scope import Scope
 from fencepost.locktest.results.result import LockTestResult
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.suites import lock_test_failures, sanity_checks, tolerance
+from fencepost.suites.summary import violated
 
 #: in-toto's result values. WARNED means "passed with warnings", so an inconclusive audit is FAILED.
 PASSED, WARNED, FAILED = "PASSED", "WARNED", "FAILED"
+_CLEAN = "showed no violation"
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +87,18 @@ class AuditedRun:
 @dataclass(frozen=True, slots=True)
 class Result:
     runs: Sequence[AuditedRun]
+    #: None for an audit of an earlier release, which required no faults.
+    table: FaultTable | None = None
+    #: What the baseline tested and this audit did not.
+    shortfalls: Sequence[str] = ()
+    earlier: Sequence[EarlierBug] = ()
+
+    @property
+    def basics_not_run(self) -> list[str]:
+        return [] if self.table is None else list(self.table.missing())
+
+    def is_replay(self, run: AuditedRun) -> bool:
+        return any(run.folder in bug.runs for bug in self.earlier)
 
     @property
     def distrust(self) -> list[str]:
@@ -90,7 +108,8 @@ class Result:
 
     @property
     def value(self) -> str:
-        return FAILED if self.distrust else _worst(self.runs)
+        value = FAILED if self.distrust else _worst(self.runs)
+        return WARNED if value == PASSED and any(self._omissions()) else value
 
     @property
     def open_bugs(self) -> list[str]:
@@ -124,6 +143,8 @@ class Result:
     def headline(self, subject: str, regression: str | None = None, *, brief: bool = False) -> str:
         """Return the reason for the result in one line. A `brief` one leaves out the tests' caveats."""
         outcome = self._outcome(regression)
+        if omissions := "; ".join(self._omissions()):
+            outcome += f", but {omissions}" if outcome == _CLEAN else f"; {omissions}"
         filtered = sum(bool(scope.only) for scope in self.scopes)
         if brief and filtered:
             outcome += f" ({counted(filtered, 'test')} filtered)"
@@ -141,7 +162,9 @@ class Result:
         """Return the reason for `value`, apart from runs that are not tied. It has no verdict word of its own."""
         violating = [run.entry for run in self.runs if run.entry.status is Status.VIOLATION]
         if any(entry.known is None for entry in violating):
-            return regression or "showed a violation"
+            claims = (claim for entry in violating if entry.known is None for claim in violated(entry))
+            worst = [f" ({vocabulary.bug(claim)})" for claim in sorted(claims, key=worst_first)]
+            return "".join([regression or "showed a violation", *worst[:1]])
         if self.value == FAILED:
             failed = (f"{run.entry.name}: {run.entry.status}" for run in self.runs if run.result == FAILED)
             return f"has incomplete evidence ({next(failed, None) or self.distrust[0]})"
@@ -150,7 +173,16 @@ class Result:
         if self.open_bugs:
             return f"showed {counted(len(self.open_bugs), 'known open bug')}"
         weaknesses = " and ".join(self._weaknesses())
-        return f"showed no violation, but {weaknesses}" if weaknesses else "showed no violation"
+        return f"{_CLEAN}, but {weaknesses}" if weaknesses else _CLEAN
+
+    def _omissions(self) -> Iterator[str]:
+        """Yield each reason why runs that all pass would not answer whether the subject may ship."""
+        if missing := self.basics_not_run:
+            yield f"basic faults were not run ({', '.join(missing)})"
+        if self.shortfalls:
+            yield "less ran than in the baseline"
+        if unseen := sum(bug.fate is Fate.NOT_SEEN for bug in self.earlier):
+            yield f"no fix was shown for {counted(unseen, 'earlier bug')}"
 
     def _weaknesses(self) -> Iterator[str]:
         if unsupported := dict.fromkeys(kind for scope in self.scopes for kind in scope.unsupported):
@@ -173,11 +205,19 @@ class Result:
             },
             "subjectTied": self.tied,
             "openBugs": self.open_bugs,
+            **(
+                {} if self.table is None else {"faults": self.table.to_dict(), "basicFaultsNotRun": self.basics_not_run}
+            ),
         }
 
     @property
     def _real(self) -> list[AuditedRun]:
         return [run for run in self.runs if not run.planted]
+
+
+def table_of(runs: Sequence[AuditedRun]) -> FaultTable:
+    """Return the table of the runs without planted bugs. Raises ScenarioError, UserError."""
+    return FaultTable(RunFolder(run.entry.folder) for run in runs if run.entry.folder and not run.planted)
 
 
 def _worst(runs: Sequence[AuditedRun]) -> str:

@@ -15,8 +15,12 @@ from cluster.code_identity import Subject
 from fencepost import audit_folder
 from fencepost.atomic_files import write_json, write_text
 from fencepost.audit import checksums, gaps, home_paths, signing
+from fencepost.audit.baseline import Baseline
+from fencepost.audit.bug_replays import BugReplays
+from fencepost.audit.fault_table import FaultTable
+from fencepost.audit.overview import Overview
 from fencepost.audit.report import Audit
-from fencepost.audit.result import AuditedRun, Result
+from fencepost.audit.result import AuditedRun, Result, table_of
 from fencepost.exits import UserError
 from fencepost.histories import certificates
 from fencepost.locktest.clusters import upgrades
@@ -53,32 +57,40 @@ def run(
     """
     _check_output(out, key)
     subject, reference = release_artefacts.identify(artefact)
-    before = [] if baseline is None else _baseline(baseline)
+    before = None if baseline is None else Baseline(baseline)
     planned = _with_subject(suite.collect(paths, seed), reference, previous)
     scenarios = _scenarios(planned)
     if previous is not None:
         _check_upgrade(scenarios, previous)
     store = _create_store(out)
-    entries = runner.run(Plan(planned, seed=seed), Journal(None, seed), store, console, jobs, split_tests=False)
-    entries = [tolerance.safety_only(entry) if only_safety else entry for entry in entries]
+    journal = Journal(None, seed)
+    entries = runner.run(Plan(planned, seed=seed), journal, store, console, jobs, split_tests=False)
+    subject = _as_built(subject, entries)
+    after = index.runs(store, keep=False)
+    real = [scenario for entry, scenario in scenarios if not entry.planted]
+    replayed = BugReplays(out, subject, real, console, journal.interrupted)
+    for report in before.reports if before else ():
+        replayed.add(report)
+    entries = [tolerance.safety_only(entry) if only_safety else entry for entry in (*entries, *replayed.entries)]
     (store / "latest").unlink(missing_ok=True)
     if not keep_data:
         server_data.discard_in_store(store)
-    subject = _as_built(subject, entries)
-    result = _result(entries, subject, scenarios)
-    after = index.runs(store, keep=False)
+    runs = _audited(entries, subject, scenarios)
+    table = table_of(runs)
+    result = Result(runs, table, _shortfalls(table, after, before) if before else (), replayed.bugs)
     audit = Audit(
         subject,
         Summary(suite.title(paths), tuple(entries), tuple(result.distrust)),
         result,
-        comparison.compare(before, after) if before else [],
-        None if baseline is None else _describe(baseline, before),
+        comparison.compare(before.runs, after) if before else [],
+        before.describe() if before else None,
         seed,
         sorted({f"{one.label} at {one.place}" for one in after if one.label}),
         _untested(result, scenarios),
         only_safety,
+        baseline_table=before.table if before else None,
     )
-    return _write(audit, out, after, key)
+    return _write(audit, out, index.runs(store, keep=False), key)
 
 
 def _check_output(out: Path, key: Path | None) -> None:
@@ -109,9 +121,16 @@ def _create_store(out: Path) -> Path:
     return store
 
 
-def _result(entries: Sequence[Entry], subject: Subject, scenarios: Sequence[tuple[SuiteEntry, Scenario]]) -> Result:
+def _audited(
+    entries: Sequence[Entry], subject: Subject, scenarios: Sequence[tuple[SuiteEntry, Scenario]]
+) -> list[AuditedRun]:
     planted = {one.file for one, scenario in scenarios if one.planted or scenario.mutant}
-    return Result([AuditedRun.of(entry, str(subject.sha256), planted=entry.file in planted) for entry in entries])
+    return [AuditedRun.of(entry, str(subject.sha256), planted=entry.file in planted) for entry in entries]
+
+
+def _shortfalls(table: FaultTable, runs: Sequence[index.Run], baseline: Baseline) -> list[str]:
+    scenarios = (f"the scenario {name} did not run" for name in baseline.left_out(runs))
+    return [*Overview(table, baseline.table).shortfalls(), *scenarios]
 
 
 def _untested(result: Result, scenarios: Sequence[tuple[SuiteEntry, Scenario]]) -> list[str]:
@@ -130,19 +149,6 @@ def _write(audit: Audit, out: Path, runs: Sequence[index.Run], key: Path | None)
     if key is not None:
         signing.sign(out, key)
     return audit
-
-
-def _baseline(path: Path) -> list[index.Run]:
-    runs = index.runs(audit_folder.runs_of(path), keep=False)
-    if not runs:
-        found = "has no runs" if path.exists() else "does not exist"
-        raise UserError(f"--baseline: {path} {found}; expected an earlier audit or a store")
-    return runs
-
-
-def _describe(baseline: Path, runs: Sequence[index.Run]) -> str:
-    compared = comparison.labels(comparison.newest_builds(runs))
-    return f"{baseline} ({'; '.join([*compared, *comparison.ambiguities(runs)])})"
 
 
 def _scenarios(planned: Sequence[SuiteEntry]) -> list[tuple[SuiteEntry, Scenario]]:

@@ -22,8 +22,9 @@ from checker.history import HistoryError
 from cluster.code_identity import Subject
 from fencepost import audit_folder
 from fencepost.atomic_files import document
-from fencepost.audit import checksums, signing
-from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result
+from fencepost.audit import checksums, signing, subject_check
+from fencepost.audit.earlier_bugs import EarlierBug, Fate
+from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result, table_of
 from fencepost.exits import Exit, UserError
 from fencepost.locktest.results import result as lock_test
 from fencepost.locktest.results.result import LockTestResult, State
@@ -34,7 +35,7 @@ from fencepost.runs.results.caveats import caveats
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import StoredRun
-from fencepost.scenario import ScenarioError
+from fencepost.scenario import ScenarioError, release_artefacts
 from fencepost.store import index
 from fencepost.suites import tolerance
 from fencepost.suites.entry_runner import entry_of
@@ -71,6 +72,10 @@ class _Predicate(msgspec.Struct, rename="camel"):
     untested: list[str] = []
     #: None in the formats that did not state the scope of tests.
     tests: list[_ListedTest] | None = None
+    #: None in the formats without a table of faults.
+    faults: dict[str, Any] | None = None
+    less_than_baseline: list[str] = []
+    earlier_bugs: list[EarlierBug] = []
 
 
 class _Statement(msgspec.Struct):
@@ -80,15 +85,21 @@ class _Statement(msgspec.Struct):
 
 @dataclass
 class Verification:
-    """The result of `audit verify`. It passes if `problems` is empty. `facts` are (label, text) lines to print."""
+    """The result of `audit verify`. It passes without `problems` or a `mismatch`. `facts` are lines to print."""
 
     problems: list[str] = field(default_factory=list)
     facts: list[tuple[str, str]] = field(default_factory=list)
     signed: bool = False
     certified: int = 0
+    #: Why the given artefact is not the audited one.
+    mismatch: str | None = None
 
 
-def verify(folder: Path, signers: Path | None = None, identity: str | None = None) -> Verification:
+def verify(
+    folder: Path, signers: Path | None = None, identity: str | None = None, artefact: str | None = None
+) -> Verification:
+    """Verify an audit, and that it is about `artefact` if that is given. Raises UserError if that cannot be read."""
+    given = None if artefact is None else release_artefacts.identify(artefact)[0]
     found = Verification()
     try:
         statement = msgspec.json.decode((folder / audit_folder.STATEMENT).read_bytes(), type=_Statement)
@@ -98,6 +109,12 @@ def verify(folder: Path, signers: Path | None = None, identity: str | None = Non
         return Verification([f"{folder}: is not a complete audit ({problem})"])
     subject = statement.subject[0]
     found.facts.append(("tested", f"{subject.name} sha256:{subject.digest.get('sha256')}"))
+    if given is not None:
+        digests_stated = [resource.digest.get("sha256") for resource in statement.subject]
+        if mismatch := subject_check.mismatch(given, digests_stated, folder):
+            found.mismatch = f"{artefact} {mismatch}"
+        else:
+            found.facts.append(("subject", f"{artefact} is the audited {given.kind}"))
     secrets = stored_secrets.search([folder])
     found.facts += [
         ("warning", f"{file.relative_to(folder)} {why}: {stored_secrets.ADVICE}") for file, why in secrets.found
@@ -138,7 +155,14 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
     if stated.runs is None:
         derived = {"result": _derive_legacy(store, stated, runs, entries, found)}
     else:
-        result = Result(_listed_runs(stated, subject, entries, found))
+        _check_earlier_bugs(stated, entries, found)
+        audited = _listed_runs(stated, subject, entries, found)
+        try:
+            table = None if stated.faults is None else table_of(audited)
+        except (ScenarioError, UserError, msgspec.ValidationError) as problem:
+            found.problems.append(f"the table of faults cannot be verified: {problem}")
+            return
+        result = Result(audited, table, stated.less_than_baseline, stated.earlier_bugs)
         derived = result.predicate()
         _add_result(result, stated, subject, found)
     predicate = document(folder / audit_folder.STATEMENT)["predicate"]
@@ -177,6 +201,9 @@ def _listed_runs(
             audited.append(AuditedRun.of(entry, subject.digest.get("sha256", ""), planted=listed.planted))
         except (ScenarioError, UserError) as problem:
             found.problems.append(f"{listed.name}: cannot be verified: {problem}")
+    for folder in (folder for bug in stated.earlier_bugs for folder in bug.runs):
+        if folder in entries and entries[folder].status is not Status.VIOLATION:
+            del entries[folder]
     # Only a run without a verdict is ever retried, and so left out of the list.
     found.problems += [
         f"{name}: the statement omits this run ({entry.status})"
@@ -186,10 +213,24 @@ def _listed_runs(
     return audited
 
 
+def _check_earlier_bugs(stated: _Predicate, entries: Mapping[str, Entry], found: Verification) -> None:
+    for bug in stated.earlier_bugs:
+        found.facts.append((bug.fate, bug.describe()))
+        statuses = {entries[folder].status for folder in bug.runs if folder in entries}
+        supported = {Fate.NOT_SEEN}
+        if Status.VIOLATION in statuses:
+            supported.add(Fate.REPRODUCED)
+        elif Status.PASSED in statuses:
+            supported.add(Fate.FIXED)
+        if bug.fate not in supported:
+            found.problems.append(f"{bug.id}: the statement says {bug.fate}, but its replays do not show that")
+
+
 def _add_result(result: Result, stated: _Predicate, subject: _Resource, found: Verification) -> None:
     found.facts += [("planted", run.entry.name) for run in result.runs if run.planted]
     found.facts += [("open bug", name) for name in result.open_bugs]
     _add_scope(result, stated, found)
+    found.facts += [("ran less", line) for line in result.shortfalls]
     found.facts.append(("result", f"{result.value}: {result.headline(subject.name)}"))
 
 

@@ -47,7 +47,8 @@ def audit_run(
     ],
     out: Annotated[Path, typer.Option(metavar="DIR", help="A new directory for the report, statement and runs.")],
     baseline: Annotated[
-        Path | None, typer.Option(metavar="DIR", help="The previous release's audit, or a store of its runs.")
+        Path | None,
+        typer.Option(metavar="DIR", help="The previous release's audit, or a store. Its bugs are replayed."),
     ] = None,
     previous: FromOption = None,
     jobs: Annotated[int, typer.Option("--jobs", "-j", min=1, help="Number of parallel runs.")] = 1,
@@ -92,6 +93,8 @@ def audit_run(
         *(("scope", line) for line in audit.result.extent),
         *(("known limit", line) for line in audit.limits()),
         *(("not tested", line) for line in audit.not_tested()),
+        *(("ran less", line) for line in audit.result.shortfalls),
+        *((bug.fate, bug.describe()) for bug in audit.result.earlier),
         *(("warning", f"{file} names your home directory") for file in private.values()),
         ("what ran", "; ".join(audit.ran) or "nothing"),
         ("found", audit.summary.headline),
@@ -99,6 +102,7 @@ def audit_run(
     ]
     for label, text in lines:
         console.print(Text(indented(f"{label:<12}{text}")), soft_wrap=True)
+    console.print(Text("\n".join(["", *audit.overview.lines(), ""])), soft_wrap=True)
     verdict = Text(indented(f"{audit.result.value}: {audit.title}"), _STYLES[audit.result.value])
     console.print(verdict, soft_wrap=True)
     raise Finished(audit.summary.exit)
@@ -111,6 +115,9 @@ def audit_verify(
         Path | None, typer.Option(metavar="FILE", help="Trusted keys, in SSH's allowed signers format.")
     ] = None,
     identity: Annotated[str | None, typer.Option(metavar="NAME", help="Require a signature by this identity.")] = None,
+    subject: Annotated[
+        str | None, typer.Option(metavar=release_artefacts.METAVAR, help="Require that this is what was audited.")
+    ] = None,
 ) -> None:
     """Check an audit's files and signature, and derive its result again.
 
@@ -118,9 +125,9 @@ def audit_verify(
     """
     if (signers is None) is not (identity is None):
         raise UserError("--signers and --identity must be given together")
-    found = verification.verify(folder, signers, identity)
+    found = verification.verify(folder, signers, identity, subject)
     for label, text in [*found.facts, *(("problem", problem) for problem in found.problems)]:
         print(indented(f"{label:<12}{text}"))
     state = "does not verify" if found.problems else "intact, signed" if found.signed else "intact, not signed"
-    print(f"{folder}: {state}")
-    raise Finished(Exit.VIOLATED if found.problems else Exit.VALID)
+    print(indented(f"{folder}: {state}" + (f"; but {found.mismatch}" if found.mismatch else "")))
+    raise Finished(Exit.VIOLATED if found.problems or found.mismatch else Exit.VALID)

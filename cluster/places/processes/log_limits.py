@@ -68,7 +68,7 @@ class Throttle:
         if len(lines) <= self._allowance:
             self._allowance -= len(lines)
             return notice + lines
-        return notice + b"".join(filter(self._admits, lines.splitlines(keepends=True)))
+        return notice + b"".join(line for line in lines.splitlines(keepends=True) if self._admits(line))
 
     def notice(self) -> bytes:
         """Return a line that counts the lines dropped since the last such line; nothing if there were none."""

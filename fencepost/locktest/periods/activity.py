@@ -80,7 +80,7 @@ class ActivityLog:
         self._knows_leader |= bool(cluster.timeline.leaders)
         for fault in faults:
             self._bands[fault.kind].append((began_s + fault.start_s, began_s + (fault.end_s or length_s)))
-            self._on_leader[fault.kind] += _hits_leader(fault, cluster)
+            self._on_leader[fault.kind] += hits_leader(fault, cluster)
         for fault, outage_s in _outages(history, [fault for fault in faults if fault in cluster.faults]):
             self._outage_s[fault.kind] = max(outage_s, self._outage_s.get(fault.kind, 0))
         for kind, bands in self._bands.items():
@@ -115,7 +115,7 @@ class ActivityLog:
         )
 
 
-def _hits_leader(fault: Fault, cluster: Cluster) -> bool:
+def hits_leader(fault: Fault, cluster: Cluster) -> bool:
     leader = cluster.leader_at(fault.start)
     if leader is None:
         return False

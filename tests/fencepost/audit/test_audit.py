@@ -112,7 +112,9 @@ def test_a_planted_bug_got_worse_and_is_named(audits):
     assert statement["subject"][0]["name"] == "release.whl"
     assert (statement["predicate"]["result"], statement["predicate"]["gotWorse"]) == ("FAILED", ["load"])
     page = (audits / "bad" / "audit.html").read_text()
-    assert "<h1>release.whl is not tied to the runs; the code that ran got worse in 1 of 1 scenarios</h1>" in page
+    assert (
+        "<h1>release.whl is not tied to the runs; the code that ran got worse in 1 of 1 scenarios (two holders)" in page
+    )
     assert "network partitions" in page, "what was not tested"
     [ran] = statement["predicate"]["ran"]
     assert ran.startswith("lockd (every-node-grants)")

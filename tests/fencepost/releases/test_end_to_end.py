@@ -45,7 +45,7 @@ def test_suite_bug_report_and_audit(tmp_path, monkeypatch):
     assert all(f"latch {version} (" in releases for version in ("1.0", "1.1", "1.2"))
 
     git(repository, "checkout", "-q", "v1.0")
-    for version, code, result in [("1.1", 1, "FAILED"), ("1.2", 0, "PASSED")]:
+    for version, code, result in [("1.1", 1, "FAILED"), ("1.2", 0, "WARNED")]:
         out, wheel = tmp_path / f"audit-{version}", wheel_of(tmp_path, version)
         assert f"latch {version}" in fencepost(code, "audit", "chaos/load.yaml", "--subject", wheel, "--out", out)
         assert json.loads((out / "statement.json").read_text())["predicate"]["subjectTied"]

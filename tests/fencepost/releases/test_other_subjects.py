@@ -23,5 +23,5 @@ def test_an_audit_runs_the_image_that_it_names(tmp_path):
     assert team.fencepost(tmp_path, "audit", "s.yaml", "--subject", image, "--out", "a")[0] == 0
     stated = statement(tmp_path / "a")
     assert engine().images.get(image).id == f"sha256:{stated['subject'][0]['digest']['sha256']}"
-    assert stated["predicate"]["result"] == "PASSED"
-    assert team.fencepost(tmp_path, "audit", "verify", "a")[0] == 0
+    assert (stated["predicate"]["result"], stated["predicate"]["subjectTied"]) == ("WARNED", True), "it has no faults"
+    assert team.fencepost(tmp_path, "audit", "verify", "a", "--subject", image)[0] == 0

@@ -178,4 +178,4 @@ def test_an_audit_of_a_lock_test_verifies(broken, tmp_path, version, code):
     run(code, "audit", "chaos/test.yaml", "--subject", wheel_of(tmp_path, version), "--out", out, cwd=broken)
     done = fencepost("audit", "verify", out)
     assert (done.returncode, "FAILED" in done.stdout) == (0, bool(code)), done.stdout
-    assert ("WARNED" in done.stdout) == (not code and "lacked CPU" in done.stdout), done.stdout
+    assert ("WARNED" in done.stdout) == (not code), "the filter leaves out basic faults"

@@ -1,0 +1,111 @@
+"""Reads an audit's baseline, which is an earlier audit or a store: its runs, its table and its bugs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+
+from cluster.code_identity import build_digests
+from fencepost import audit_folder
+from fencepost.atomic_files import document
+from fencepost.audit.earlier_bugs import EarlierBug
+from fencepost.audit.fault_table import FaultTable
+from fencepost.exits import UserError
+from fencepost.findings import storage
+from fencepost.locktest.results import result as lock_test
+from fencepost.report import bug_entry
+from fencepost.report.bug_entry import BugEntry
+from fencepost.run_folder import RunFolder
+from fencepost.store import index
+from fencepost.suites import comparison, run_bugs
+
+
+class Report(NamedTuple):
+    """A bug with the file that replays it. `entry` says which of that file's bugs is meant."""
+
+    bug: EarlierBug
+    file: Path
+    entry: BugEntry | None = None
+
+
+class Baseline:
+    """Raises UserError, ScenarioError."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        try:
+            predicate = document(path / audit_folder.STATEMENT).get("predicate", {})
+            self._inherited = msgspec.convert(predicate.get("earlierBugs", []), list[EarlierBug])
+        except (AttributeError, msgspec.ValidationError) as problem:
+            raise UserError(f"--baseline: {path / audit_folder.STATEMENT} is damaged: {problem}") from None
+        stored = index.runs(audit_folder.runs_of(path), keep=False)
+        if not stored:
+            found = "has no runs" if path.exists() else "does not exist"
+            raise UserError(f"--baseline: {path} {found}; expected an earlier audit or a store")
+        replays = {folder for bug in self._inherited for folder in bug.runs}
+        self.runs = [run for run in stored if run.folder not in replays]
+        self._is_audit = bool(predicate)
+        self._tested = self._last_tests()
+        self.table = FaultTable(RunFolder(run.path) for run in self._tested if run.path)
+        self.reports = self._reports()
+
+    def describe(self) -> str:
+        compared = comparison.labels(comparison.newest_builds(self.runs))
+        return f"{self._path} ({'; '.join([*compared, *comparison.ambiguities(self.runs)])})"
+
+    def left_out(self, now: Sequence[index.Run]) -> list[str]:
+        """Return the scenarios of an earlier audit that have no run now. A store has replays and trials too."""
+        ran = {run.scenario for run in now}
+        return sorted({run.scenario for run in self._tested} - ran) if self._is_audit else []
+
+    def _last_tests(self) -> list[index.Run]:
+        """Return the runs without planted bugs. A store grows every night, so only a scenario's last run counts."""
+        real = [run for run in self.runs if run.verdict and not run.copy_of and not _expects_violation(run)]
+        return real if self._is_audit else list({run.scenario: run for run in reversed(real)}.values())
+
+    def _reports(self) -> list[Report]:
+        own = self._findings() or [report for run in self.runs if run.violated for report in _reports_of(run)]
+        inherited = (Report(bug, self._path / bug.story) for bug in self._inherited)
+        first: dict[str, Report] = {}
+        for report in (*own, *inherited):
+            first.setdefault(report.bug.id, report)
+        return list(first.values())
+
+    def _findings(self) -> list[Report]:
+        reports = []
+        for finding in storage.load(self._path / "findings"):
+            example = RunFolder(self._path / "findings" / finding.id)
+            sentence = finding.entry.sentence if finding.entry else finding.id
+            bug = EarlierBug(finding.id, sentence, min(finding.scenarios, default=""), _build(example))
+            reports.append(Report(bug, example.repro, finding.entry))
+        return reports
+
+
+def _expects_violation(run: index.Run) -> bool:
+    return run.verdict == "invalid" and not run.violated
+
+
+def _build(run: RunFolder) -> str:
+    return build_digests(run.components())[0]
+
+
+def _reports_of(run: index.Run) -> Iterator[Report]:
+    if run.path is None or run.copy_of:
+        return
+    folder = RunFolder(run.path)
+    entries = bug_entry.read(run.path)
+
+    def report(name: str, sentence: str, file: Path, entry: BugEntry | None) -> Report:
+        return Report(EarlierBug(name, sentence, run.scenario, _build(folder)), file, entry)
+
+    if lock_test.read(run.path) is not None:
+        by_id = {entry.id: entry for entry in entries}
+        for bug in run_bugs.of_runs([run]):
+            yield report(bug.name, bug.sentence, bug.repro, by_id.get(bug.name))
+        return
+    # Earlier releases stored no entries.
+    for entry in entries or [BugEntry(bug.claim, bug.sentence) for bug in run_bugs.of_runs([run])]:
+        yield report(f"{run.scenario}: {entry.diagnosis or entry.claim}", entry.sentence, folder.repro, entry)

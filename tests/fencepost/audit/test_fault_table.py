@@ -1,0 +1,56 @@
+"""The table blames a fault only for what it can have caused, and counts only faults that took effect."""
+
+import json
+
+import msgspec
+import pytest
+
+import checker
+from fencepost.audit.fault_table import Cell, FaultTable
+from fencepost.audit.overview import Overview
+from fencepost.locktest.results.result import CaseResult, LockTestResult, State
+from fencepost.locktest.results.search_figures import SearchFigures
+from fencepost.run_folder import RunFolder
+from tests.fencepost.audit.test_audit import CALM
+from tests.fencepost.report.renewing import two_holders
+
+FAILED, SHARED = Cell(State.BROKEN), Cell(State.BROKEN, shared=True)
+
+
+def stored(path, faults, repro=""):
+    """Store a run with two holders from 5 s on. `faults` has the start of each kind; a clock jump takes no effect."""
+    run, script = RunFolder(path), two_holders((2, 4))
+    for kind, at_s in faults.items():
+        for action in ("inject", "skipped" if kind == "clock" else "injected"):
+            script.note(at_s, kind, fault=kind, action=action, targets=["c"], evidence="seen")
+    run.history.write_bytes(msgspec.json.Encoder().encode_lines(script.events))
+    run.results.write_text(json.dumps(checker.check(script.events, ["mutual-exclusion"]).to_dict()))
+    run.repro.write_text(CALM + repro)
+    return run
+
+
+@pytest.mark.parametrize(
+    ("faults", "repro", "cells"),
+    [
+        ({"kill": 1, "pause": 9, "clock": 2}, "", {"node kills": FAILED}),
+        ({"kill": 9}, "", {"no fault": FAILED}),
+        ({"kill": 1, "pause": 3}, "", {"node kills": SHARED, "node pauses": SHARED}),
+        ({"kill": 1, "pause": 3}, "reproduces: {needs: [pause]}", {"node pauses": FAILED}),
+    ],
+)
+def test_a_violation_counts_for_the_faults_that_may_have_caused_it(tmp_path, faults, repro, cells):
+    table = FaultTable([stored(tmp_path, faults, repro)])
+    assert {name: row.cells["one holder"] for name, row in table.rows.items() if row.cells} == cells
+    assert "clock jumps" not in table.to_dict()
+
+
+@pytest.mark.parametrize(("kept", "shown"), [(State.HELD, "passed"), (State.BROKEN, "undecided*")])
+def test_a_search_counts_the_faults_of_the_periods_that_it_deleted(tmp_path, kept, shown):
+    search = SearchFigures(0, 9, 1, 900, 41, 0, 0, 0, {"kill": 40, "crash-loop": 1}, {})
+    period = CaseResult("period", "faults", "", kept, guarantees={"mutual-exclusion": kept})
+    test = LockTestResult("lock", "", "", 0, 1, "", {}, [], [], [], {}, [period], search=search)
+    (tmp_path / "test.json").write_bytes(msgspec.json.encode(test))
+    (tmp_path / "scenario.yaml").write_text("library: etcd3gw\ntest: {}\n")
+    table = FaultTable([RunFolder(tmp_path)])
+    assert [word.text for word in Overview(table).rows[0]] == ["node kills", "41", shown]
+    assert list(table.missing()) == ["partitions", "node pauses"]
