@@ -334,7 +334,8 @@ class Nemesis:
         return fault if await self._change(self._apply(injector, fault)) else None
 
     async def _apply(self, injector: FaultInjector, fault: Fault) -> bool:
-        self._ledger.write(Entry(fault.id, fault.kind, "inject", fault.targets, fault.detail))
+        options = dict(fault.explicit.options)
+        self._ledger.write(Entry(fault.id, fault.kind, "inject", fault.targets, fault.detail, options))
         self._active[fault.id] = ActiveFault(fault, self._clock())
         self._record_fault(fault, "inject")
         try:

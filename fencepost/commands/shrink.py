@@ -4,25 +4,32 @@ from __future__ import annotations
 
 import logging
 import time
-from dataclasses import replace
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import Annotated
 
 import typer
+from rich.console import Console
 
-from checker import CLAIMS, Options
+import checker
+from checker import CLAIMS, Finding, Options
+from checker.history import Event
 from cluster import places, systems
-from fencepost import scenario as scenarios
 from fencepost import worker_pools
 from fencepost.atomic_files import write_text
+from fencepost.commands import bug_ids, shrink_to_story
 from fencepost.commands.app import EPILOG, QuietOption, StoreOption, expect_writable, make_console, write_file
 from fencepost.commands.simulation_options import JobsOption, engine_named, seconds, with_mutant
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.report import explanation, operation_diagram, timeline_drawing
+from fencepost.replays.reduction.stored import applies_to
+from fencepost.report import bug_entry, explanation, operation_diagram, timeline_drawing
+from fencepost.run_folder import RunFolder
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
-from fencepost.scenario import adapters
+from fencepost.scenario import Scenario, adapters
+from fencepost.scenario.brief import dump_brief
 from fencepost.shrinking import candidates as simpler
 from fencepost.shrinking import shrink as shrinking
 from fencepost.shrinking.real_nodes import SHRINKING, Trials
@@ -32,7 +39,9 @@ app = typer.Typer()
 
 @app.command(epilog=EPILOG)
 def shrink(
-    scenario: Annotated[Path, typer.Argument(metavar="FILE", help="A failing run's repro.yaml, or a scenario file.")],
+    scenario: Annotated[
+        Path, typer.Argument(metavar="FILE", help="A failing run's repro.yaml, a scenario file, or a bug ID.")
+    ],
     claim: Annotated[
         str | None,
         typer.Option(metavar="CLAIM", help="The claim that must stay violated. Default: the one that `explain` shows."),
@@ -58,12 +67,13 @@ def shrink(
 ) -> None:
     """Minimize a failing scenario.
 
-    Removes and shortens faults, and reduces nodes, clients, keys, operations and time, as long as the same claim stays
-    violated. Writes a scenario for `repro` and two diagrams (Mermaid and SVG). Ctrl-C writes the smallest
-    scenario so far. Exits with 0 if there is a result, and with 2 if the original scenario has shown no violation.
+    A cluster's bug becomes a short story by role, with only the faults that it needs, and is tried on fresh clusters.
+    Otherwise, this removes and shortens faults, and reduces nodes, clients, keys, operations and time, as long as the
+    same claim stays violated. Writes a scenario for `repro` and two diagrams (Mermaid and SVG). Ctrl-C writes the
+    smallest scenario so far. Exits with 0 if there is a result, and with 2 if there is none.
 
-    Scenarios are simulated where possible, which makes the result deterministic. On real nodes, each candidate runs
-    several times before it is rejected, and the result's failure rate is measured.
+    A stored run of a cluster is reduced at its own place. Other scenarios are simulated where possible, which makes the
+    result deterministic. On real nodes, the result's failure rate is measured.
     """
     if claim is not None and claim not in CLAIMS:
         raise UserError(f"--claim: found {claim!r}; expected one of {', '.join(CLAIMS)}")
@@ -72,20 +82,89 @@ def shrink(
         raise UserError(f"--out: found {out}, which is a diagram's name; expected a YAML file, such as small.yaml")
     expect_writable(target)
     console = make_console(False, quiet=quiet)
+    if bug_ids.is_id(scenario):
+        entry, run = bug_ids.find(str(scenario), folder)
+        if run is None:
+            raise UserError(f"{scenario}: this bug has no run to shrink; `fencepost try` shows it")
+        scenario, claim = RunFolder(run).repro, claim or entry.claim
     plan = with_mutant(runner.load(scenario, place=place, seed=seed), mutant)
-    if place is None and places.unfit("sim", systems.create(plan.system, plan.mutant)) is None:
-        plan = replace(plan, place="sim")
-    started = time.monotonic()
+    job = _Job(claim, for_, folder, console)
+    try:
+        with terminable():
+            is_as_stored = place is None and seed is None and mutant is None
+            small = _smallest(plan, job, jobs, may_simulate=place is None, is_as_stored=is_as_stored)
+    except shrinking.NothingToShrinkError as problem:
+        console.print(f"nothing to shrink: {problem}", markup=False, soft_wrap=True)
+        raise Finished(Exit.UNKNOWN) from None
+    except KeyboardInterrupt:
+        console.print("interrupted before shrinking began; nothing was written")
+        raise Finished(Exit.UNKNOWN) from None
+    _write(small, target, job)
+    if quiet:
+        print(target)
+    raise Finished(Exit.VALID)
 
-    def say(line: str) -> None:
-        console.print(f"{time.monotonic() - started:6.1f} s  {line}", markup=False, highlight=False, soft_wrap=True)
+
+@dataclass(frozen=True, slots=True)
+class _Job:
+    claim: str | None
+    limit: str | None
+    store: Path
+    console: Console
+    started: float = field(default_factory=time.monotonic)
+
+    def until(self, plan: Scenario) -> float:
+        return self.started + seconds("--for", self.limit or ("2m" if plan.place == "sim" else "30m"))
+
+    def say(self, line: str) -> None:
+        self.print(f"{time.monotonic() - self.started:6.1f} s  {line}")
+
+    def print(self, line: str) -> None:
+        self.console.print(line, markup=False, highlight=False, soft_wrap=True)
+
+
+@dataclass(frozen=True, slots=True)
+class _Small:
+    """A result, with a run of it. A story's run is stored in `folder`."""
+
+    scenario: Scenario
+    events: Sequence[Event]
+    finding: Finding
+    size: str
+    rate: str | None = None
+    ran_out: bool = False
+    folder: RunFolder | None = None
+
+
+def _smallest(plan: Scenario, job: _Job, jobs: int | None, *, may_simulate: bool, is_as_stored: bool) -> _Small:
+    """Return a story if the bug has one, or else the result of delta debugging."""
+    on_cluster = plan.test is not None or (plan.place != "sim" and applies_to(plan))
+    simulates = may_simulate and places.unfit("sim", systems.create(plan.system, plan.mutant)) is None
+    example = shrink_to_story.example_beside(plan, job.claim) if on_cluster and is_as_stored else None
+    if on_cluster and example is None and (plan.test is not None or not simulates):
+        job.say("replaying the original until it fails")
+        example = shrink_to_story.new_example(plan, job.claim, job.store, job.until(plan))
+    story = example and shrink_to_story.story_of(plan, example, job.store, job.until(plan), job.say)
+    if story:
+        run = story.outcome.folder
+        rate = f"{story.finding.claim} is violated in {story.rate}"
+        return _Small(story.scenario, checker.read(run.history).events, story.finding, story.size, rate, folder=run)
+    if plan.test is not None or (example and time.monotonic() >= job.until(plan)):
+        raise shrinking.NothingToShrinkError("no short story failed reliably in time; the original still replays")
+    if example:
+        job.say("no short story failed reliably; removing parts of the original instead")
+    return _by_parts(replace(plan, place="sim") if simulates else plan, job, jobs)
+
+
+def _by_parts(plan: Scenario, job: _Job, jobs: int | None) -> _Small:
+    claim, say = job.claim, job.say
 
     def observe(step: shrinking.Step) -> None:
         assert shrinker.best is not None
         say(f"{step.what:<21}{shrinking.size(shrinker.best)}")
 
-    budget_s = seconds("--for", for_ or ("2m" if plan.place == "sim" else "30m"))
-    trials = Trials(folder, say, started + budget_s) if plan.place != "sim" else None
+    budget_s = job.until(plan) - time.monotonic()
+    trials = Trials(job.store, say, job.until(plan)) if plan.place != "sim" else None
     if trials is None:
         logging.disable(logging.CRITICAL)
         where = engine_named(None, jobs)
@@ -98,16 +177,11 @@ def shrink(
         )
         shrink_it = partial(trials.shrink, shrinker, plan)
     try:
-        with terminable():
-            best = shrink_it()
-    except shrinking.NothingToShrinkError as problem:
-        console.print(f"nothing to shrink: {problem}", markup=False, soft_wrap=True)
-        raise Finished(Exit.UNKNOWN) from None
+        best = shrink_it()
     except KeyboardInterrupt:
         trials = None
         if shrinker.best is None:
-            console.print("interrupted before shrinking began; nothing was written")
-            raise Finished(Exit.UNKNOWN) from None
+            raise
         best = shrinker.best
     except worker_pools.LOST:
         if shrinker.best is None:
@@ -120,31 +194,35 @@ def shrink(
     rate, ran_out = None, shrinker.out_of_time
     if trials is not None:
         try:
-            with terminable():
-                best, rate = trials.confirm(shrinker.accepted, ran_out=ran_out)
+            best, rate = trials.confirm(shrinker.accepted, ran_out=ran_out)
         except KeyboardInterrupt:
             rate = "not measured: interrupted"
     small = best.scenario if best.results is None else best.scenario.as_regression_test(best.results)
-    write_file(target, partial(write_text, text=scenarios.dump(adapters.moved(small, target))))
     finding = simpler.finding(best)
     assert finding is not None
-    options = Options(small.clock_error, promises=adapters.promises(small))
-    explained = explanation.explain_finding(finding.claim, finding, best.events, options)
+    return _Small(small, best.events, finding, f"{shrinking.size(best)}, after {shrinker.tried} runs", rate, ran_out)
+
+
+def _write(small: _Small, target: Path, job: _Job) -> None:
+    scenario, finding = small.scenario, small.finding
+    write_file(target, partial(write_text, text=dump_brief(scenario, target)))
+    options = Options(scenario.clock_error, promises=adapters.promises(scenario))
+    explained = explanation.explain_finding(finding.claim, finding, small.events, options)
     pictures = {
-        ".mmd": operation_diagram.mermaid(best.events, finding),
+        ".mmd": operation_diagram.mermaid(small.events, finding),
         ".svg": timeline_drawing.svg(explained, alone=True),
     }
     for suffix, picture in pictures.items():
         write_file(target.with_suffix(suffix), partial(write_text, text=picture))
-    console.print(f"\n{finding.message}\n", markup=False, highlight=False, soft_wrap=True)
-    took = time.monotonic() - started
-    console.print(f"smallest    {shrinking.size(best)}, after {shrinker.tried} runs in {took:.0f} s", markup=False)
-    if ran_out:
-        console.print("stopped     at the time limit, with candidates left; allow more with --for")
-    beside = " and ".join(str(target.with_suffix(suffix)) for suffix in pictures)
-    console.print(f"written     {target}, {beside}", markup=False, soft_wrap=True)
-    if quiet:
-        print(target)
-    if rate is not None:
-        console.print(f"rate        {rate}", markup=False, highlight=False, soft_wrap=True)
-    raise Finished(Exit.VALID)
+    if small.folder is None:
+        job.print(f"\n{finding.message}\n")
+    else:
+        job.print("")
+        bug_entry.show(bug_entry.read(small.folder.path)[0].lines(), job.console)
+        job.print(f"\nreport      {small.folder.report}")
+    job.print(f"smallest    {small.size} ({time.monotonic() - job.started:.0f} s)")
+    if small.ran_out:
+        job.print("stopped     at the time limit, with candidates left; allow more with --for")
+    job.print(f"written     {target}, {' and '.join(str(target.with_suffix(suffix)) for suffix in pictures)}")
+    if small.rate is not None:
+        job.print(f"rate        {small.rate}")

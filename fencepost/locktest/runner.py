@@ -25,7 +25,7 @@ from fencepost.atomic_files import is_unwritable, unwritable, write_json, write_
 from fencepost.console.progress import Status, shown
 from fencepost.diagnosis import client_traces
 from fencepost.exits import Exit, UserError
-from fencepost.locktest import strategies
+from fencepost.locktest import bug_stories, strategies
 from fencepost.locktest.cases.case_scenario import Cause
 from fencepost.locktest.checkpoints import Checkpoints, FileBugs
 from fencepost.locktest.clusters import dask_batches, worker
@@ -40,6 +40,7 @@ from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.running import case_directories, fixed_addresses, kept_data
 from fencepost.locktest.running.case_executor import logged
 from fencepost.locktest.strategies import Context, Strategy
+from fencepost.replays.reduction.stored import BUDGET_S, applies_to
 from fencepost.report.bug_entry import WIDTH
 from fencepost.runs import event_loop, userns_fork
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable
@@ -104,6 +105,7 @@ def run(
                     if test.interrupts.first is None:
                         with disk_space.reserved(folder.path):
                             event_loop.run(test.run(console))
+                            test.reduce(console)
                     done, outcome = test.write(scenario)
                     if outcome.signal != test.interrupts.first:  # it came during the writing, and must not exit with 0
                         done, outcome = test.write(scenario)
@@ -158,6 +160,10 @@ class _Test:
         self._ended: list[tuple[Exit, str]] = []
         #: The message about a full disk, if that ended the test.
         self.shortage: str | None = None
+        self._stories = bug_stories.BugStories(strategy.subject, context.folder)
+        #: When the stories must end, and the timeout of the cases, which end sooner if stories follow.
+        self._deadline_s = self._state.agenda.deadline_s
+        self._timeout: asyncio.Timeout | None = None
 
     async def run(self, console: Console) -> None:
         interrupts = self.interrupts
@@ -220,9 +226,33 @@ class _Test:
                     terminal.show_confirmed(failure, console)
                 printed |= ids
             self.progress.bugs = len(so_far.failures)
+            if self._stories.wanted(so_far, log, self.checkpoints.known):
+                self._keep_time_for_stories()
             if self._exit_first and any(part.tolerated is None for part in so_far.parts):
                 work.cancel()
                 return
+
+    def _keep_time_for_stories(self) -> None:
+        agenda, timeout = self._state.agenda, self._timeout
+        if timeout is None or (ends := timeout.when()) is None or agenda.deadline_s < self._deadline_s:
+            return
+        kept_s = min(BUDGET_S, bug_stories.SHARE * agenda.spare_s)
+        with contextlib.suppress(RuntimeError):  # the cases have just ended
+            timeout.reschedule(ends - kept_s)
+            agenda.deadline_s -= kept_s
+
+    def reduce(self, console: Console) -> None:
+        """Find the stories of a cluster's bugs in the time that is left. The bugs are stored first."""
+        log = self._state.log
+        on_cluster = any(run.causes and applies_to(run.attempt.outcome.scenario) for run in log.runs)
+        if self.interrupts.first or self.shortage or not on_cluster:
+            return
+        so_far = self._summarize(self._state)
+        self.checkpoints.store(self._strategy.replayable(so_far, self.checkpoints.scenario))
+        wanted = self._stories.wanted(so_far, log, self.checkpoints.known)
+        doing, self.progress.doing = self.progress.doing, "trying short stories"
+        self._stories.find(wanted, self._deadline_s, self.interrupts, lambda line: console.print(Text(indented(line))))
+        self.progress.doing = doing
 
     async def _result_with_only(self, causes: set[Cause]) -> LockTestResult:
         """Return the result so far, without the violations that still await their confirmation."""
@@ -238,7 +268,7 @@ class _Test:
         asyncio.get_running_loop().run_in_executor(None, importlib.import_module, "networkx")
         async with (
             worker.forks() as source,
-            _within(self._state.agenda.spare_s),
+            _within(self._state.agenda.spare_s) as self._timeout,
             shared_launcher(fork=self._strategy.subject.forks, cover=True),
         ):
             worker.source.set(partial(dask_batches.started, context.dask, context.folder) if context.dask else source)
@@ -262,9 +292,14 @@ class _Test:
         done = self._strategy.completed(self._summarize(self._state), scenario)
         examples = {one.folder for one in (*done.parts, *done.unconfirmed)} | {one.folder for one in done.overlaps}
         bug_entries.store(done, folder.path)
+        if (retold := self._stories.applied_to(done)) != done:  # the original runs keep their own entries
+            done = retold
+            bug_entries.store(done, folder.path)
         for attempt in (*(run.attempt for run in log.runs), *log.repeated_checks.values()):
             if attempt.relative_to(folder.path) in examples:
                 case_directories.write_reports(attempt.outcome)
+        for story in self._stories.runs:
+            case_directories.write_reports(story)
         write_json(folder.path / result.FILE, msgspec.to_builtins(done))
         write_text(folder.report, html_report.render(done, folder.path))
         checked = (run.attempt.outcome.results for run in confirmation.representative_runs(log))
@@ -302,12 +337,12 @@ def _show_unconfirmed(log: RunLog, announced: set[str], console: Console) -> Non
 
 
 @contextlib.asynccontextmanager
-async def _within(seconds: float) -> AsyncIterator[None]:
+async def _within(seconds: float) -> AsyncIterator[asyncio.Timeout]:
     """Cancel the block after `seconds`, which may be infinite, and go on after it."""
     timeout = asyncio.timeout(seconds if math.isfinite(seconds) else None)
     try:
         async with timeout:
-            yield
+            yield timeout
     except TimeoutError:
         if not timeout.expired():
             raise

@@ -166,7 +166,7 @@ class ClusterSearch:
         self.subject = subject
         self.state = LockTestState(RunLog(), context.agenda(subject))
         self.progress: CaseProgress = SearchProgress(self.state, subject.spec.limit_s, lambda: self._searcher)
-        # The searcher stops by itself, once it has confirmed and reduced its bug.
+        # The searcher stops by itself, once it has confirmed its bug.
         self.stops_at_first_bug = False
         self.stop_reason = "-x ended the test early"
         self._context = context

@@ -25,9 +25,9 @@ from fencepost.scenario.reproduces import Reproduces
 TRIES = 4
 
 
-def try_once(scenario: Scenario, bug: Reproduces, store: Path) -> Trial:
-    """Run the scenario quietly on a fresh cluster, until it shows the bug. Raises UserError."""
-    return judge(runner.run(scenario, store, Console(quiet=True), summary=False, stop_at=bug.checks), bug)
+def try_once(scenario: Scenario, bug: Reproduces, store: Path, *, until: float = math.inf) -> Trial:
+    """Run the scenario quietly on a fresh cluster, until it shows the bug or the time is up. Raises UserError."""
+    return judge(runner.run(scenario, store, Console(quiet=True), summary=False, stop_at=bug.checks, until=until), bug)
 
 
 def replay(

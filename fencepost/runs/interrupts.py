@@ -11,11 +11,13 @@ import asyncio
 import contextlib
 import faulthandler
 import logging
+import math
 import os
 import signal
 import sys
 import threading
-from collections.abc import Coroutine, Iterator
+import time
+from collections.abc import Coroutine, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -43,9 +45,14 @@ class Interrupts:
         self._folder: Path | None = None
         self._body: asyncio.Task[None] | None = None
 
-    async def over(self, body: Coroutine[Any, Any, None]) -> None:
-        """Run `body` with the signal handlers installed. Must be called on the main thread."""
+    async def over(self, body: Coroutine[Any, Any, None], until: float = math.inf) -> None:
+        """Run `body` with the signal handlers installed. Must be called on the main thread.
+
+        It is asked to stop at the time `until`, on `time.monotonic`.
+        """
         loop = asyncio.get_running_loop()
+        if math.isfinite(until):
+            loop.call_later(until - time.monotonic(), self.stop_early, "the time was up")
         before = {number: signal.getsignal(number) for number in SIGNALS}
         self._body = asyncio.create_task(body)
         for number in SIGNALS:
@@ -147,13 +154,13 @@ def watchdog(budget_s: float, log: Path) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def terminable() -> Iterator[None]:
-    """Within the block, make SIGTERM and SIGHUP raise KeyboardInterrupt, as Ctrl-C does."""
+def terminable(signals: Sequence[signal.Signals] = SIGNALS[1:]) -> Iterator[None]:
+    """Within the block, make signals raise KeyboardInterrupt, as Ctrl-C does: by default SIGTERM and SIGHUP."""
 
     def interrupt(number: int, frame: object) -> None:  # noqa: ARG001
         raise KeyboardInterrupt(signal.Signals(number).name)
 
-    before = {number: signal.signal(number, interrupt) for number in SIGNALS if number != signal.SIGINT}
+    before = {number: signal.signal(number, interrupt) for number in signals}
     try:
         yield
     finally:

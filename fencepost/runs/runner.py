@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import math
 import shutil
 import sys
 import time
@@ -120,6 +121,7 @@ def run(
     verbose: bool = False,
     find_line: bool = False,
     stop_at: tuple[str, ...] = (),
+    until: float = math.inf,
 ) -> Outcome:
     """Run a scenario, show its progress and store everything in a new run directory. Raises UserError.
 
@@ -127,12 +129,12 @@ def run(
     and records the keys of unknown SSH hosts. Without `summary`, the caller prints the outcome. With
     `verbose`, that has the table of all checks beside a diagnosed bug too. With `find_line`, a script that shows a
     violation may run a second time; see `source_line_rerun`. A violation of one of the checks `stop_at` ends a run on
-    real nodes; the rest of a simulation costs little.
+    real nodes, and so does the time `until` on `time.monotonic`; the rest of a simulation costs little.
     """
     if scenario.test is not None:
         raise UserError(f"{scenario.name} describes a whole `fencepost test`; use the repro.yaml of one of its cases")
     adapters.add_system_folder(scenario.library, scenario.path)  # another process may have loaded the scenario
-    how = _How(stop_at_first, accept_new_host_keys, source_line_rerun.is_traced_at_once(scenario), stop_at)
+    how = _How(stop_at_first, accept_new_host_keys, source_line_rerun.is_traced_at_once(scenario), stop_at, until)
     outcome = _run_anywhere(scenario, store_folder, console, how)
     if (retry := loopback_fallback.retry_of(outcome)) is not None:
         console.print(Text(f"warning     {loopback_fallback.NOTICE}", style="yellow"), soft_wrap=True)
@@ -154,6 +156,7 @@ class _How:
     #: Whether the clients record the lines that they run.
     traces: bool
     stop_at: tuple[str, ...] = ()
+    until: float = math.inf
 
 
 def _with_source_lines(outcome: Outcome, console: Console, how: _How) -> Outcome:
@@ -438,7 +441,7 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, how: _How)
         try:
             if new_loop is None:
                 with stalls:
-                    event_loop.run(stalls.over(interrupts.over(run.run())))
+                    event_loop.run(stalls.over(interrupts.over(run.run(), how.until)))
             else:
                 event_loop.run(interrupts.over(run.run()), new_loop)
         finally:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -36,14 +37,25 @@ def fitted(scenario: Scenario) -> Scenario:
     return replace(scenario, time_limit_ns=story.time_limit_ns(scenario))
 
 
-def dump_brief(scenario: Scenario) -> str:
-    """Return short YAML for a `repro.yaml`. It reads back as the same scenario, except for the names of grants."""
-    plain = writer.to_plain(writer.portable(scenario))
+def dump_brief(scenario: Scenario, target: Path | None = None) -> str:
+    """Return short YAML for a `repro.yaml`. It reads back as the same scenario, except for the names of grants.
+
+    Its paths are relative to the file `target`, or by default to the adapter.
+    """
+    plain = writer.to_plain(writer.portable(scenario) if target is None else _saved_at(scenario, target))
     if scenario.test is None:
         plain["workload"] = _workload(scenario)
         plain["nemesis"] = [_fault(fault, scenario) for fault in plain["nemesis"]]
     plain["assumptions"] = _without(plain.get("assumptions", {}), {"clock_error": 0.01})
     return writer.to_yaml(_without(plain, _defaults(scenario)))
+
+
+def _saved_at(scenario: Scenario, target: Path) -> Scenario:
+    scenario = adapters.moved(scenario, target)
+    if scenario.deployment is None:
+        return scenario
+    files = tuple(os.path.relpath(file, target.resolve().parent) for file in scenario.deployment.files)
+    return replace(scenario, deployment=replace(scenario.deployment, files=files))
 
 
 def _defaults(scenario: Scenario) -> dict[str, Any]:

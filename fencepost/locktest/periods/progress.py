@@ -36,7 +36,7 @@ class SearchProgress(CaseProgress):
         if self.bugs:
             parts.append(counted(self.bugs, "bug"))
         if any(one.is_trial for one in clusters):
-            parts.append("trying fewer faults")
+            parts.append("confirming a bug")
         return "  ".join(parts)
 
 

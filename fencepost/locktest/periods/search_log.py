@@ -112,9 +112,6 @@ class SearchLog:
         self._write_sighting(attempt, frozenset(suspects(attempt.violations[0].claim)))
         bugs = {_key(cause): cause.claim for cause in causes}
         reduced = [self._reduce(bug, run, suspects(claim)) for bug, claim in bugs.items()]
-        for cause, finding in causes.items():
-            if (reduction := self.reductions[_key(cause)]).example is run:
-                reduction.has_fix |= _has_fix(attempt, finding)
         if any(reduced):
             log.prepend(run)
         elif unconfirmed or causes.keys() - known.keys() or self._is_news(attempt):
@@ -150,9 +147,8 @@ class SearchLog:
         with (self._folder / SIGHTINGS).open("a", encoding="utf-8") as file:
             file.write(masked_json(sighting) + "\n")
 
-    def can_learn_from(self, kinds: Kinds) -> bool:
-        """Return whether a sighting with these kinds would confirm a bug, or reduce one."""
-        return any(bug not in self.confirmed or kinds < one.kinds for bug, one in self.reductions.items())
+    def has_unconfirmed(self) -> bool:
+        return not self.reductions.keys() <= self.confirmed
 
 
 def _repeated(attempt: Attempt, causes: Collection[Cause], known: Collection[Cause]) -> list[Cause]:
@@ -160,12 +156,6 @@ def _repeated(attempt: Attempt, causes: Collection[Cause], known: Collection[Cau
     if attempt.error:  # an unhealed fault explains any symptom
         return []
     return [cause for cause in causes if cause in known and not cause.proves_itself]
-
-
-def _has_fix(attempt: Attempt, finding: Finding) -> bool:
-    """Return whether the period's history shows what to change in the cluster."""
-    diagnosis = failures.cluster_diagnosis(attempt, finding)
-    return diagnosis is not None and bool(diagnosis.fix)
 
 
 def _key(cause: Cause) -> SearchKey:

@@ -1,7 +1,7 @@
 """Runs the periods of a search, on as many clusters at once as the machine or the Dask workers carry.
 
 A cluster lives until a period may have damaged it. Every second one gets faulty disks and links, which slow it down;
-the others reach the highest load. Once a bug has shown, new clusters try to confirm and reduce it.
+the others reach the highest load. Once a symptom has shown, new clusters try to confirm it.
 """
 
 from __future__ import annotations
@@ -51,8 +51,6 @@ ENDING_S = 8
 REFUSALS_MAX = 2
 #: How many periods in a row may end in an error, as all do if the adapter cannot be loaded.
 ERRORS_MAX = 3
-#: While a search looks for more bugs, it reduces one only as far as the trials fit into this share of its periods.
-TRIALS_SHARE = 0.2
 
 
 def searched_cluster(subject: LockUnderTest) -> Scenario:
@@ -167,18 +165,9 @@ class Searcher:
         plain = len(self.clusters) - costly
         return number % 2 == 0 if costly == plain else costly < plain
 
-    def _may_reduce(self) -> bool:
-        if self.spec.kinds is not None:  # a replay only has to show its bug
-            return False
-        if not (self.spec.keep_going and self._explores()):
-            return True
-        trials = 1 + sum(reduction.trials.total() for reduction in self.log.reductions.values())
-        return trials * TRIAL_PERIODS <= TRIALS_SHARE * self.totals.periods
-
     def _next_trial(self) -> Kinds | None:
         for bug, reduction in self.log.reductions.items():
-            kinds = reduction.next_trial(confirmed=bug in self.log.confirmed, reduces=self._may_reduce())
-            if kinds is not None:
+            if bug not in self.log.confirmed and (kinds := reduction.next_trial()) is not None:
                 return kinds
         return None
 
@@ -282,7 +271,7 @@ class Searcher:
 
     def _next_period(self, cluster: Cluster, number: int) -> Period | None:
         if cluster.is_trial:
-            if not self.log.can_learn_from(frozenset(cluster.kinds)):
+            if not self.log.has_unconfirmed():
                 return None
         elif self._repeats and self._is_fully_equipped(cluster):
             return Period(self._repeats.pop())

@@ -135,6 +135,7 @@ def test_a_result_stands_though_measuring_its_rate_is_interrupted(
     plan.write_text(TWICE.format(mutant="release-ignores-token", place="local"))
     best = simulate(replace(runner.load(plan, place="sim"), expect=Expectation(("linearizable",))))
     assert "linearizable" in best.violated
+    monkeypatch.setattr(shrink_command, "applies_to", lambda _: False)
     monkeypatch.setattr(Trials, "shrink", lambda *_: best)
     monkeypatch.setattr(Trials, "confirm", mock.Mock(side_effect=KeyboardInterrupt))
     with pytest.raises(Finished) as finished:

@@ -28,6 +28,7 @@ import msgspec
 
 from fencepost.atomic_files import document
 from fencepost.locktest import runner, strategies
+from fencepost.locktest.bug_stories import BugStories
 from fencepost.locktest.clusters import worker
 from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.planning.agenda import Agenda
@@ -156,6 +157,7 @@ def replaying(runs):
         mock.patch.object(case_executor, "_load_of", return_value=_OneAtATime(1)),
         mock.patch.object(case_directories, "record_subject", lambda _, folder, __: folder.code.mkdir()),
         mock.patch.object(case_directories, "write_reports"),
+        mock.patch.object(BugStories, "wanted", return_value=[]),  # no story was recorded
         mock.patch.object(Executor, "run", run_recorded),
         mock.patch.object(Executor, "coverage", return_value=[]),
         mock.patch.object(LockTestSpec, "selects", is_selected),

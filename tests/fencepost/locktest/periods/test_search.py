@@ -3,16 +3,11 @@
 import asyncio
 from dataclasses import replace
 from pathlib import Path
-from unittest import mock
 
 import pytest
 
 from cluster.errors import PlaceError
-from fencepost.diagnosis.clusters import Diagnosis
 from fencepost.locktest import seeded_runs
-from fencepost.locktest.judging import failures
-from fencepost.locktest.periods.next_period import Chooser
-from fencepost.locktest.periods.reduction import TRIAL_PERIODS
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import read
 from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
@@ -59,30 +54,15 @@ def test_clusters_end_until_the_machine_carries_the_others():
 
 
 @pytest.mark.parametrize("needed", [(), ("pause",), ("kill", "partition")])
-def test_a_bug_is_reduced_to_the_faults_that_it_needs_and_keeps_its_id(needed):
+def test_a_bug_replays_with_the_faults_that_it_needs_and_keeps_its_id(needed):
     results = [search(needing(*needed), seed=seed, periods=30)[0] for seed in (1, 2)]
-    assert [(one.exit_code, replay_of(one).kinds) for one in results] == [(1, needed)] * 2
-    assert len({bug.id for one in results for bug in one.parts}) == 1
+    assert [(result.exit_code, set(needed) - set(replay_of(result).kinds)) for result in results] == [(1, set())] * 2
+    assert len({bug.id for result in results for bug in result.parts}) == 1
 
 
-@pytest.mark.parametrize(("fix", "clusters"), [("confirm on a majority", 1), ("", 2)])
-def test_a_bug_is_reduced_only_if_its_run_does_not_show_the_fix(fix, clusters):
-    with mock.patch.object(failures, "cluster_diagnosis", return_value=Diagnosis("lost grant", "", fix=fix)):
-        result, _ = search(needing("pause"), periods=30)
-    assert (result.exit_code, min(2, result.search.clusters)) == (1, clusters)
-
-
-def test_a_reduction_leaves_most_of_the_time_to_a_search_that_keeps_going():
-    with mock.patch.object(Chooser, "with_faults", autospec=True, side_effect=Chooser.with_faults) as chosen:
-        search(lambda number, _: number in (5, 14) and Story(after=TWO_HOLDERS), periods=16, keep_going=True)
-    are_trials = "".join("t" if call.args[1].is_trial else "." for call in chosen.call_args_list)
-    assert are_trials.rstrip("t").count("t") == TRIAL_PERIODS < are_trials.count("t")
-
-
-def test_a_bug_that_never_recurs_fails_after_a_bounded_reduction():
+def test_a_safety_violation_ends_the_search_without_recurring():
     result, names = search(lambda number, _: number == 6 and Story(after=TWO_HOLDERS), periods=1000)
-    assert result.exit_code == 1
-    assert 7 < len(names) < 30
+    assert (result.exit_code, len(names)) == (1, 7)
 
 
 @pytest.mark.slow

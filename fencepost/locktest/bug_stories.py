@@ -1,0 +1,108 @@
+"""Gives each bug that a test or a search has found in a cluster a short story, which becomes the bug's example.
+
+The stories are tried after the last case, so that neither disturbs the other's timing. A bug keeps its ID, and the run
+that found it stays in its own directory.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import logging
+import time
+from collections.abc import Callable, Collection
+from functools import partial
+from pathlib import Path
+
+from msgspec.structs import replace
+
+import checker
+from fencepost.diagnosis import clusters, mistakes
+from fencepost.locktest.judging.attempt import headline
+from fencepost.locktest.judging.run_log import RunLog
+from fencepost.locktest.lock_under_test import LockUnderTest
+from fencepost.locktest.results.result import Failure, LockTestResult
+from fencepost.replays.reduction import stored
+from fencepost.replays.reduction.stored import BUDGET_S, Reduced, Reduction
+from fencepost.report import bug_entry
+from fencepost.run_folder import RunFolder
+from fencepost.runs.interrupts import Interrupts
+from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.results.stored_run import StoredRun
+
+logger = logging.getLogger(__name__)
+
+#: The share of its remaining time that a test gives up for stories, once it has found a bug that needs one.
+SHARE = 0.4
+
+
+class BugStories:
+    def __init__(self, subject: LockUnderTest, folder: RunFolder) -> None:
+        search = subject.spec.search
+        self._is_replay = search is not None and search.until is not None
+        self._folder = folder
+        self._stories: dict[str | None, Reduced | None] = {}
+
+    def wanted(self, result: LockTestResult, log: RunLog, known: Collection[str]) -> list[tuple[Failure, Outcome]]:
+        """Return the failures that need a story, one for each entry, with their runs. Those in `known` have one."""
+        runs = {run.attempt.relative_to(self._folder.path): run.attempt.outcome for run in log.runs}
+        wanted = []
+        for bug in () if self._is_replay else result.failures:
+            failure = next((part for part in bug.parts if not part.tolerated and part.id not in known), None)
+            if failure is None or failure.folder not in runs or mistakes.blames_client(failure.mistake):
+                continue
+            if stored.applies_to(runs[failure.folder].scenario):
+                wanted.append((failure, runs[failure.folder]))
+        return wanted
+
+    def find(
+        self, wanted: list[tuple[Failure, Outcome]], until: float, interrupts: Interrupts, say: Callable[[str], object]
+    ) -> None:
+        """Reduce the failures, the worst first, until a time on `time.monotonic` or a signal."""
+        for failure, run in wanted:
+            finding = stored.violation(run.results, failure.violated, failure.cited)
+            self._stories[failure.id] = None
+            if finding is None or interrupts.first or time.monotonic() >= until:
+                continue
+            say(f"reducing {failure.kind} ({failure.id}) to a short story, on fresh clusters; Ctrl-C skips this")
+            name = f"story.{failure.id}"
+            base = dataclasses.replace(run.scenario, name=name)
+            reduction = Reduction(base, finding, min(until, time.monotonic() + BUDGET_S), lambda line: say(f"  {line}"))
+            target = partial(self._folder.cases.joinpath, name)
+            try:
+                self._stories[failure.id] = reduction.of(run.folder, self._folder.path, target)
+            except Exception:  # the bug stands without its story
+                logger.exception("%s could not be reduced", failure.id)
+            interrupts.first = interrupts.first or reduction.signal
+
+    @property
+    def runs(self) -> list[Outcome]:
+        return [story.outcome for story in self._stories.values() if story is not None]
+
+    def applied_to(self, result: LockTestResult) -> LockTestResult:
+        return replace(result, failures=list(map(self._retold, result.failures)))
+
+    def _retold(self, failure: Failure) -> Failure:
+        failure = replace(failure, also=tuple(map(self._retold, failure.also)))
+        if failure.id not in self._stories:
+            return failure
+        if (story := self._stories[failure.id]) is None:
+            hint = f"no short one failed reliably in time; `fencepost shrink {failure.id}` tries for longer"
+            return replace(failure, rows=(*failure.rows, ("Story", hint)))
+        return _shown_by(failure, story, self._folder.path)
+
+
+def _shown_by(failure: Failure, story: Reduced, test: Path) -> Failure:
+    run, finding = story.outcome.folder, story.finding
+    failure = replace(
+        failure,
+        folder=run.path.relative_to(test).as_posix(),
+        title=bug_entry.read(run.path)[0].when,
+        message=headline(finding),
+        cited=tuple(call.index for call in finding.operations),
+        rows=(("Story", f"{story.size}; it failed in {story.rate} on fresh clusters"),),
+    )
+    if failure.source is not None:  # only the original run was traced, and it points to the client
+        return failure
+    promises = StoredRun(run).drawing_options.promises
+    diagnosis = clusters.diagnose(finding, checker.read(run.history), promises, story.experiment)
+    return replace(failure, diagnosis=diagnosis, seen="", hint="")

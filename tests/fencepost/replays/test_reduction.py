@@ -1,0 +1,149 @@
+"""A cluster's bug becomes a short story by role, which fails whichever node leads, and passes on the fixed service."""
+
+import math
+from dataclasses import replace
+from itertools import cycle
+
+import pytest
+from rich.console import Console
+
+from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.replays import Shown
+from fencepost.replays.reduction import reducer, stored
+from fencepost.replays.reduction.outline import Call, Election, Fault, Outline
+from fencepost.replays.reduction.reducer import OutOfTimeError, Performance
+from fencepost.replays.reduction.retelling import retold
+from fencepost.report import bug_entry
+from fencepost.runs import runner
+from fencepost.scenario import load, override
+from nemesis.spec import FaultSpec
+
+LEASE = (("lease_ms", 30_000), ("wait_ms", 0))
+TWO_GRANTS = Call(1, 1.1, 4, "n1", "acquire", "a", LEASE, 1), Call(9, 9.1, 7, "n2", "acquire", "a", LEASE, 2)
+FAILOVER = Election(-math.inf, "n1"), Election(4, "n2")
+
+
+def fault(kind, node, start_s, end_s, **options):
+    return Fault(FaultSpec(kind, (node,), options=tuple(options.items())), start_s, start_s, end_s)
+
+
+POWER, CLOCK, PAUSE = (
+    fault("power-cut", "n1", 2, 5),
+    fault("clock", "n2", 6, 12, clock="wall", jump=120 * 10**9),
+    fault("pause", "n3", 7, 8),
+)
+OUTLINE = Outline(("n1", "n2", "n3"), TWO_GRANTS, (POWER, CLOCK, PAUSE), FAILOVER)
+
+
+def kinds(outline):
+    return [fault.spec.fault for fault in outline.faults]
+
+
+def bug_of(*enough, otherwise=Shown.NOTHING, runs=math.inf):
+    """Return a cluster that fails under any of these kinds of fault, and has time for so many runs."""
+    made = []
+
+    def perform(outline, rounds, _):
+        made.append(outline)
+        if len(made) > runs:
+            raise OutOfTimeError
+        return Performance(Shown.SAME_BUG, 1) if set(enough) & set(kinds(outline)) else Performance(otherwise, rounds)
+
+    return perform
+
+
+@pytest.mark.parametrize(
+    ("enough", "left", "not_with"),
+    [(["clock"], "clock", ()), (["power-cut"], "power-cut", ("kill",)), (["power-cut", "kill"], "kill", ("pause",))],
+)
+def test_only_the_mildest_needed_fault_is_left_and_blamed(enough, left, not_with):
+    story = reducer.reduce([OUTLINE], bug_of(*enough))
+    assert (kinds(story.outline), story.needs, story.not_with, story.seen) == ([left], (left,), not_with, 3)
+
+
+@pytest.mark.parametrize("otherwise", [Shown.DID_NOT_HAPPEN, Shown.NO_VERDICT, Shown.OTHER_BUG])
+def test_only_a_run_that_passed_shows_that_a_fault_is_needed(otherwise):
+    story = reducer.reduce([OUTLINE], bug_of("power-cut", otherwise=otherwise))
+    assert (story.needs, story.not_with) == ((), ())
+
+
+def test_the_end_of_the_time_keeps_the_story_so_far_and_blames_nothing():
+    story = reducer.reduce([OUTLINE], bug_of("clock", runs=1))
+    assert (story.outline, story.seen, story.needs) == (OUTLINE, 1, ())
+    assert reducer.reduce([OUTLINE], bug_of("clock", runs=0)) is None
+
+
+def test_a_story_that_failed_by_luck_gives_way_to_a_wider_one():
+    quick = OUTLINE.without(OUTLINE.faults)
+    luck = cycle([Shown.SAME_BUG, Shown.NOTHING, Shown.NOTHING])
+
+    def perform(outline, *_):
+        return Performance(Shown.SAME_BUG if outline.paced else next(luck), 1)
+
+    assert reducer.reduce([quick, replace(quick, paced=True)], perform).outline.paced
+    assert reducer.reduce([quick], perform) is None
+
+
+def test_a_race_gets_enough_rounds():
+    story = reducer.reduce([OUTLINE], lambda *_: Performance(Shown.SAME_BUG, 10))
+    assert 0.9**story.rounds < 0.05
+
+
+def test_without_its_failover_the_old_leader_takes_the_part_of_the_new_one():
+    outline = OUTLINE.without([POWER])
+    assert (outline.elections, outline.faults[0].targets, outline.calls[1].node) == (FAILOVER[:1], ("n1",), "n1")
+    assert OUTLINE.without([PAUSE]).elections == FAILOVER
+
+
+def scenario(folder, mutant, faults, check="mutual-exclusion"):
+    (folder / "s.yaml").write_text(f"""
+place: sim
+nodes: 3
+mutant: {mutant}
+time_limit: 8s
+workload: {{kind: mutex, clients: 6, keys: 4, rate: 20/s, lease: 6s, hold: 100ms..2s}}
+nemesis: [{faults}]
+checks: [{check}]""")
+    return load(folder / "s.yaml")
+
+
+def test_a_race_with_a_crash_becomes_a_partition_that_a_correct_service_passes(tmp_path):
+    (outline,) = OUTLINE.with_leader_cut_off_first()
+    story = override(retold(outline, scenario(tmp_path, "commit-with-minority", ""), 1, releases=True))
+    assert [simulate(replace(story, mutant=mutant)).results.exit_code for mutant in (story.mutant, None)] == [1, 0]
+
+
+@pytest.mark.parametrize("faults", [(), (CLOCK,), (CLOCK, PAUSE)])
+@pytest.mark.parametrize("form", [{}, {"paced": True}, {"calls": ()}, {"calls": (), "under_load": True}])
+def test_each_form_of_story_passes_on_a_correct_service(tmp_path, faults, form):
+    outline = replace(OUTLINE, faults=faults, **form).without(())
+    story = retold(outline, replace(scenario(tmp_path, "no-noop", ""), mutant=None), 1, releases=True)
+    assert simulate(override(story)).results.exit_code == 0
+
+
+INNOCENT = "{fault: pause, target: follower, at: 1s, for: 1s}, {fault: clock, clock: wall, target: follower, jump: -5s,"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("mutant", "kind", "guilty"),
+    [
+        ("commit-with-minority", "partition", "shape: isolated-leader"),
+        ("lease-on-wall-clock", "clock", "clock: wall, target: leader, jump: +1h"),
+    ],
+)
+def test_a_random_run_becomes_a_story_with_its_cause(tmp_path, mutant, kind, guilty):
+    plan = scenario(tmp_path, mutant, f"{INNOCENT} at: 1s, for: 6s}}, {{fault: {kind}, {guilty}, at: 3s, for: 4s}}")
+    plans = (replace(plan, seed=seed) for seed in range(30))
+    run = runner.run(next(plan for plan in plans if plan.checks[0] in simulate(plan).violated), tmp_path, Console())
+    original = run.folder.repro.read_text()
+    reduction = stored.Reduction(plan, stored.violation(run.results, plan.checks[0]), math.inf, print)
+    folder = reduction.of(run.folder, tmp_path, lambda: tmp_path / "story").outcome.folder
+
+    story = load(folder.repro)
+    assert ([fault.fault for fault in story.nemesis], story.reproduces.needs) == ([kind], (kind,))
+    assert len(story.workload.steps) <= 4
+    assert all(plan.checks[0] in simulate(replace(story, seed=seed)).violated for seed in range(10))
+    assert simulate(replace(story, mutant=None)).results.exit_code == 0
+    assert bug_entry.read(folder.path)[0].fix
+    assert run.folder.repro.read_text() == original
