@@ -10,6 +10,7 @@ import math
 from collections.abc import Iterable
 
 from checker import Finding
+from checker.claims import replica_digests
 from checker.severity import is_safety, worst_first
 
 
@@ -34,6 +35,10 @@ def select(violations: Iterable[Finding]) -> list[Finding]:
     Several checks may notice one event. The finding of the most severe check then stands for it.
     """
     ordered = in_order(violations)
+    # The nodes' own logs show a bug a few calls before a client does, at whichever call happened to be running.
+    of_clients = [finding for finding in ordered if finding.claim != replica_digests.CLAIM]
+    if any(is_safety(finding.claim) for finding in of_clients):
+        ordered = of_clients
     events = [
         finding
         for place, finding in enumerate(ordered)

@@ -74,8 +74,10 @@ def _of_story(scenario: Scenario) -> Assignments:
 def _is_report_of_real_nodes(scenario: Scenario) -> bool:
     if scenario.reproduces is None and not reports.is_repro_file(scenario):
         return False
-    written = scenario if scenario.path is None else read(scenario.path)
-    return any(places.loop_factory(place) is None for place in (scenario.place, written.place))
+    if places.loop_factory(scenario.place) is None:
+        return True
+    # `--place sim` may have replaced the file's own place.
+    return scenario.path is not None and places.loop_factory(read(scenario.path).place) is None
 
 
 def _by_stored_history(scenario: Scenario) -> Scenario:

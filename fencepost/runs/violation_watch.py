@@ -72,7 +72,8 @@ class ViolationWatch:
                 continue
             judged = len(events)
             began_s = time.thread_time()
-            results = StoredRun(self._folder).judge(checker.History.of(events))
+            run = StoredRun(self._folder)
+            results = run.judge(checker.History.of(events), run.planned_rules)  # the nodes' evidence is incomplete
             if violated := self._final_checks.intersection(results.violated):
                 return min(violated)
             cost_s = time.thread_time() - began_s

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from fencepost.scenario import load
 from tests.fencepost.started import finish, start
 from tests.patience import until
 
@@ -48,8 +49,8 @@ def test_a_mutant_is_hunted_on_real_nodes(tmp_path: Path) -> None:
     hunt = json.loads(told)
     assert (code, hunt["seeds"], "linearizable" in hunt["claims"]) == (1, 1, True)
     assert "token 1" in hunt["message"]
-    repro = (tmp_path / "store" / "latest" / "repro.yaml").read_text()
-    assert "mutant: every-node-grants\nplace: local\n" in repro
+    repro = load(tmp_path / "store" / "latest" / "repro.yaml")
+    assert (repro.mutant, repro.place) == ("every-node-grants", "local")
 
 
 def test_a_matrix_that_is_resumed_for_one_mutant_keeps_the_others(tmp_path: Path) -> None:

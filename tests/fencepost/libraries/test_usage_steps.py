@@ -1,6 +1,7 @@
 """Public bug reports of filelock, written as steps for plain adapters, on the affected and the fixed release."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
@@ -95,7 +96,8 @@ def test_reported_bugs_and_their_fixes(tmp_path, name, steps, version, violated)
             break  # otherwise CPU starvation may have left the result open
     assert ran.returncode == bool(violated), ran.stdout
     assert violated is None or result["claims"][violated]["verdict"] == "invalid"
-    assert load(folder / "repro.yaml").workload.steps == load(story).workload.steps
+    replayed, original = (load(file).workload.steps for file in (folder / "repro.yaml", story))
+    assert [replace(step, grant=None) for step in replayed] == [replace(step, grant=None) for step in original]
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,9 @@ import json
 
 import pytest
 
+from checker import Finding, Verdict
 from fencepost import run_or_test
+from fencepost.diagnosis import first_violations
 from fencepost.report import bug_entry
 from fencepost.scenario import load
 from tests.fencepost.replays import outcomes
@@ -45,6 +47,7 @@ def repro(tmp_path, monkeypatch):
         ([PASSED], "not reproduced", 0, 0, 3),
         ([MISSED, PASSED], "not reproduced", 0, 0, 6),
         ([STUCK], "not reproduced", 1, 125, 3),
+        ([LOST._replace(diagnosis="lease ended early")], "not reproduced", 1, 125, 3),
         ([MISSED], "did not happen", 3, 125, 4),
         ([PASSED, *[MISSED] * 9], "did not happen", 3, 125, 8),
         ([EXEMPTED], "did not happen", 3, 125, 4),
@@ -91,3 +94,10 @@ def test_too_little_time_gives_no_verdict(repro, tmp_path):
     repro([PASSED])
     replay = run_or_test.replay(load(tmp_path / "repro.yaml"), tmp_path, until=0)
     assert (replay.exit, len(replay.trials)) == (3, 1)
+
+
+@pytest.mark.parametrize(("other", "first"), [("fencing", "fencing"), ("available", "agreement")])
+def test_a_run_and_its_replay_lead_with_what_a_client_saw_if_that_is_unsafe(other, first):
+    times = {"agreement": 1.0, other: 2.0}
+    findings = [Finding(check, Verdict.INVALID, "", data={"exited_s": time_s}) for check, time_s in times.items()]
+    assert first_violations.select(findings)[0].claim == first

@@ -99,7 +99,7 @@ def test_a_run_leaves_a_verdict_and_a_whole_folder(tmp_path: Path) -> None:
     repro = load(folder / "repro.yaml")
     assert repro.seed == 9
     assert [(spec.fault, spec.every_ns) for spec in repro.nemesis] == [("partition", None), ("pause", None)]
-    assert all(spec.cuts or isinstance(spec.target, tuple) for spec in repro.nemesis)
+    assert all(spec.cuts or spec.needs_leader or set(spec.target) <= set(repro.roles) for spec in repro.nemesis)
     assert nodes_of(tmp_path) == []
     # The folder is enough to come to the same verdict again.
     code, stdout, _ = finish(start("check", folder, "--json", cwd=tmp_path))
