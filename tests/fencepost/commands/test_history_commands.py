@@ -405,8 +405,8 @@ def test_times_that_were_saved_as_floats_are_still_nanoseconds(fencepost, tmp_pa
 
 
 @pytest.mark.parametrize("command", [["check", "--certificate=c.json"], ["export"], ["lint"]])
-@pytest.mark.parametrize("name", [".", "a.rec"])
+@pytest.mark.parametrize("name", [".", "watch-a.rec"])
 def test_what_cannot_read_a_recording_says_so(fencepost, command: list[str], name: str, tmp_path: Path) -> None:
-    (tmp_path / "a.rec").touch()
+    (tmp_path / "watch-a.rec").touch()
     done = fencepost(*command, tmp_path / name)
     assert (done.returncode, " recording" in done.stderr, "fencepost export" in done.stderr) == (254, True, False)
