@@ -90,7 +90,8 @@ class Replay:
         """The exemptions that the bug's own checks applied in clean runs. They may be why it did not show."""
         checks = () if self.bug is None else self.bug.checks
         clean = [trial.outcome.results for trial in self.trials if trial.is_clean]
-        return sorted({why for run in clean if run for check in checks for why in run.claims[check].exempted})
+        judged = [run.claims[check] for run in clean if run for check in checks if check in run.claims]
+        return sorted({why for result in judged for why in result.exempted})
 
     @property
     def signal(self) -> str | None:

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 import checker
+from checker.claims import node_exits
 from checker.verdict import COVERAGE, NEUTRAL, Results, Verdict
 from fencepost import vocabulary
 from fencepost.diagnosis import first_violations
@@ -104,6 +105,8 @@ def _what_is_missing(results: Results, bug: Reproduces) -> str:
         return _doubt(results, COVERAGE) or "the run's coverage is too low"
     for check in bug.checks:
         result = results.claims.get(check)
+        if result is None and check == node_exits.CLAIM:  # always checked, but listed only after an exit
+            continue
         if result is None:
             return f"the check {check} did not run"
         if result.verdict is Verdict.NOT_PROMISED or (result.verdict in NEUTRAL and result.exempted):

@@ -17,7 +17,7 @@ from tests.fencepost.typed import fencepost
 SCENARIO = """nodes: 3
 time_limit: 9s
 workload: {kind: mutex, clients: 3, keys: 1, rate: 10/s, lease: 2s, hold: 50ms}
-reproduces: {bug: lost grant, checks: [mutual-exclusion], seen: %s}
+reproduces: {bug: lost grant, checks: [%s], seen: %s}
 """
 
 
@@ -25,13 +25,13 @@ reproduces: {bug: lost grant, checks: [mutual-exclusion], seen: %s}
 def repro(tmp_path, monkeypatch):
     """Return a function that replays a file whose runs repeat `runs`. It also returns the options of each run."""
 
-    def replay(runs, *options, seen="3 of 3"):
+    def replay(runs, *options, seen="3 of 3", check=outcomes.CHECK):
         def run(scenario, *_, **given):
             calls.append(given)
             return outcomes.of(scenario, tmp_path / f"run{len(calls)}", next(results))
 
         calls, results = [], itertools.cycle(runs)
-        (tmp_path / "repro.yaml").write_text(SCENARIO % seen)
+        (tmp_path / "repro.yaml").write_text(SCENARIO % (check, seen))
         monkeypatch.setattr(run_or_test, "run", run)
         return fencepost("repro", "repro.yaml", *options, cwd=tmp_path), calls
 
@@ -77,6 +77,11 @@ def test_a_wrong_rate_is_refused(repro, seen):
 def test_times_gives_the_number_of_runs(repro, runs, code):
     done, calls = repro(runs, "--times", 2)
     assert (done.returncode, len(calls)) == (code, 2)
+
+
+@pytest.mark.parametrize(("check", "code"), [("crashes", 0), ("told", 3)])
+def test_a_check_that_did_not_run_shows_no_fix(repro, check, code):
+    assert repro([PASSED], check=check)[0].returncode == code
 
 
 def test_the_entry_has_the_replays_own_evidence(repro, tmp_path):
