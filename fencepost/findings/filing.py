@@ -7,12 +7,12 @@ A violation belongs to the first of these that does not contradict it:
 3. the finding of a cluster with the same diagnosis;
 4. the finding of another failure in its test's entry.
 
-On changed code, another mistake contradicts a finding, and so does a diagnosis that it has never shown.
-A cluster's finding whose replay has passed takes no violation unless one resembles its example: what outlives a fix
-was another bug.
-
 Otherwise it starts a finding. It makes a stored finding new again (`news`) if it is more severe than all that finding
 has shown, or has its ID but another mistake. Stored findings are never merged: each has its history.
+
+On changed code, another mistake contradicts a finding, and so does a diagnosis that it has never shown. Two bugs that
+appear together can still share a finding. A fix parts them: once a cluster's replay passes, violations that do not
+resemble its example are another bug.
 """
 
 from __future__ import annotations
@@ -88,22 +88,20 @@ class Filing:
         signature = violation.signature
         owner = self.known.get(signature.id)
         diagnosis = next((mark.what for mark in violation.marks if mark.basis is Basis.DIAGNOSIS), "")
-        if (
-            owner is None
-            or not diagnosis
-            or same_bug.share_a_diagnosis(owner.example_marks or owner.marks, violation.marks)
-        ):
+        if owner is None or not diagnosis:
+            return violation
+        if same_bug.share_a_diagnosis(owner.example_marks or owner.marks, violation.marks):
             return violation
         narrower = replace(signature, situation=f"{signature.situation}, {diagnosis}")
         return replace(violation, signature=narrower, former=(signature,))
 
     def _is_last_resort(self, finding: Finding, sighting: Sighting) -> bool:
         """Return whether a search would reopen a fixed bug that a case can show. Its IDs fit any later bug as well."""
+        if sighting.is_replay:  # its own replay decides whether a fixed bug is back
+            return finding.gone
         searched = sighting.failure is not None and sighting.by_chance
         reopened = any(finding.id in names for names in self._of_entry.values())
-        return (searched and finding.repeatable and finding.gone and not reopened) or (
-            sighting.is_replay and finding.gone
-        )
+        return searched and finding.repeatable and finding.gone and not reopened
 
     def _candidates(self, sighting: Sighting, violation: Violation) -> Iterator[Finding]:
         known = [finding for finding in self.known.values() if finding.id not in self._fixed]
@@ -160,9 +158,8 @@ class Filing:
             self.news[finding.id].add(finding.id_of(signature) or finding.id)
         if not violation.repeat:
             # On later code, the other claims that its lock violates may be those of a new bug.
-            marks = (
-                mark for mark in violation.marks if mark.basis is not Basis.CHECK or finding.id not in self._stored
-            )
+            is_later = finding.id in self._stored
+            marks = (mark for mark in violation.marks if not (is_later and mark.basis is Basis.CHECK))
             finding = replace(finding, marks=tuple(dict.fromkeys((*finding.marks, *marks))))
         if sighting.bug is not None:
             self._of_entry[sighting.bug].append(finding.id)
@@ -179,9 +176,8 @@ def _marks(finding: Finding, *, same_id: bool) -> tuple[Mark, ...]:
     entry = finding.shown
     if same_id or not entry.diagnosis or _is_of_cluster(finding.marks):
         return finding.marks
-    return bug_marks.of_diagnosis(entry.claim, entry.diagnosis, entry.cause), *(
-        Mark(Basis.CHECK, claim) for claim in finding.claims
-    )
+    checks = (Mark(Basis.CHECK, claim) for claim in finding.claims)
+    return bug_marks.of_diagnosis(entry.claim, entry.diagnosis, entry.cause), *checks
 
 
 def _is_of_cluster(marks: Collection[Mark]) -> bool:
@@ -193,11 +189,10 @@ def _is_fixed(finding: Finding, seen: Sequence[Seen]) -> bool:
     example = finding.example_marks
 
     def resembles(violation: Violation) -> bool:
-        if same_bug.has_other_diagnosis(example, violation.marks) or same_bug.needs_other_faults(
-            example, violation.marks
-        ):
+        marks = violation.marks
+        if same_bug.has_other_diagnosis(example, marks) or same_bug.needs_other_faults(example, marks):
             return False
-        return bool(finding.id_of(violation.signature)) or same_bug.share_a_diagnosis(example, violation.marks)
+        return bool(finding.id_of(violation.signature)) or same_bug.share_a_diagnosis(example, marks)
 
     return _is_of_cluster(example) and not any(resembles(violation) for _, violation in seen)
 

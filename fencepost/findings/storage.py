@@ -110,11 +110,9 @@ def update(
     """
     sightings = [Sighting(place, entry, RunFolder(entry.folder)) for place, entry in enumerate(entries) if entry.folder]
     seen = [(sighting, violation) for sighting in sightings for violation in sighting.violations()]
+    stamp = SuiteRunCounts(time, 0, 0, suite=suite, provisional=provisional)
     with _locked(folder, create=bool(seen)):
-        night = _Night(
-            folder, sightings, replays or {}, SuiteRunCounts(time, 0, 0, suite=suite, provisional=provisional)
-        )
-        return night.update(seen, announce=announce)
+        return _Night(folder, sightings, replays or {}, stamp).update(seen, announce=announce)
 
 
 @contextlib.contextmanager
@@ -178,6 +176,13 @@ class _Night:
         nights = self._stored[name].nights if name in self._stored else ()
         return [night for night in nights if night.provisional or (suite and night.suite == suite)]
 
+    def _unreported(self, name: str) -> SuiteRunCounts | None:
+        """Return the counts of a sighting that this suite run must report: its own, or a killed one's new bug."""
+        for night in self._replaced(name):
+            if night.seen and (night.suite == self._stamp.suite or self._stored[name].state is State.NEW):
+                return night
+        return None
+
     def _before(self, finding: Finding) -> Finding:
         replaced = self._replaced(finding.id)
         return replace(finding, nights=tuple(night for night in finding.nights if night not in replaced))
@@ -198,7 +203,7 @@ class _Night:
             return None
         others = [sighting for sighting in self._sightings if sighting.ran_scenario_of(finding)]
         is_of_suite = bool(others or replay.run or replay.reason)
-        earlier = next((night for night in self._replaced(finding.id) if night.seen), None)
+        earlier = self._unreported(finding.id)
         if not seen and earlier is not None and (is_of_suite or earlier.suite_name == stamp.suite_name):
             result.recovered.append(finding.id)
             return replace(earlier, provisional=stamp.provisional and earlier.provisional)
@@ -206,7 +211,8 @@ class _Night:
             return None
         if is_shown and not seen:
             result.recovered.append(finding.id)
-        counts = _counts(finding, seen, others, replay)
+        is_fixed = not is_shown and replay.fixes(self._stored[finding.id])
+        counts = replace(_counts(finding, seen, others, replay), fixed=is_fixed)
         news = tuple(sorted(result.news.get(finding.id, ())))
         return replace(counts, time=stamp.time, suite=stamp.suite, provisional=stamp.provisional, news=news)
 
@@ -223,11 +229,8 @@ class _Night:
         """Give each finding the best of the examples that it has and is offered. Each history is read once."""
         offers = _offers(result, filed)
         if self._stamp.provisional:  # the final filing chooses among a known bug's examples
-            offers = {
-                key: offer
-                for key, offer in offers.items()
-                if not result.known[key[1]].scenarios or key[1] in result.news
-            }
+            wanting = {name for name, finding in result.known.items() if not finding.scenarios or name in result.news}
+            offers = {(place, name): offer for (place, name), offer in offers.items() if name in wanting}
         current: set[str] = set()
         for _, grouped in groupby(sorted(offers), key=lambda key: key[0]):
             keys = list(grouped)
@@ -271,8 +274,7 @@ def _counts(finding: Finding, seen: Sequence[Seen], others: Sequence[Sighting], 
         able = able or replayed
     trials = {sighting.trial for sighting in showing}
     runs = len(trials | {other.trial for other in able})
-    fixed = not showing and replay.fixes(finding)
-    counts = SuiteRunCounts("", runs, len(trials), causes=causes, ids=ids, fixed=fixed, replayed=bool(replayed))
+    counts = SuiteRunCounts("", runs, len(trials), causes=causes, ids=ids, replayed=bool(replayed))
     if not (witnesses := showing or others or replayed):
         return counts
     release, revision, server = accepted.newest([witness.run for witness in witnesses])

@@ -52,8 +52,8 @@ class Checkpoints:
                 return
             try:
                 self._write(replace(so_far, problems=[UNFINISHED], summary=""))
-            except OSError as problem:
-                logger.warning("the bugs found so far could not be stored: %s", problem)
+            except Exception:
+                logger.exception("the bugs found so far could not be stored")
             else:
                 self._stored |= _symptoms(so_far) | {part.id for part in so_far.parts}
 

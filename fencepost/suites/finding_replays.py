@@ -67,13 +67,13 @@ class FindingReplays:
             try:
                 if own and (replayed := self._replay(finding, own, shard, until)) is not None:
                     self.by_finding[finding.id] = replayed
+                    yield finding
             except KeyboardInterrupt:
                 self.interrupted = True
             except Exception as problem:  # a damaged finding must not cost the suite its other runs
                 if not isinstance(problem, ScenarioError | UserError):
                     logger.exception("the replay of %s failed", finding.id)
                 self.by_finding[finding.id] = Replayed(reason=f"its replay cannot run: {problem}")
-            yield finding
             if self.interrupted:
                 return
 

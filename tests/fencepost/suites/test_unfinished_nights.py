@@ -21,12 +21,12 @@ from fencepost.locktest.results import terminal
 from fencepost.store import disk_space
 from fencepost.suites.early_filing import EarlyFiling
 from fencepost.suites.findings_update import conclude
-from tests.fencepost.findings.filed_failures import failure  # noqa: F401
+from tests.fencepost.findings.filed_failures import failure, replayed  # noqa: F401
 from tests.fencepost.locktest.periods import test_availability as models
 from tests.fencepost.locktest.periods.scripted_search import adapter
 from tests.fencepost.locktest.stories import without_docker  # noqa: F401
 from tests.fencepost.suites.calm import CALM
-from tests.fencepost.suites.made_up_runs import Story
+from tests.fencepost.suites.made_up_runs import Story, night
 from tests.fencepost.typed import fencepost
 
 FULL = OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
@@ -45,6 +45,12 @@ def test_the_bug_of_a_killed_suite_is_new_once_in_its_next_run(journal, recurs, 
     assert concluded(tmp_path, "another-suite/1", clean) == (0, [])
     assert concluded(tmp_path, journal, broken if recurs else clean) == (1, [True])
     assert concluded(tmp_path, "night/3", broken) == (0, [])
+
+
+def test_a_killed_suite_does_not_delay_the_fix_of_a_known_bug(failure, tmp_path):  # noqa: F811
+    (finding,) = night(tmp_path, failure("paused"))[1].new
+    EarlyFiling(tmp_path / "findings", "night/2").file([failure("paused", build="2")])
+    assert night(tmp_path, replays={finding.id: replayed(tmp_path, "3", passed=True)})[1].fixed
 
 
 def test_what_the_whole_test_calls_one_bug_is_one_finding(failure, tmp_path):  # noqa: F811
