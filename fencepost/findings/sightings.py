@@ -7,6 +7,7 @@ import hashlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
+from pathlib import Path
 from typing import Any
 
 from checker import Verdict
@@ -39,6 +40,8 @@ COMMIT_DIGITS = 12
 BASIC_CHECKS = "basic-checks"
 #: In the `run` section of a replay's results: the ID of the finding that it replays.
 REPLAY = "replay_of"
+#: In the same section: the directory of the story that a violation was reduced to, by its bug ID.
+STORIES = "stories"
 #: Runs with these statuses are evidence of whether a bug still exists.
 _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.COVERAGE})
 
@@ -131,6 +134,14 @@ class Sighting:
         if (case := self._reproduced()) is None or all(one.signature.claim != case.claim for one in shown):
             return shown
         return [_as_in_the_test(one, case) for one in shown]
+
+    def story_of(self, violation: Violation) -> tuple[Sighting, Violation] | None:
+        """Return the run of the story that a violation was reduced to, and the violation there; None without one."""
+        if (folder := self.entry.run.get(STORIES, {}).get(violation.signature.id)) is None:
+            return None
+        run = RunFolder(Path(folder))
+        evidence = _evidence(document(run.results), violation.signature.claim)
+        return replace(self, run=run), replace(violation, evidence=evidence)
 
     def ran_scenario_of(self, finding: Finding) -> bool:
         """Return whether this run exercised a scenario that has shown the finding, on the same lock."""

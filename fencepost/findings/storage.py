@@ -24,6 +24,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import NamedTuple
 
+from checker.history import Event
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import document, write_json, write_text
 from fencepost.findings import accepted
@@ -236,9 +237,7 @@ class _Night:
             keys = list(grouped)
             events = offers[keys[0]][0].events()
             for place, name in keys:
-                sighting, violation = offers[place, name]
-                repeatable = sighting.failure is not None and sighting.failure.repeatable
-                example = Example(violation, sighting.run, events, repeatable=repeatable)
+                example = _example(*offers[place, name], events)
                 finding = result.known[name]
                 target = RunFolder(self._folder / name)
                 with result.writing(self._folder):
@@ -258,6 +257,14 @@ class _Night:
         if not finding.scenarios or not stored.versions.exists():
             return True
         return not replay.reproduced and (replay.run is not None or finding.gone)
+
+
+def _example(sighting: Sighting, violation: Violation, events: Sequence[Event]) -> Example:
+    if (story := sighting.story_of(violation)) is not None:
+        sighting, violation = story
+        events = sighting.events()
+    repeatable = sighting.failure is not None and sighting.failure.repeatable
+    return Example(violation, sighting.run, events, repeatable=repeatable)
 
 
 def _counts(finding: Finding, seen: Sequence[Seen], others: Sequence[Sighting], replay: Replayed) -> SuiteRunCounts:

@@ -253,6 +253,9 @@ class _Test:
         doing, self.progress.doing = self.progress.doing, "trying short stories"
         self._stories.find(wanted, self._deadline_s, self.interrupts, lambda line: console.print(Text(indented(line))))
         self.progress.doing = doing
+        if shortage := disk_space.shortage(self._context.folder.path):
+            self.shortage = shortage
+            self._ended.append((Exit.HARNESS, shortage))
 
     async def _result_with_only(self, causes: set[Cause]) -> LockTestResult:
         """Return the result so far, without the violations that still await their confirmation."""

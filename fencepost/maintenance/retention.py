@@ -18,13 +18,17 @@ from cluster.places import leftovers
 from fencepost.atomic_files import document
 from fencepost.exits import UserError
 from fencepost.findings import storage
+from fencepost.findings.example import has_story
 from fencepost.findings.finding import Finding
 from fencepost.findings.sightings import Sighting
+from fencepost.findings.signature import lock_of
 from fencepost.locktest.results import result as lock_test
+from fencepost.report import bug_entry
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.runs.results.stored_run import RunState, StoredRun
+from fencepost.scenario import ScenarioError, read
 from fencepost.store.index import Run
 from fencepost.store.layout import STAMP
 from fencepost.suites import journal
@@ -113,12 +117,25 @@ def _is_filed(folder: RunFolder, known: Sequence[Finding]) -> bool:
     try:
         if (test := lock_test.read(folder.path)) is not None:
             violations = [test.identify(failure, folder) for failure in test.parts]
+        elif _replays_a_finding(folder, known):
+            return True
         else:
             entry = Entry(folder.scenario, "", Status.VIOLATION, results=document(folder.results))
             violations = [one for one in Sighting(0, entry, folder).violations() if not one.repeat]
     except (UserError, AttributeError, KeyError, TypeError):  # damaged results
         return False
     return bool(violations) and all(storage.has_example_of(one, known) for one in violations)
+
+
+def _replays_a_finding(run: RunFolder, known: Sequence[Finding]) -> bool:
+    """Return whether the run is a replay that showed only what the findings of its lock show. It has its own IDs."""
+    try:
+        is_replay = read(run.scenario).reproduces is not None or has_story(run)
+    except ScenarioError:
+        return False
+    own = (finding for finding in known if (finding.signature.system, finding.signature.library) == lock_of(run))
+    shown = {(entry.claim, entry.diagnosis) for entry in bug_entry.read(run.path)}
+    return is_replay and bool(shown) and shown <= {(finding.shown.claim, finding.shown.diagnosis) for finding in own}
 
 
 def _had_found_a_bug(killed: RunFolder) -> bool:

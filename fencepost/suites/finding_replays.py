@@ -90,9 +90,7 @@ class FindingReplays:
         if began_s + _length_s(story) >= until:
             return Replayed(reason=_NO_TIME)
         story = replace(story, reproduces=replays.wanted(story, finding.entry))
-        # One run is a regression test. More are needed only to show that a bug is gone.
-        times = 1 if finding.gone else None
-        replay = run_or_test.replay(on_code_of(story, own[place]), self.store, times=times, until=until)
+        replay = run_or_test.replay(on_code_of(story, own[place]), self.store, until=until, is_fixed=finding.gone)
         self.console.print(tables.row("replay", f"{finding.id}  {replay.describe()}"), soft_wrap=True)
         self.interrupted = replay.signal is not None or replay.stopped == (Exit.UNKNOWN, "interrupted")
 

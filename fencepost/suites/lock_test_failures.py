@@ -17,6 +17,7 @@ from checker import Finding, Verdict
 from checker.verdict import ClaimResult
 from cluster.plurals import counted
 from fencepost.atomic_files import document, write_json, write_text
+from fencepost.findings.bug_marks import Mark, of_diagnosis
 from fencepost.findings.lock_tests import FailureRecord
 from fencepost.findings.sightings import BASIC_CHECKS
 from fencepost.locktest.results import bug_entries, result
@@ -170,6 +171,14 @@ def _claims(failure: Failure) -> object:
     return json.loads(msgspec.json.encode({failure.violated: ClaimResult(Verdict.INVALID, (found,))}))
 
 
+def _marks(failure: Failure) -> tuple[Mark, ...]:
+    """Return a failure's marks, with the diagnosis of its story. Dropping an innocent fault can change that."""
+    if failure.diagnosis is None or not failure.safety:
+        return failure.marks
+    reduced = of_diagnosis(failure.claim, failure.diagnosis.name, failure.diagnosis.cause)
+    return tuple(dict.fromkeys((*failure.marks, reduced)))
+
+
 def _server_data(folder: str, names: list[str]) -> list[str]:
     """Return the names in a directory that a copy of a run leaves out. The test keeps what is evidence."""
     return ["data"] if Path(folder).parent.name == "nodes" and "data" in names else []
@@ -201,7 +210,7 @@ def _with_run(entry: Entry, failure: Failure, test: LockTestResult, folder: RunF
     violation = test.identify(failure, folder)
     record = FailureRecord(violation.signature, violation.former, "/".join(folder.path.parts[-2:]), not gaps(test))
     bug = next(first for first in test.failures if failure in first.parts)
-    record = structs.replace(record, bug=bug.id or "", marks=failure.marks, repeatable=failure.repeatable)
+    record = structs.replace(record, bug=bug.id or "", marks=_marks(failure), repeatable=failure.repeatable)
     if failure.folder is None:
         bug_entry.write(run.path, [bug_entries.entry_of(failure)])
     results["run"] |= {"scenario": entry.name, "folder": str(run.path), record.KEY: msgspec.to_builtins(record)}

@@ -128,6 +128,8 @@ class Plan:
         #: The cases that the suite has run, by library and conditions.
         self._done: defaultdict[Hashable, frozenset[str]] = defaultdict(frozenset)
         self._count = 0
+        #: The seconds that repeats must leave at the end, for reducing new bugs.
+        self.kept_s = 0.0
         #: The budget that a verdict needs, once a test has ended without one for lack of time.
         self.needs_minutes = 0
         self._first = list(self._entries)
@@ -199,18 +201,22 @@ class Plan:
         self._runs[place] += 1
         self._count = max(self._count, number)
 
+    def left_s(self, spent_s: float) -> float:
+        return float("inf") if self._budget_s is None else self._budget_s - spent_s
+
     def next(self, spent_s: float) -> Job | None:
         """Return the next job, given that the suite has run for `spent_s` seconds.
 
         Return None if no job is left, or none fits into the remaining time budget.
         """
-        left_s = float("inf") if self._budget_s is None else self._budget_s - spent_s
+        left_s = self.left_s(spent_s)
         ready = (place for place in self._first if not self._must_wait(place))
         fitting = next((place for place in ready if self._fits(place, left_s)), None)
         if fitting is not None:
             return self._job(fitting, self._seeded(fitting), left_s)
         if self._budget_s is None or self._first or self._is_testing():
             return None
+        left_s -= self.kept_s
         free = (place for place in self._repeated if not self._must_wait(place))
         again = [place for place in free if self._needs_s(place) <= left_s and self._expected_s[place]]
         if not again:

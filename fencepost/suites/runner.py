@@ -8,6 +8,7 @@ from functools import partial
 from pathlib import Path
 
 from rich.console import Console
+from rich.text import Text
 
 from cluster.plurals import counted
 from fencepost import run_or_test
@@ -22,7 +23,9 @@ from fencepost.suites.early_filing import EarlyFiling
 from fencepost.suites.entry_runner import run_entry
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Job, Plan
+from fencepost.suites.run_stories import RunStories
 from fencepost.suites.short_budget import ShortBudget
+from fencepost.terminal_escaping import indented
 from fencepost.worker_pools import Engine
 
 
@@ -51,6 +54,7 @@ def run(
     spent_s = journal.spent_s
     budget = ShortBudget(plan, lambda text: console.print(f"warning     {text}", style="yellow", highlight=False))
     budget.check_plan(spent_s())
+    stories = RunStories(store, lambda line: console.print(Text(indented(line))))
 
     def ended(job: Job, entry: Entry) -> None:
         plan.took(job, entry.seconds)
@@ -60,7 +64,8 @@ def run(
         parts = lock_test_failures.split(entry, store) if split_tests else [entry]
         entries.extend(replace(part, variant=plan.variant(job.place)) for part in parts)
         if filing is not None and entry.status is Status.VIOLATION:
-            filing.file(parts)
+            stories.note(job.entry, entry, filing.file(parts), filing.findings)
+            plan.kept_s = stories.needed_s
         reasons = [entry.message, entry.run.get("failure") or "", *(test.problems if test else ())]
         shortage = next(filter(disk_space.is_shortage, reasons), None) or disk_space.shortage(store)
         cut_short = (entry.run.get("interrupted") or shortage) and entry.status in (Status.UNKNOWN, Status.HARNESS)
@@ -88,6 +93,8 @@ def run(
         interrupted = _run_sequentially(
             plan, partial(_run_aloud, store, console, filing), console, spent_s, ended, budget
         )
+    if not interrupted:
+        entries = list(stories.added_to(entries, plan.left_s(spent_s())))
     journal.interrupted = interrupted
     return [*entries, *_not_run(plan, interrupted=interrupted)]
 

@@ -9,7 +9,9 @@ import pytest
 from fencepost.exits import Exit
 from fencepost.findings import storage
 from fencepost.findings.finding import State
+from fencepost.scenario import read
 from fencepost.store import index
+from fencepost.suites import run_stories
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.typed import fencepost
 
@@ -53,6 +55,19 @@ def test_a_replay_tests_the_suite_s_code_and_stays_as_a_regression_test(night, t
     assert states == [(1, "new"), (0, "ongoing"), (0, "resolved"), (1, "new")]
     (finding,) = storage.load(tmp_path / "store/findings")
     assert " ".join(results[0][2].split()).count(finding.entry.sentence) == 1
+
+
+@pytest.mark.slow
+def test_the_new_bug_of_a_scenario_gets_a_story(night, tmp_path, monkeypatch):
+    monkeypatch.setattr(run_stories, "needs_story", lambda _: True)  # a simulation stands in for real nodes
+    broken = f"mutant: every-node-grants\n{CALM}"
+    assert [night(load=broken)[0] for _ in range(3)] == [1, 0, 0]
+    (file,) = tmp_path.glob("store/findings/*/repro.yaml")
+    story = read(file)
+    assert (bool(story.workload.steps), story.reproduces.seen > 0) == (True, True)
+    fencepost("gc", "--store", tmp_path / "store", "--keep", "1", "--age", "1ms", "--delete")
+    assert len(list(tmp_path.glob("store/story.*/*"))) == 1, "its replays are not the only evidence"
+    assert night(load=CALM)[1]["findings"][0]["state"] == "resolved"
 
 
 def test_a_finding_that_cannot_be_replayed_is_neither_fixed_nor_a_failure(night, tmp_path):

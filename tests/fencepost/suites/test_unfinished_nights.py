@@ -16,6 +16,7 @@ from fencepost import atomic_files, run_or_test
 from fencepost.exits import UserError
 from fencepost.findings import storage
 from fencepost.findings.sightings import Sighting
+from fencepost.locktest.bug_stories import BugStories
 from fencepost.locktest.periods.searcher import Searcher
 from fencepost.locktest.results import terminal
 from fencepost.store import disk_space
@@ -74,6 +75,7 @@ def search(tmp_path, monkeypatch):
     test = {"search": {"periods": 2, "keep_going": True}}
     file.write_text(json.dumps({"library": "lock.py", "seed": 1, "test": test}))
     monkeypatch.setattr(terminal, "LIVE_INTERVAL_S", 0.001)
+    monkeypatch.setattr(BugStories, "wanted", lambda *_: [])
     monkeypatch.setattr(run_or_test, "replay", mock.Mock(side_effect=UserError("a model has no containers")))
 
     def run(model, store, *options):

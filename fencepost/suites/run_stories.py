@@ -1,0 +1,95 @@
+"""Reduces the new bugs of a suite's scenario runs to short stories, after its last run. A test reduces its own."""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import NamedTuple
+
+from cluster import places
+from fencepost.findings import storage
+from fencepost.findings.example import has_story
+from fencepost.findings.finding import State
+from fencepost.findings.sightings import STORIES, Sighting
+from fencepost.findings.violations import Violation
+from fencepost.replays.reduction import stored
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.result_entry import Entry
+from fencepost.scenario import Scenario, ScenarioError
+from fencepost.scenario.suite_file import SuiteEntry
+from fencepost.store import layout
+from fencepost.stored_results import finding_of
+
+logger = logging.getLogger(__name__)
+
+
+class _Bug(NamedTuple):
+    scenario: Scenario
+    run: RunFolder
+    violation: Violation
+
+
+@dataclass
+class RunStories:
+    store: Path
+    say: Callable[[str], object]
+    interrupted: bool = False
+    #: The first violation of each new finding, by the finding's ID.
+    _bugs: dict[str, _Bug] = field(default_factory=dict)
+
+    @property
+    def needed_s(self) -> float:
+        return stored.BUDGET_S * len(self._bugs)
+
+    def note(self, planned: SuiteEntry, entry: Entry, filed: storage.Update, findings: Path) -> None:
+        """Remember the new bugs of a run that has just been filed."""
+        shown = (filed.known[violation.finding] for violation in filed.shown.get(0, ()))
+        new = [bug for bug in shown if bug.state is State.NEW and not has_story(RunFolder(findings / bug.id))]
+        try:
+            if not new or entry.folder is None or not needs_story(scenario := planned.load()):
+                return
+        except ScenarioError:  # the file has changed since it ran
+            return
+        run = RunFolder(entry.folder)
+        for violation in Sighting(0, entry, run).violations():
+            for finding in new:
+                if finding.id_of(violation.signature) and not violation.repeat:
+                    self._bugs.setdefault(finding.id, _Bug(scenario, run, violation))
+
+    def added_to(self, entries: Sequence[Entry], left_s: float) -> Iterator[Entry]:
+        """Yield the entries, each with the stories that could be found for its bugs within `left_s` seconds."""
+        until = time.monotonic() + left_s
+        for entry in entries:
+            bugs = (bug for bug in self._bugs.values() if bug.run.path == entry.folder)
+            stories = {bug.violation.signature.id: story for bug in bugs if (story := self._reduce(bug, until))}
+            results = {**(entry.results or {}), "run": {**entry.run, STORIES: stories}}
+            yield replace(entry, results=results) if stories else entry
+
+    def _reduce(self, bug: _Bug, until: float) -> str | None:
+        """Return the directory of a run of the bug's story; None if none was found."""
+        if self.interrupted or time.monotonic() >= until:
+            return None
+        signature = bug.violation.signature
+        self.say(f"reducing {signature.id} to a short story, on fresh clusters")
+        base = replace(bug.scenario, name=f"story.{signature.id}")
+        until = min(until, time.monotonic() + stored.BUDGET_S)
+        violation = finding_of(bug.violation.evidence, signature.claim)
+        reduction = stored.Reduction(base, violation, until, lambda line: self.say(f"  {line}"))
+        story = None
+        try:
+            story = reduction.of(bug.run, bug.run.path, lambda: layout.create(self.store, base.name, link=False).path)
+        except KeyboardInterrupt:
+            self.interrupted = True
+        except Exception:  # the bug stands without its story
+            logger.exception("%s could not be reduced", signature.id)
+        self.interrupted |= reduction.signal is not None
+        return None if story is None else str(story.outcome.folder.path)
+
+
+def needs_story(scenario: Scenario) -> bool:
+    """Return whether a scenario replays only by chance. A script is a story already, and a simulation is exact."""
+    is_random = scenario.test is None and not scenario.workload.steps
+    return is_random and places.loop_factory(scenario.place) is None and stored.applies_to(scenario)

@@ -1,0 +1,58 @@
+"""Which code a finding's replay tests, and when it counts as a pass."""
+
+from dataclasses import replace
+from types import SimpleNamespace
+from unittest import mock
+
+import pytest
+from rich.console import Console
+
+from fencepost import run_or_test
+from fencepost.exits import Exit, UserError
+from fencepost.replays import Result
+from fencepost.report.bug_entry import BugEntry
+from fencepost.scenario import read
+from fencepost.scenario.suite_file import SuiteEntry
+from fencepost.suites.finding_replays import FindingReplays, passed
+from tests.fencepost.suites.calm import CALM
+from tests.fencepost.suites.made_up_runs import Story, night
+
+
+@pytest.mark.parametrize(
+    ("result", "limits", "other", "expected"),
+    [
+        (Result.NOT_REPRODUCED, [], None, True),
+        (Result.NOT_REPRODUCED, ["failover"], None, False),
+        (Result.NOT_REPRODUCED, [], "fencing", True),
+        (Result.NOT_REPRODUCED, [], "answers", False),
+        (Result.DID_NOT_HAPPEN, [], "fencing", False),
+    ],
+)
+def test_a_replay_passes_only_beside_open_findings(result, limits, other, expected):
+    trial = SimpleNamespace(others=[BugEntry(other, "")] if other else [])
+    code = Exit.VIOLATED if other else Exit.VALID
+    replay = SimpleNamespace(result=result, known_limits=limits, exit=code, trials=[trial], outcomes=[])
+    assert passed(replay, [SimpleNamespace(claims={"fencing"})]) is expected
+
+
+@pytest.mark.parametrize(
+    ("versions", "shard", "left_s", "replayed_on"),
+    [
+        (["1", "2"], (1, 1), None, ["2"]),
+        (["3"], (1, 1), None, ["3"]),
+        (["1", "2"], (1, 2), None, []),
+        (["1", "2"], (2, 2), None, ["2"]),
+        (["2"], (1, 1), 0, []),
+    ],
+)
+def test_a_finding_is_replayed_on_its_own_entry_of_a_matrix(versions, shard, left_s, replayed_on, tmp_path):
+    (finding,) = night(tmp_path, Story().overlap(1).run(tmp_path))[1].new
+    file = tmp_path / "findings" / finding.id / "repro.yaml"
+    file.write_text(f"{CALM}name: load\nversion: {{server: '2'}}\n")
+    planned = [SuiteEntry(file, server_version=version) for version in versions]
+    with (
+        mock.patch.object(SuiteEntry, "load", lambda entry: replace(read(file), server_version=entry.server_version)),
+        mock.patch.object(run_or_test, "replay", side_effect=UserError("not here")) as replay,
+    ):
+        list(FindingReplays(tmp_path / "findings", tmp_path, Console(quiet=True)).run(planned, shard, left_s))
+    assert [call.args[0].server_version for call in replay.call_args_list] == replayed_on
