@@ -39,7 +39,6 @@ from fencepost.report.bug_entry import escaped
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import bug_report
 from fencepost.runs.results.result_entry import Entry
-from nemesis.kinds import RANDOM
 
 TIME_FORMAT = "%Y-%m-%dT%H:%M:%SZ"
 
@@ -307,7 +306,7 @@ def page(finding: Finding) -> str:
     story = f"![What happened](picture.svg)\n\n{bug_report.steps(finding.steps)}\n\n" if finding.needs_steps else ""
     return f"""# {escaped(entry.title)}
 
-    fencepost repro {finding.id}/repro.yaml{times_option(finding)}
+    fencepost repro {finding.id}/repro.yaml
 
 {entry.markdown()}
 {story}## History
@@ -318,13 +317,6 @@ def page(finding: Finding) -> str:
 - seen in {seen} of {runs} runs of {escaped(", ".join(finding.scenarios))}
 
 {bug_report.logs(finding.logs)}"""
-
-
-def times_option(finding: Finding) -> str:
-    """Return what to append to `fencepost repro` for a finding that one run may miss."""
-    # The replay of a search goes on until the bug shows.
-    searched = any(RANDOM in one.faults and one.id == finding.shown.id for one in finding.signatures)
-    return "" if finding.repeatable or searched else " --times 20"
 
 
 def _file(result: Update, seen: Sequence[Seen], passed: Sequence[str]) -> dict[str, list[Seen]]:

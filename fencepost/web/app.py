@@ -147,7 +147,6 @@ class Pages:
             state=state,
             reason=reason,
             repro=repro,
-            times=findings.times_option(one),
             bad=bad if bad is not None and self._has_report(bad) else None,
             good=good,
         )

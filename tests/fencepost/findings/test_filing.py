@@ -9,11 +9,8 @@ import pytest
 from bench.finding_pairs import is_new
 from bench.request_faults import BROKEN
 from fencepost.atomic_files import write_json
-from fencepost.findings import storage
 from fencepost.findings.bug_marks import Basis, Mark
-from fencepost.findings.finding import Finding, Size
 from fencepost.findings.replaced_cases import is_replaced
-from fencepost.findings.signature import Signature
 from fencepost.locktest.judging.failure_marks import of_search
 from fencepost.locktest.results.result import CaseResult, LockTestResult, State
 from tests.fencepost.findings.filed_failures import (
@@ -159,12 +156,6 @@ def test_no_planted_bug_hides_another(tmp_path):
     for known in BROKEN:
         night(tmp_path / known, *runs[known])
         assert [name for name in BROKEN if not is_new(runs[name], tmp_path / known / "findings")] == [known]
-
-
-@pytest.mark.parametrize(("fault", "repeated"), [("random", False), ("kill", True)])
-def test_a_search_is_replayed_only_once(fault, repeated):
-    finding = Finding(Signature("fencing", "violation", (fault,), "tcp"), "", (), (), Size(0, 0, 0))
-    assert bool(storage.times_option(finding)) == repeated
 
 
 def test_a_search_reopens_a_fixed_bug_only_if_no_other_explains_its_violation(failure, tmp_path):
