@@ -20,6 +20,7 @@ from checker.severity import is_safety
 from cluster.wire.log import Record
 from fencepost import request_effects as effects
 from fencepost import vocabulary
+from fencepost.diagnosis import dead_nodes
 from fencepost.diagnosis.blame import Blame, end_of, start_of
 from fencepost.request_effects import AFTERMATH
 from nemesis.faults.clients import client_name
@@ -98,7 +99,7 @@ def _client_clocks(blame: Blame) -> str | None:
 
 
 def _unreplicated_grant(blame: Blame) -> str | None:
-    if blame.overlap is None:
+    if blame.overlap is None or dead_nodes.false_grant(blame):
         return None
     first, second = blame.overlap
     if blame.finding.data.get("endless") and end_of(second) - end_of(first) > (first.lease_ns or 0):
@@ -138,6 +139,8 @@ def _grant_without_write(blame: Blame) -> str | None:
 
 
 def _failing_open(blame: Blame) -> str | None:
+    if blame.finding.claim in _OF_FALSE_GRANTS and (grant := dead_nodes.false_grant(blame)):
+        return f"acquire reported success while its node, {grant.node}, was dead and refused connections"
     if len({one.node for one in blame.wire}) > 1:  # a majority may have answered
         return None
     for call in filter(None, (blame.call, *blame.grants)):

@@ -1,0 +1,37 @@
+"""Recognizes a grant that a client made up, because the node that it called was dead.
+
+A driver may turn to another node, so a success alone shows nothing. The client stayed with the dead node if its next
+calls were refused a connection, and no call to that node got any other answer than a grant.
+"""
+
+from __future__ import annotations
+
+import re
+
+from checker.history import OPEN, Operation
+from checker.verdict import Fault
+from fencepost.diagnosis.blame import Blame
+from nemesis.kinds import KILL
+
+_REFUSED = re.compile("(?i)conn(ection)? ?refused")
+
+
+def false_grant(blame: Blame) -> Operation | None:
+    """Return a grant of the violation that was requested from a dead node, if there is one."""
+    for kill in (fault for fault in blame.timeline.faults if fault.kind == KILL):
+        for grant in blame.grants:
+            meanwhile = kill.start < grant.end and grant.index < (kill.end or OPEN)
+            if grant.node in kill.targets and meanwhile and _grants_while_dead(blame, kill, grant.node):
+                return grant
+    return None
+
+
+def _grants_while_dead(blame: Blame, kill: Fault, node: str | None) -> bool:
+    dead_from = next((fault.injected_at for fault in blame.timeline.logged if fault.id == kill.id), None) or OPEN
+    own = (call for call in blame.history.operations if call.node == node and dead_from < call.index)
+    calls = [call for call in own if call.completion and call.completion.index < (kill.healing or OPEN)]
+    answered = [call for call in calls if call.outcome != "info"]
+    if any((call.f, call.outcome) != ("acquire", "ok") for call in answered):
+        return False
+    last_refused = {blame.client(call): call.index for call in calls if _REFUSED.search(call.error or "")}
+    return any(grant.end < last_refused.get(blame.client(grant), 0) for grant in answered)
