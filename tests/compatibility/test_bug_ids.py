@@ -1,6 +1,7 @@
 """What earlier releases printed and stored still applies. `ids.json` has their IDs for each recording."""
 
 import json
+from dataclasses import replace
 
 import msgspec
 import pytest
@@ -75,3 +76,13 @@ def test_every_stored_test_is_read_whole_and_decided_alike(release, tests, tmp_p
         now = result.read(path.parent)
         assert contains(json.loads(msgspec.json.encode(now)), json.loads(path.read_text())), path
         assert decide(now).exit_code == now.exit_code
+
+
+@pytest.mark.slow
+def test_an_id_from_before_the_leader_was_known_still_applies(tmp_path):
+    done = replayed("mongodb-w1", tmp_path)
+    assert done.parts
+    for failure in done.parts:
+        violation = done.identify(failure, RunFolder(tmp_path))
+        situation = violation.signature.situation.replace("fault at the leader", "after the fault began")
+        assert replace(violation.signature, situation=situation).id in violation.former_ids

@@ -11,6 +11,7 @@ from fencepost.diagnosis.clusters.cluster import shifts_clock
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.incident import Incident
 
+DOCS = "mistakes#a-lease-on-the-wall-clock"
 FIX = "measure leases on a monotonic clock, or declare the promise clock: wall"
 
 
@@ -28,9 +29,13 @@ def lease_ended_early(incident: Incident) -> Diagnosis | None:
     if any(cluster.timeline.details.get(fault.id, {}).get("clock") != "wall" for fault in shifts):
         return found
     if incident.needs_its_faults:
-        return replace(found, cause="the lease followed a node's wall clock: it held without the shift", fix=FIX)
+        return replace(
+            found, cause="the lease followed a node's wall clock: it held without the shift", fix=FIX, docs=DOCS
+        )
     if faults == shifts and _follows_clock(incident, grant, wrong):
-        return replace(found, cause="the lease followed a node's wall clock, whose shift was the only fault", fix=FIX)
+        return replace(
+            found, cause="the lease followed a node's wall clock, whose shift was the only fault", fix=FIX, docs=DOCS
+        )
     return found
 
 

@@ -35,6 +35,7 @@ def inherited_lease_did_not_end(incident: Incident) -> Diagnosis | None:
         story_steps.steps(grant, refusal, cluster),
         cause="leases ended under the leader that had granted them, but this one passed to a new leader" * shown,
         fix="make a new leader expire the leases that it inherits" * shown,
+        docs="mistakes#an-inherited-lease" * shown,
     )
 
 

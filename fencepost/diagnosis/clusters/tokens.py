@@ -33,6 +33,7 @@ def counter_went_back(incident: Incident) -> Diagnosis | None:
         story_steps.steps(agreed, wrong, cluster, highest),
         cause="the token counter did not survive the restart of all nodes" * began_again,
         fix="store the counter on disk before confirming a grant, and keep it in snapshots" * began_again,
+        docs="mistakes#a-lost-token-counter" * began_again,
         origin=repeated.index,
     )
 
