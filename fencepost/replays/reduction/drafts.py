@@ -54,7 +54,8 @@ def drafts(
     quick = replace(narrow.only_cited(), paced=False)
     race = narrow if narrow.faults else whole.without(faults[:-1])
     shortest = [quick, *quick.with_leader_cut_off_first()]
-    found = [*(reversed(shortest) if by_chance else shortest), narrow, wide, _under_load(race), _under_load(wide)]
+    wider = narrow, replace(narrow, paced=False), wide, _under_load(race), _under_load(wide)
+    found = [*(reversed(shortest) if by_chance else shortest), *wider]
     return list(dict.fromkeys(outline for outline in found if outline.calls or outline.faults or outline.under_load))
 
 

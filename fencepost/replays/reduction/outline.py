@@ -101,7 +101,7 @@ class Outline:
 
     @property
     def summary(self) -> str:
-        faults = counted(len(self.faults), "fault")
+        faults = counted(len(self.faults), "fault") if self.faults else "no fault"
         if self.under_load:
             return f"{faults} under load"
         return f"{counted(len(self.calls), 'call')} and {faults}" + (", with the original pauses" if self.paced else "")

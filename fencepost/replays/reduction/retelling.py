@@ -196,7 +196,7 @@ class _Story:
         if not call.is_grant:
             return replace(step, retry_ns=retry_ns) if call.do == "release" else step
         if not is_last:
-            return replace(step, retry_ns=retry_ns, needs=(GRANTED,))
+            return replace(step, retry_ns=retry_ns, needs=(GRANTED,) if call.is_cited else ())
         until = (ANSWER,) if retry_ns and not self._expired_lease_ns(call) else ()
         return replace(step, retry_ns=retry_ns, until=until, needs=(ANSWERED,))
 

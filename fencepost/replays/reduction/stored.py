@@ -22,7 +22,7 @@ from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.exits import UserError
 from fencepost.replays.driver import try_once
 from fencepost.replays.reduction import reducer
-from fencepost.replays.reduction.drafts import drafts
+from fencepost.replays.reduction.drafts import Options, drafts
 from fencepost.replays.reduction.outline import Outline
 from fencepost.replays.reduction.reducer import OutOfTimeError, Performance, Story
 from fencepost.replays.reduction.retelling import retold
@@ -99,7 +99,7 @@ class Reduction:
         The trials run in the directory `scratch`. Return None if no story failed reliably in time. Raises OSError.
         """
         cluster = Cluster(checker.read(original.history), StoredRun(original).drawing_options.promises)
-        options = fault_ledger.options(original.ledger) if original.ledger.exists() else {}
+        options = _options(original, cluster, self._base)
         is_chance = self._base.workload.steps is None
         outlines = drafts(self._finding, cluster, self._base.node_names(), options, by_chance=is_chance)
         scratch.mkdir(parents=True, exist_ok=True)
@@ -161,6 +161,16 @@ class Reduction:
         bug_report.write(folder, results, events)
         analysis.write_report(folder.report, events, results, analysis.run_info(outcome))
         return Reduced(scenario, outcome, finding, found.outline.summary, f"{found.seen} of {runs} runs")
+
+
+def _options(run: RunFolder, cluster: Cluster, scenario: Scenario) -> Options:
+    """Return the options of each fault. If no ledger has them, they are those that all faults of its kind share."""
+    options = fault_ledger.options(run.ledger) if run.ledger.exists() else {}
+    for fault in cluster.timeline.faults:
+        planned = [set(spec.options) for spec in scenario.nemesis if spec.fault == fault.kind]
+        if planned and not options.get(fault.id):
+            options[fault.id] = dict(set.intersection(*planned))
+    return options
 
 
 def _rounds(folder: RunFolder) -> int:
