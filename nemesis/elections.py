@@ -43,9 +43,14 @@ class Elections:
         self._means = means
         self._failover_s = failover_s
         self._numbers = itertools.count(1)
+        self._turn = asyncio.Lock()
 
     async def make_lead(self, node: str) -> None:
         """Return once the node leads, and these faults are healed. The caller limits the time."""
+        async with self._turn:  # two at once would undo each other's work
+            await self._steer(node)
+
+    async def _steer(self, node: str) -> None:
         attempts = itertools.chain(self._means, itertools.repeat(self._means[-1]))
         leader = await self._leader(self._connected())
         while leader != node:

@@ -130,6 +130,10 @@ class Nemesis:
         """The faults that are in effect now, oldest first."""
         return tuple(self._active.values())
 
+    def spares(self, node: str) -> bool:
+        """Return whether no active fault hits the node, or takes its links to a majority."""
+        return all(self.replacement.spares(active.fault, node) for active in self.active)
+
     def resolved(self) -> tuple[FaultSpec, ...]:
         """Return the injected faults as specs for replay, with explicit targets or cuts and their actual times.
 

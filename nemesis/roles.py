@@ -86,13 +86,20 @@ class Cast:
             return await self.leader() == node
         return any(status.role == PRIMARY for status in own)
 
+    def usurper(self, role: str, leader: str | None) -> str | None:
+        """Return the role of another kind that has the `leader`, for which this role is waiting; None if none does."""
+        if self._roles[role] != LEADER or role in self.bound:
+            return None
+        return next(
+            (other for other, node in self.bound.items() if node == leader and self._roles[other] != LEADER), None
+        )
+
     def why_unbound(self, role: str, leader: str | None) -> str:
         """Return what did not happen, for a role that got no node. `leader` is the latest that was seen."""
         kind = self._roles[role]
         earlier = [other for other in self.bound if self._roles[other] == kind]
-        winner = next((other for other, node in self.bound.items() if node == leader and other not in earlier), None)
-        if kind == LEADER and winner is not None:
-            return f"{winner} leads (`do: lead` or `repeat` can change that), so no node was found for the role {role}"
+        if (winner := self.usurper(role, leader)) is not None:
+            return f"{winner} was elected (`do: lead` chooses the winner), so no node was found for the role {role}"
         if earlier and kind in (LEADER, PRIMARY):
             return f"no other node took over from {earlier[-1]}"
         return f"no {kind} was found for the role {role}"

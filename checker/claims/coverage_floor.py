@@ -74,11 +74,13 @@ def shortfalls(
         )
     faults = {cause: kind for kind, cause in _missing_faults(plan, options.coverage, events, timeline)}
     causes += [("fault_kinds", cause) for cause in faults]
-    skipped = {kind for _, kind, _ in run_warnings.skipped_faults(events)}
-    # A story that did not happen explains whatever else is missing, unless a missing kind of fault explains it.
-    if skipped.isdisjoint(faults.values()) and (why := story.not_happened(events)) is not None:
-        data = {"kind": BELOW_FLOOR, "demand": story.DEMAND, "found": 0, "needed": 1, "skipped": bool(skipped)}
-        return [Finding(COVERAGE, Verdict.UNKNOWN, why, data=data)]
+    if (why := story.not_happened(events)) is not None:
+        # That explains whatever else is missing, unless a kind of fault that was always skipped explains it.
+        skipped = {kind for _, kind, _ in run_warnings.skipped_faults(events)}
+        causes = [("fault_kinds", cause) for cause, kind in faults.items() if kind in skipped]
+        if not causes:
+            data = {"kind": BELOW_FLOOR, "demand": story.DEMAND, "found": 0, "needed": 1, "skipped": bool(skipped)}
+            return [Finding(COVERAGE, Verdict.UNKNOWN, why, data=data)]
     return [
         Finding(
             COVERAGE,

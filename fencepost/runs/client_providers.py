@@ -120,7 +120,7 @@ class LibraryProvider(ClientProvider):
         scenario = self._scenario
         if scenario.deployment is None or self.processes.adapter.form == "election":
             return False
-        awaits_recovery = scenario.repeat > 1 or scenario.workload.load > 0
+        awaits_recovery = story.rounds_max(scenario) > 1 or scenario.workload.load > 0
         return awaits_recovery or any(event.endswith(SERVES) for event in story.events(scenario))
 
     async def connect(self, node: str, thread: int) -> LockClient:

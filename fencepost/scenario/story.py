@@ -14,6 +14,9 @@ from nemesis.spec import FaultSpec
 from nemesis.step_signals import REPLACED
 from workloads.spec import LEAD, Step
 
+#: With three nodes, the wrong one wins every other election. That leaves one run in 32 without its story.
+SPARE_ROUNDS = 4
+
 
 def parts(scenario: Scenario) -> dict[str, Step | FaultSpec]:
     """Return the steps and the faults, by their paths in the file."""
@@ -56,11 +59,24 @@ def is_story(scenario: Scenario) -> bool:
     """Return whether the scenario needs a director, because it uses more than a plain script's signals."""
     if scenario.roles or scenario.repeat > 1 or scenario.workload.load:
         return True
-    return any(map(_is_directed, parts(scenario).values()))
+    return any(_is_directed(scenario, part) for part in parts(scenario).values())
 
 
-def _is_directed(part: Step | FaultSpec) -> bool:
-    if any(field not in ("target", "cuts") or name.endswith(OF_STEP) for field, name in references(part)):
+def is_kind(scenario: Scenario, reference: str) -> bool:
+    """Return whether a reference means whichever node is of that kind. A Compose service may be named `primary` too."""
+    if reference not in roles.KINDS:
+        return False
+    services = () if scenario.deployment is None else scenario.deployment.other_services()
+    return reference not in (*scenario.node_names(), *services)
+
+
+def is_symbolic(scenario: Scenario, reference: str) -> bool:
+    """Return whether only a run can tell which node a reference means."""
+    return reference in scenario.roles or reference.endswith(OF_STEP) or is_kind(scenario, reference)
+
+
+def _is_directed(scenario: Scenario, part: Step | FaultSpec) -> bool:
+    if any(field not in ("target", "cuts") or is_symbolic(scenario, name) for field, name in references(part)):
         return True
     return part.is_open_ended if isinstance(part, FaultSpec) else bool(part.needs or part.expect or not part.is_call)
 
@@ -69,6 +85,12 @@ def assignments(scenario: Scenario) -> int:
     """Return how many consecutive seeds, or rounds, give the `one` roles every choice of nodes."""
     unknown = sum(kind == roles.ANY for kind in scenario.roles.values())
     return math.perm(scenario.nodes, unknown)
+
+
+def rounds_max(scenario: Scenario) -> int:
+    """Return `repeat`, plus the rounds that replace those in which another role's node won a leader's election."""
+    leaders = sum(kind == roles.LEADER for kind in scenario.roles.values())
+    return scenario.repeat + (SPARE_ROUNDS if 1 < leaders < len(scenario.roles) else 0)
 
 
 def round_limit_ns(scenario: Scenario) -> int:
@@ -85,7 +107,7 @@ def time_limit_ns(scenario: Scenario) -> int:
     """Return the time limit that the steps imply. The run ends as soon as they are done."""
     if not is_story(scenario):
         return script_time_limit_ns(scenario.workload, scenario.nemesis)
-    return min(scenario.repeat * (round_limit_ns(scenario) + scenario.recovery_ns), TIME_LIMIT_NS_MAX)
+    return min(rounds_max(scenario) * (round_limit_ns(scenario) + scenario.recovery_ns), TIME_LIMIT_NS_MAX)
 
 
 def has_load(scenario: Scenario) -> bool:

@@ -62,6 +62,7 @@ class Director:
         self.stage = Stage(load, self._loaded, scenario.time_limit_ns)
         self._narrator: Narrator | None = None
         self._rounds = 0
+        self._unlucky = 0
 
     def see(self, event: Event) -> None:
         """Follow an event of a fault."""
@@ -111,7 +112,8 @@ class Director:
         narrator.end()
         self._narrator = None
         await means.nemesis.heal_all()
-        is_last = self._rounds == scenario.repeat
+        self._unlucky += round.unlucky
+        is_last = self._rounds == min(scenario.repeat + self._unlucky, story.rounds_max(scenario))
         # A load goes on until the nodes are back, because its last calls show what they have lost.
         if narrator.wrong or (is_last and not scenario.workload.load):
             return False

@@ -38,6 +38,9 @@ from workloads.spec import LEAD, Step
 
 T = TypeVar("T")
 
+#: A leader that no fault has hit for this long is taken to stay.
+SETTLED_S = 3.0
+
 
 class _OffCourseError(Exception):
     """Ends the round's tasks. The narrator has the reason."""
@@ -68,6 +71,8 @@ class Round:
         self._cast = roles.Cast(means.place, scenario.roles, assignment, self._on_bound)
         self._tasks = asyncio.TaskGroup()
         self._early_moves: list[asyncio.Task[None]] = []
+        #: Whether the round did not happen only because of who won an election.
+        self.unlucky = False
         self._time = asyncio.get_running_loop().time
 
     def script(self) -> list[Step]:
@@ -193,7 +198,8 @@ class Round:
         if moving and not spec.step and not self._means.nemesis.active:
             await asyncio.wait(moving)
         aimed = with_targets(spec, nodes.__getitem__)
-        # `STEP.node` may be a node that the list already has.
+        # Two references may turn out to mean one node.
+        aimed = replace(aimed, cuts=aimed.cuts and tuple(link for link in aimed.cuts if link[0] != link[1]))
         return replace(aimed, target=tuple(dict.fromkeys(aimed.target))) if isinstance(aimed.target, tuple) else aimed
 
     async def _limit(self, spec: FaultSpec, name: str) -> None:
@@ -272,14 +278,14 @@ class Round:
         if reference in self._scenario.roles:
             seen = self._means.nemesis.replacement
             return await self._bounded(self._find(reference), lambda: self._cast.why_unbound(reference, seen.leader))
-        if reference in roles.KINDS:
+        if story.is_kind(self._scenario, reference):
             return await self._bounded(self._find(reference), lambda: f"no {reference} was found")
         return await self._find(reference)
 
     async def _find(self, reference: str) -> str:
         if reference in self._scenario.roles:
-            return await self._cast.node(reference)
-        if reference in roles.KINDS:
+            return await self._role(reference)
+        if story.is_kind(self._scenario, reference):
             return await self._cast.current(reference)
         if not reference.endswith(OF_STEP):
             return reference
@@ -288,6 +294,25 @@ class Round:
         if (node := self._narrator.nodes.get(step, "")) not in self._means.place.nodes:
             raise self._off_course(f"it is not known which node served the step {step}")
         return node
+
+    async def _role(self, role: str) -> str:
+        if role in self._cast.bound:
+            return self._cast.bound[role]
+        watch = self._tasks.create_task(self._watch_election(role))
+        try:
+            return await self._cast.node(role)
+        finally:
+            watch.cancel()
+
+    async def _watch_election(self, role: str) -> None:
+        """End the round as unlucky if another role's node keeps the leadership that this role waits for."""
+        seen, since_s = self._means.nemesis.replacement, self._time()
+        while self._time() - since_s < SETTLED_S:
+            await asyncio.sleep(roles.POLL_S)
+            if self._cast.usurper(role, seen.leader) is None or not self._means.nemesis.spares(str(seen.leader)):
+                since_s = self._time()
+        self.unlucky = not self._narrator.over.is_set()
+        raise self._off_course(self._cast.why_unbound(role, seen.leader))
 
 
 def _private(events: Sequence[str], owner: str | None) -> tuple[str, ...]:

@@ -23,7 +23,7 @@ class RoundCheck:
         self._system = system
         self._write = record
         self._events: list[Event] = []
-        self.record: Record = self._keep if scenario.repeat > 1 and not story.has_load(scenario) else record
+        self.record: Record = self._keep if story.rounds_max(scenario) > 1 and not story.has_load(scenario) else record
 
     def _keep(self, *fields: Any, **named: Any) -> Event:
         self._events.append(self._write(*fields, **named))

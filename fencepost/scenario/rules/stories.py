@@ -41,7 +41,7 @@ def problems(scenario: Scenario) -> Iterator[Problem]:
 def with_stand_ins(fault: FaultSpec, scenario: Scenario) -> FaultSpec:
     """Return the fault with a node in place of each role and `STEP.node`, so that its shape can be validated."""
     names = targets_of(fault)
-    symbolic = [name for name in names if name in scenario.roles or name.endswith(OF_STEP)]
+    symbolic = [name for name in names if story.is_symbolic(scenario, name)]
     unnamed = [node for node in scenario.node_names() if node not in names]
     nodes = dict(zip(symbolic, unnamed, strict=False))
     return with_targets(fault, lambda name: nodes.get(name, name))
@@ -79,9 +79,9 @@ def _references(scenario: Scenario, part: Step | FaultSpec, path: str) -> Iterat
     of_steps = [step.id + OF_STEP for step in scenario.workload.steps or () if step.id and (step.is_call or step.node)]
     known = (*scenario.roles, *scenario.node_names(), *of_steps)
     for field, name in story.references(part):
-        if field in ("target", "cuts") and not name.endswith(OF_STEP):
+        if field in ("target", "cuts") and not story.is_symbolic(scenario, name):
             continue  # validated with the fault, which may also name clients and other services
-        if name in roles.KINDS:
+        if story.is_kind(scenario, name):
             yield from _kind(scenario, name, f"{path}.{field}")
         elif name not in known:
             yield Problem(f"{path}.{field}", f"no node or role {name!r}", choice(name, known))

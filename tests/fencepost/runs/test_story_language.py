@@ -197,3 +197,17 @@ def test_a_node_that_does_not_serve_between_rounds_is_an_outage(perform, monkeyp
     run = perform([FIRST], (), "repeat: 2")
     assert run.violated == ("recovery",)
     assert len(story.rounds(run.events)) == 1
+
+
+@pytest.mark.parametrize(("other", "code"), [("follower", 0), ("leader", 3)])
+def test_a_cut_needs_two_different_nodes(perform, other, code):
+    run = perform([f"{FIRST}, node: leader"], [f"id: cut, fault: partition, cuts: [[first.node, {other}]], for: 1s"])
+    assert run.results.exit_code == code
+
+
+def test_a_story_starts_again_if_its_follower_wins_the_election(perform):
+    steps = f"{FIRST}, node: f", "id: second, after: cut, client: 1, node: new, do: acquire"
+    roles = "roles: {old: leader, new: leader, f: follower}"
+    runs = [perform(steps, [f"{CUT}, after: first"], roles, seed=seed) for seed in range(3)]
+    assert {run.results.exit_code for run in runs} == {0}
+    assert max(len(story.rounds(run.events)) for run in runs) > 1
