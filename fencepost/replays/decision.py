@@ -14,12 +14,14 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
 
+from cluster import places
 from cluster.plurals import counted
 from fencepost.exits import Exit, worst
 from fencepost.replays.trial import Shown, Trial
 from fencepost.report.bug_entry import BugEntry
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.violation_rate import Repetition
+from fencepost.scenario import Scenario
 from fencepost.scenario.reproduces import Reproduces
 
 CONFIDENCE = 0.95
@@ -32,6 +34,11 @@ class Result(StrEnum):
     NOT_REPRODUCED = "not reproduced"
     #: Too few runs had the bug's situation and a verdict.
     DID_NOT_HAPPEN = "did not happen"
+
+
+def varies(scenario: Scenario) -> bool:
+    """Return whether another run adds evidence. A simulation repeats itself; a test or search allows for chance."""
+    return scenario.test is None and places.loop_factory(scenario.place) is None
 
 
 def clean_runs_needed(bug: Reproduces, assignments: int = 1) -> int:

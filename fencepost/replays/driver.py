@@ -10,10 +10,9 @@ from pathlib import Path
 
 from rich.console import Console
 
-from cluster import places
 from fencepost.exits import Exit, UserError
 from fencepost.replays import assignments
-from fencepost.replays.decision import RUNS_MAX, Replay, clean_runs_needed
+from fencepost.replays.decision import RUNS_MAX, Replay, clean_runs_needed, varies
 from fencepost.replays.terminal import Display
 from fencepost.replays.trial import Shown, Trial, judge
 from fencepost.runs import runner
@@ -77,8 +76,7 @@ def replay(
 
 def _planned(scenario: Scenario, bug: Reproduces | None, times: int | None, choices: assignments.Assignments) -> Replay:
     turns = len(choices.scenarios)
-    # A simulation repeats itself exactly, and the time limit of a test or search already allows for chance.
-    if bug is None or scenario.test is not None or places.loop_factory(scenario.place) is not None:
+    if bug is None or not varies(scenario):
         return Replay(bug, times or 1, turns, times, situations=choices.count)
     needed = min(clean_runs_needed(bug, turns), times or RUNS_MAX)
     return Replay(bug, needed, TRIES if scenario.nodes > 1 else 2, times, situations=choices.count)

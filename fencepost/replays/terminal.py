@@ -9,7 +9,7 @@ from rich.console import Console
 
 from cluster.plurals import counted
 from fencepost import vocabulary
-from fencepost.replays.decision import Replay, Result, clean_runs_needed
+from fencepost.replays.decision import Replay, Result, clean_runs_needed, varies
 from fencepost.replays.trial import Shown, Trial
 from fencepost.report import bug_entry
 from fencepost.runs.results import tables
@@ -33,7 +33,8 @@ class Display:
         if not self._is_brief(scenario, replay):
             return
         if replay.times is None:
-            self.say(f"Replaying {scenario.name} until its bug shows, or for {counted(replay.needed, 'clean run')}")
+            enough = max(replay.needed, replay.situations)
+            self.say(f"Replaying {scenario.name} until its bug shows, or for {counted(enough, 'clean run')}")
         else:
             self.say(f"Replaying {scenario.name}: {counted(replay.times, 'run')}")
 
@@ -72,7 +73,7 @@ def caveats(replay: Replay) -> Iterator[str]:
     """Yield what weakens the result "not reproduced"."""
     if replay.bug is None or replay.result is not Result.NOT_REPRODUCED:
         return
-    if replay.tries > 1 and replay.clean < (needed := clean_runs_needed(replay.bug)):
+    if varies(replay.outcomes[0].scenario) and replay.clean < (needed := clean_runs_needed(replay.bug)):
         yield f"so few runs may miss this bug; it needs --times {needed}"
     for limit in replay.known_limits:
         yield f"a known limit applied to this bug's check: {limit}"

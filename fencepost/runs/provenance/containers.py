@@ -121,7 +121,11 @@ def differences(scenario: Scenario, earlier: RunFolder, now: RunFolder) -> Itera
     """Yield a warning for each way in which the containers of `now` differ from those of `earlier`."""
     if scenario.deployment is None:
         return
-    if unset := [
+    if scenario.deployment.is_recorded:  # its variables were expanded when it was stored
+        for name, value in scenario.deployment.variables:
+            if os.environ.get(name, value) != value:
+                yield f"this run used the recorded {name}={value}; only a working copy of the project can change it"
+    elif unset := [
         f"{name}={value}" for name, value in scenario.deployment.variables if value and name not in os.environ
     ]:
         yield f"this run used the recorded {', '.join(unset)}; set a variable in the environment to override it"

@@ -113,6 +113,14 @@ def test_a_replay_says_which_recorded_variables_it_used(tmp_path):
     assert "UNSET_HERE=bug" in warning
 
 
+def test_a_replay_names_a_variable_that_the_stored_project_ignores(tmp_path, monkeypatch):
+    scenario, run = stored(tmp_path / "run")
+    deployment = replace(scenario.deployment, variables=(("BUG", "on"),), is_recorded=True)
+    monkeypatch.setenv("BUG", "off")
+    (warning,) = containers.differences(replace(scenario, deployment=deployment), run, run)
+    assert "BUG=on" in warning
+
+
 def test_a_colleagues_checkout_comes_before_the_old_path(tmp_path, monkeypatch):
     scenario, run = stored(tmp_path / "run")
     monkeypatch.chdir(shutil.copytree(tmp_path / "mine", tmp_path / "theirs"))
