@@ -41,7 +41,6 @@ from checker.faults.known_limits import (
     STATE_LOSSES,
 )
 from checker.faults.tolerated_faults import ToleratedFaults
-from checker.faults.traits import Topology, traits
 from checker.intervals import IntervalIndex, Postponements, between, indexed
 from checker.lock.grant_intervals import LeaseTerms
 from checker.lock.token_order_exclusion import NEVER, Moment
@@ -175,7 +174,7 @@ class Exemptions:
     def tolerated(self) -> ToleratedFaults:
         independent = self._fails_over is False and not self.timeline.leaders
         elections = indexed(self.elections)
-        return ToleratedFaults(self.promises, self.impacts, self.timeline, elections, independent)
+        return ToleratedFaults(self.promises, self.impacts, self.timeline, elections, independent, self.recovery_ns)
 
     @cached_property
     def shifts(self) -> IntervalIndex[Shift]:
@@ -318,17 +317,18 @@ class Exemptions:
             leads = one.quorum or (one.outage and not self.timeline.leaders)
             shifted = one.kind == "clock" and not self.tolerated.is_ignored_clock(one)
             if shifted or (leads and (one.restarts or self.impacts.servers > 1)):
-                spans.append((one.start, one.end + SETTLE_NS))
+                spans += self.tolerated.transitions(one, one.end + SETTLE_NS)
         return Postponements(spans)
 
     @cached_property
     def _seen_lease_restarts(self) -> Postponements:
         """Return `_lease_restarts` without the end of a fault during which the other servers elected a leader."""
         replaced = {
-            (one.start, one.end + SETTLE_NS)
+            span
             for one in self.impacts.all
             if one.outage and self.timeline.leaders and not one.nodes & self.impacts.leaders(one.heals, one.end)
             if not self.impacts.no_majority_without(one.nodes) and one.nodes & self.impacts.leaders(one.start, one.end)
+            for span in self.tolerated.transitions(one, one.end + SETTLE_NS)
         }
         return Postponements(span for span in self._lease_restarts.intervals if span not in replaced)
 
@@ -386,14 +386,7 @@ class Exemptions:
         yield from self._failovers()
 
     def _at_transitions(self, threat: Threat, fault: Impact) -> Iterator[Threat]:
-        """Yield the parts of a threat in which its servers leave and return. While they are down, they lose nothing."""
-        silent = traits(fault.kind).topology is Topology.DOWN and not self.impacts.no_majority_without(fault.nodes)
-        settled = self.tolerated.failed_over_by(fault) + self.recovery_ns
-        if silent and "minority" in self.promises.survives and settled < fault.heals:
-            yield threat._replace(end=settled)
-            yield threat._replace(start=fault.heals)
-        else:
-            yield threat
+        return (threat._replace(start=start, end=end) for start, end in self.tolerated.transitions(fault, threat.end))
 
     def _only_followers(self, one: Impact) -> bool:
         return bool(self.timeline.leaders) and not one.quorum

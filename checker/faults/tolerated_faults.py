@@ -24,6 +24,9 @@ from checker.operations import Operation
 from checker.promises import Promises
 from checker.timeline import Timeline
 
+#: The faults that leave a server in its cluster, and that the others can ignore unless it leads.
+_OF_FOLLOWERS = ("delay", "throttle", "starve", "disk-slow", "disk-stall", "client-partition")
+
 
 @dataclass(frozen=True)
 class ToleratedFaults:
@@ -34,6 +37,7 @@ class ToleratedFaults:
     timeline: Timeline
     elections: IntervalIndex[tuple[int, int]]
     independent: bool
+    recovery_ns: int
 
     def is_ignored_clock(self, fault: Impact) -> bool:
         """Return whether the fault shifts a server's clock that the lock's leases do not follow."""
@@ -73,13 +77,27 @@ class ToleratedFaults:
         replaced = (time for time in seen if fault.nodes.isdisjoint(self.impacts.leaders(time, time)))
         return next(replaced, min(fault.end, fault.start + FAILOVER_NS_MAX))
 
+    def transitions(self, fault: Impact, end: int) -> list[tuple[int, int]]:
+        """Return the periods (ns) until `end` in which the fault can lose or restart leases.
+
+        A minority that is down does so only as it leaves and as it returns.
+        """
+        silent = traits(fault.kind).topology is Topology.DOWN and not self.impacts.no_majority_without(fault.nodes)
+        settled = self.failed_over_by(fault) + self.recovery_ns
+        if silent and not fault.other_services and "minority" in self.promises.survives and settled < fault.heals:
+            return [(fault.start, settled), (fault.heals, end)]
+        return [(fault.start, end)]
+
     def _is_clean(self, fault: Impact) -> bool:
         """Return whether the fault takes its servers out entirely, or only slows them, and touches no others."""
-        if not fault.outage or not fault.nodes or fault.other_services:
+        if fault.clients is not None or not fault.nodes or fault.other_services:
             return False
         topology = traits(fault.kind).topology
-        if topology is not Topology.CUT:
-            return topology is Topology.DOWN or (fault.kind == "delay" and not fault.quorum)
+        if topology is Topology.DOWN:
+            return True
+        if topology is not Topology.CUT:  # no server takes over from a leader that its peers still hear
+            leaders = self.impacts.leaders(fault.start, fault.end)
+            return fault.kind in _OF_FOLLOWERS and (self.independent or bool(leaders)) and not leaders & fault.nodes
         if any(name.startswith(CLIENT) for link in fault.cuts for name in link):
             return False
         crossing = {link for link in fault.cuts if len(fault.nodes.intersection(link)) == 1}

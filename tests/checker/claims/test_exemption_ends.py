@@ -77,6 +77,9 @@ def test_a_fault_explains_an_open_call_only_until_its_client_can_have_recovered(
 OUTAGES = {
     "a follower is down": ([LEADER, *fault("kill", "n3", 5, 61)], {}, True),
     "a follower is isolated": ([LEADER, *fault("partition", "n3", 5, 61, cuts=apart("n3", "n1 n2"))], {}, True),
+    "a follower's disk is stalled": ([LEADER, *fault("disk-stall", "n3", 5, 61)], {}, True),
+    "clients cannot reach a follower": ([LEADER, *fault("client-partition", "n3", 5, 61)], {}, True),
+    "clients cannot reach the leader": ([LEADER, *fault("client-partition", "n2", 5, 61)], {}, False),
     "a follower keeps pausing": ([LEADER, *PAUSES], {}, True),
     "the leader was replaced": ([LEADER, *fault("kill", "n2", 5, 61), elected(9, "n3")], {}, True),
     "a clock that leases ignore": ([LEADER, *jump("n2", 60, 5, 61)], {"clock": "monotonic"}, True),
@@ -110,6 +113,12 @@ def test_served_clients_do_not_hide_one_whose_healthy_node_fails_it(connects_to,
 def test_releases_within_their_leases_must_work_without_a_minority(held_s, violated):
     turns = [line for at in range(6, 58, 4) for line in acquire(at, 1, lease_s=2) + release(at + held_s, 1, RAISES)]
     assert is_violated("available", [LEADER, *USED, *fault("kill", "n3", 5, 61), *turns]) is violated
+
+
+@pytest.mark.parametrize(("refused_until", "violated"), [(50, False), (150, True)])
+def test_a_new_leader_must_end_an_inherited_lease_before_the_old_one_returns(refused_until, violated):
+    lines = [LEADER, *acquire(4, 3), *fault("kill", "n2", 5, 200), elected(9, "n3")]
+    assert is_violated("available", lines + attempts(6, refused_until, "fail held")) is violated
 
 
 def test_a_failover_that_no_probe_sees_does_not_take_for_ever():
