@@ -7,7 +7,8 @@ claim is violated if no client gets an answer for longer than the bound, althoug
 unanswered request and the requests continued to the end of that period. The bound leaves time to elect a leader.
 
 Only kills, stops, pauses and partitions leave the cluster in a known state. Periods with any other node or link fault
-are not judged. Requests of clients that are cut off or paused, or that disconnect by themselves, do not count.
+are not judged, but a shifted wall clock matters only to a lock that follows it. Requests of clients that are cut off or
+paused, or that disconnect by themselves, do not count.
 
 Under `quorum: shrinks`, only a majority of the last group serves, and a history does not show that group. But a node
 that has granted a lock since its last fault belongs to it. So during a fault, only such nodes count towards a majority.
@@ -17,12 +18,15 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
 from itertools import combinations, islice, pairwise
 from typing import NamedTuple
 
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.faults.clock_shifts import declared_shifts
 from checker.faults.disturbed_time import DisturbedTime
+from checker.faults.exemptions import Exemptions
 from checker.faults.traits import Topology, traits
 from checker.history import NEMESIS, History, Operation
 from checker.intervals import between
@@ -82,7 +86,7 @@ def check(history: History, narrator: FindingBuilder, time: DisturbedTime, *, se
     invoked = [one.invoke.time for one in asked]
     answers = sorted(one.last_time for one in asked if _answered(one))
     judged_ns = judged = regrouping = 0
-    for span in _spans(history, time.exemptions.timeline):
+    for span in _spans(history, _without_harmless_shifts(time.exemptions)):
         judged_ns += span.end_ns - span.start_ns
         judged += bisect_left(invoked, span.end_ns) - bisect_left(invoked, span.start_ns)
         for start_ns, end_ns in _silences(answers, span):
@@ -121,6 +125,15 @@ def _has_rejoined(node: str, by_ns: int, asked: Sequence[Operation], time: Distu
         return True
     calls = between(asked, healed_ns, by_ns, lambda call: call.invoke.time)
     return any((one.node, one.f, one.outcome) == (node, "acquire", "ok") and one.last_time <= by_ns for one in calls)
+
+
+def _without_harmless_shifts(exemptions: Exemptions) -> Timeline:
+    """Return the timeline without the shifts of wall clocks, unless the lock is declared to follow those."""
+    timeline = exemptions.timeline
+    if any(declared_shifts(timeline, exemptions.promises)):
+        return timeline
+    faults = (fault for fault in timeline.faults if timeline.details.get(fault.id, {}).get("clock") != "wall")
+    return replace(timeline, faults=tuple(faults))
 
 
 def _spans(history: History, timeline: Timeline) -> Iterator[_Span]:

@@ -20,7 +20,7 @@ from functools import cached_property
 from itertools import groupby, takewhile
 
 from checker.bounds import FAILURES_MIN, FREE_NS, GRACE_NS, LONG_LEASE_NS, SETTLE_NS
-from checker.claims import hangs
+from checker.claims import hangs, waits
 from checker.claims.holder_lookup import Holders
 from checker.claims.possible_holds import Span, by_period, spans_of_key
 from checker.error_reasons import EXPECTED, Reason
@@ -211,7 +211,7 @@ class _Key:
         for calls in self._by_client([] if final is None else self._acquires(after=final)):
             granted = max((one.index for one in calls if one.outcome == "ok"), default=-1)
             attempts = [one for one in calls if one.index > granted]
-            if not attempts:
+            if not attempts or attempts[0].value.get("step") == waits.SERVICE_CHECK:
                 continue
             first, last = attempts[0], attempts[-1]
             # Only the first failure may leave a grant behind, or a client could exempt itself for ever.

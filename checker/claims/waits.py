@@ -16,6 +16,8 @@ from checker.history import NEMESIS, Event, History, Operation
 #: The event's name says what was owed: service by any node outside a fault; by each healed node or client; nothing,
 #: since a correct cluster need not serve under that fault.
 NO_FAILOVER, NO_RECOVERY, NO_SERVICE = "no-failover", "no-recovery", "no-service"
+#: The step of the final acquires of fresh keys. Each key is tried once, so only their whole wait can be judged.
+SERVICE_CHECK = "service-check"
 
 
 class Wait(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -17,6 +17,7 @@ from checker.history import Event
 from cluster.quantities import NS_PER_MS
 from workloads.generators.client_state_machine import names
 from workloads.generators.generator import Answer, Context, Generator, Op, Wait
+from workloads.script_thread_mapping import STEP
 
 #: The pause before a client starts over, and how long an acquire may wait.
 PAUSE_NS, WAIT_MS = 1000 * NS_PER_MS, 1000
@@ -56,7 +57,8 @@ class ServiceCheck:
             if not client.unproven or self._ran_out:
                 continue
             if ctx.time >= client.rested_ns:
-                return Op(thread, "acquire", next(self._keys), {**self._lease, "wait_ms": WAIT_MS}), self
+                terms = {**self._lease, "wait_ms": WAIT_MS, STEP: waits.SERVICE_CHECK}
+                return Op(thread, "acquire", next(self._keys), terms), self
             wake_ns = min(wake_ns, client.rested_ns)
         is_done = not any(client.unproven or client.turn for client in self._clients.values())
         return None if is_done or self._ran_out else Wait(wake_ns), self

@@ -26,6 +26,8 @@ class SlowClients:
 
     def process(self, name): ...
 
+    def has_peers(self, name): ...
+
     async def kill(self, names): ...
 
     async def restart(self, names):
@@ -55,6 +57,17 @@ async def test_only_a_fault_of_the_same_client_waits_for_its_restart(arena):
     clients.started.set()
     await running
     assert arena.actions("f1") == arena.actions("f3") == ["inject", "injected", "heal", "healed"]
+
+
+async def test_the_kill_of_a_client_that_the_plan_has_already_ended_does_not_apply(arena):
+    clients = SlowClients()
+    clients.started.set()
+    specs = [fault("client-kill", ("client-0",), lasts=25_000), fault("client-kill", ("client-0",), at=50, lasts=100)]
+    running = asyncio.create_task(arena.nemesis(specs, injectors=[clients.kills]).run())
+    await arena.until("f2", "skipped")
+    running.cancel()
+    await asyncio.wait([running])
+    assert arena.event("f2", "skipped")["inapplicable"]
 
 
 @pytest.mark.parametrize(("lasts", "last_action"), [(100, "heal"), (20_000, "injected")])

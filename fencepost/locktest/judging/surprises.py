@@ -18,7 +18,9 @@ from collections.abc import Collection, Iterator
 
 from checker import Finding, Verdict
 from checker.bounds import FREE_NS, SETTLE_NS
+from checker.check import exemptions_of
 from checker.claims import acquire_timeouts, availability
+from checker.claims.possible_holds import possible_spans
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder
 from checker.faults.disturbed_time import starvation_explains
@@ -26,6 +28,8 @@ from checker.operations import Operation, refused
 from checker.timeline import NANOSECONDS
 from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.cases.requirements import Evidence, Unserved
+from fencepost.runs.results import judging
+from fencepost.scenario import adapters
 from workloads.script_thread_mapping import STEP
 
 #: The kinds of doubt, as `data["kind"]` of a finding.
@@ -59,7 +63,16 @@ def _is_expected(case: Case, evidence: Evidence, step: Unserved, *, on_script: b
     if case.optional or may_block:
         return True
     off_script = not on_script or _overtaken(evidence, step.calls[0], last)
-    return refused(last) and off_script
+    return refused(last) and (off_script or _follows_unknown_grant(case, evidence, last))
+
+
+def _follows_unknown_grant(case: Case, evidence: Evidence, refusal: Operation) -> bool:
+    """Return whether, by the checker's rules, an acquire of unknown outcome may still have held the lock."""
+    options = judging.rules_of(case.scenario, False, adapters.promises(case.scenario)).options
+    exemptions = exemptions_of(evidence.history.operations, evidence.timeline, options)
+    holds = possible_spans(evidence.history.by_key[refusal.key], exemptions, options.late_s_max)
+    unknown = (hold for hold in holds if hold.by.outcome == "info" and not refused(hold.by))
+    return any(hold.start < refusal.invoke.time < hold.end for hold in unknown)
 
 
 def _is_unprovoked(evidence: Evidence, step: Unserved) -> bool:
@@ -99,13 +112,10 @@ def _doubt(case: Case, evidence: Evidence, step: Unserved) -> Finding:
 
 
 def _overtaken(evidence: Evidence, first: Operation, last: Operation) -> bool:
-    """Return whether a grant that the script did not intend may have held the lock at the last of these attempts."""
+    """Return whether another client took or renewed the lock between these attempts, and held it at the last."""
     calls = evidence.history.by_key[last.key]
     for call in calls:
         granted = call.f in ("acquire", "renew") and call.outcome == "ok" and first.index < call.end < last.end
-        unknown = (call.f, call.outcome) == ("acquire", "info") and not refused(call) and call.end < last.end
-        if unknown:  # the checker knows when that grant must have ended, and has no finding on this key
-            return True
         if not granted or call.last_time + (call.lease_ns or 0) <= last.invoke.time:
             continue
         if not any(one.f == "release" and call.end < one.index < last.index for one in calls):

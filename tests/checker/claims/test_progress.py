@@ -44,6 +44,13 @@ def test_nothing_is_demanded_without_a_majority_that_is_asked(asked: list[str], 
     assert script.check("progress").verdict is Verdict.VALID
 
 
+@pytest.mark.parametrize(("clock", "verdict"), [("monotonic", Verdict.INVALID), ("wall", Verdict.VALID)])
+def test_a_wall_clock_jump_excuses_only_a_lock_that_follows_that_clock(clock: Any, verdict: Verdict) -> None:
+    script = silent(["n1", "n2", "n3"])
+    script.fault("clock", 7, 8, ["n2"], clock="wall", jump=-5 * 10**9)
+    assert script.check("progress", promises=Promises(clock=clock)).verdict is verdict
+
+
 def test_each_change_of_the_faults_gives_time_anew_and_an_answer_ends_the_silence() -> None:
     script = silent(["n1", "n2", "n3"])
     script.fault("kill", 7, 7.5, ["n1"])

@@ -2,6 +2,7 @@
 
 import contextlib
 from copy import deepcopy
+from dataclasses import replace
 from types import SimpleNamespace
 from unittest import mock
 
@@ -11,6 +12,7 @@ import checker
 from checker.events import HistoryWriter
 from cluster.libraries.message_formats import JsonProtocol
 from fencepost.audit import verification
+from fencepost.locktest.cases import requirements
 from fencepost.locktest.judging.tolerance import Tolerance
 from fencepost.locktest.results import result as results
 from fencepost.report.explanation import explain_finding
@@ -20,15 +22,19 @@ from fencepost.runs.results.stored_run import StoredRun
 from fencepost.suites.lock_test_failures import whole_folder
 from tests.fencepost.findings.recorded_nights import runs_of
 from tests.fencepost.locktest import replay
-from tests.fencepost.locktest.stories import without_docker  # noqa: F401
+from tests.fencepost.locktest.judging import constructed_results
+from tests.fencepost.locktest.stories import TERMS, Story, without_docker  # noqa: F401
 from tests.fencepost.suites.made_up_runs import night
 from tests.sampling import first_quick
 
 SECOND = 10**9 // replay.TICK_NS
 
 
-def fail_step(run, step, seconds):
-    """Make the acquires of a recorded step raise for this long, and leave out its releases."""
+def fail_step(run, step, seconds, *, own_grant=False):
+    """Make the acquires of a recorded step raise for this long, and leave out its releases.
+
+    With `own_grant`, the first times out instead, and the others are refused.
+    """
     events, open_calls, grants = [], {}, set()
     for line, ticks in zip(*run["history"], strict=True):
         call = line if line["type"] == "invoke" else open_calls.pop(line["process"], {})
@@ -40,19 +46,23 @@ def fail_step(run, step, seconds):
         elif (line["f"], line["type"]) == ("acquire", "ok"):
             grants.add(line["value"]["grant"])
             raised = line | {"type": "fail", "value": None, "error": "raised OSError: no leader"}
+            if own_grant:
+                first = {"process": call["process"] + 3000, "value": terms | {"lease_ms": 1000 * (seconds + 5)}}
+                events += [(call | first, 1), (line | first | {"type": "info", "value": None, "error": "timeout"}, 1)]
+                raised |= {"error": "held"}
             events += [(call, 1), (raised, SECOND)] * seconds
     assert grants
     run["history"] = [line for line, _ in events], [ticks for _, ticks in events]
 
 
-def with_failed_step(name, only, step, seconds, folder, *, once=False, tolerance=None):
+def with_failed_step(name, only, step, seconds, folder, *, once=False, tolerance=None, **how):
     """Replay the cases `only`, the first of which has a failed step in each run, or only `once`."""
     recording = replay.load(name)
     runs = [run for run in recording["runs"] if run["case"] == only[0]]
     if once:
         recording["runs"].append(deepcopy(runs[-1]))
     for run in runs:
-        fail_step(run, step, seconds)
+        fail_step(run, step, seconds, **how)
     with mock.patch.object(replay, "load", return_value=recording):
         return replay.replayed(name, folder, tolerance, only)
 
@@ -68,6 +78,37 @@ def test_a_majority_that_does_not_serve_never_passes(case, step, once, tmp_path)
 
 
 @pytest.mark.slow
+def test_a_step_that_its_own_unknown_grant_has_blocked_is_repeated_without_a_doubt(tmp_path):
+    case = "cluster.power-majority.follower"
+    result = with_failed_step("etcd-lock", (case,), "served", 30, tmp_path, once=True, own_grant=True)
+    assert (result.exit_code, [run.state for run in result.runs if run.name == case]) == (0, ["held", "not exercised"])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("fresh_s", "code"), [(0, 2), (30, 0)], ids=["damaged", "slow anyway"])
+def test_a_used_cluster_waits_briefly_for_a_failover_and_a_fresh_one_decides(fresh_s, code, monkeypatch):
+    first, second = "cluster.kill.leader", "cluster.isolate.leader"
+    asks = f'acquire k91 {TERMS} step="served" node="n2"'
+    stories = [
+        Story(during=f"1 {asks}\n@ 46\n1 fail not-connected", during_s=41, unmet="no failover"),
+        Story(during=f"@ {8 + fresh_s}\n1 {asks}\n1 ok\n1 release k91\n1 ok", during_s=41),
+    ]
+    patience_s = []
+
+    async def run(executor, case, record=None, usual=constructed_results.Executor.run):
+        attempt = await usual(executor, case, record)
+        if case.name != second:
+            return attempt
+        patience_s.extend(step.retry_ns / 1e9 for step in case.scenario.workload.steps if step.id == "served")
+        return replace(attempt, case=replace(case, requires=(requirements.granted("served", "a client"),)))
+
+    monkeypatch.setattr(constructed_results.Executor, "run", run)
+    result = constructed_results.on_cluster({second: stories}, (first, second))
+    assert (result.exit_code, patience_s) == (code, [38, 120])
+    assert any(first in run.reason for run in result.runs)
+
+
+@pytest.mark.slow
 def test_an_outage_of_a_step_in_two_cases_is_a_finding_that_passes_the_check_of_an_audit(tmp_path):
     recording = replay.load("etcd-lock")
     steps = {"cluster.power-majority.follower": "served", "cluster.deposed.leader": "leads"}
@@ -77,7 +118,7 @@ def test_an_outage_of_a_step_in_two_cases_is_a_finding_that_passes_the_check_of_
         runs = runs_of("etcd-lock", tmp_path, only=tuple(steps))
     findings = night(tmp_path, *runs)[1].known
     assert findings
-    assert all("no leader" in finding.shown.sentence for finding in findings)
+    assert all("no leader" in str(finding.shown) for finding in findings)
 
     test, checked = whole_folder(runs[0]), SimpleNamespace(problems=[], facts=[])
     done = results.read(test)

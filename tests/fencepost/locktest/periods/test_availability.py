@@ -329,6 +329,24 @@ class QuestionsFail(RenewalsFail):
     call, asks = "lost", True
 
 
+class StaleConnections(Model):
+    """A correct cluster. Once the load has ended, each client's next call fails."""
+
+    stale, renews, asks = frozenset(), True, True
+
+    async def probe(self):
+        self.stale = set(range(24))
+        return await super().probe()
+
+    def healed(self, fault):
+        self.stale = frozenset()
+
+    def serves(self, node, client):
+        is_stale = client in self.stale and self.term > 1
+        self.stale -= {client}
+        return not is_stale and super().serves(node, client)
+
+
 class NodeRejoinsLate(NodeReturnsWithErrors):
     back_s = math.inf
 
@@ -354,6 +372,7 @@ class ExpiresFiveTimesLate(Model):
 #: A cluster, the periods that it gets, the claims that it violates, and what the second opinion notices.
 TABLE = [
     (Model, 2, set(), set()),
+    (StaleConnections, 1, set(), set()),
     (SlowFailover, 3, set(), set()),
     (SlowFailoverWithoutProbe, 3, set(), set()),
     (NodeNeverReturns, 1, {"recovery"}, {OUTAGE}),
