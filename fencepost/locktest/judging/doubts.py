@@ -75,4 +75,10 @@ def _settles(repeat: Attempt, doubted: Attempt, doubt: Finding) -> bool:
     exercised = repeat.gap is None
     if not is_safety(doubt.claim):
         return exercised or doubted.gap is not None  # a lock may be unable to reach the case's situation
-    return exercised and not repeat.starved
+    had_more_cpu = not repeat.starved and _longest_stall_ns(repeat) < max(1, _longest_stall_ns(doubted))
+    return exercised and had_more_cpu
+
+
+def _longest_stall_ns(attempt: Attempt) -> int:
+    timeline = attempt.evidence.timeline
+    return max((end - start for start, end in (*timeline.busy, *timeline.starved)), default=0)
