@@ -9,6 +9,8 @@ from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
 from checker.history import NEMESIS
+from nemesis.schedule import PlannedFault
+from nemesis.spec import FaultSpec
 from tests.fencepost.locktest.periods.model_cluster import HARMLESS, NODES, Model
 from tests.fencepost.locktest.periods.test_availability import TABLE, Heartbeats, NodeOnceMissesItsProbe, fuzz
 from tests.fencepost.locktest.stories import without_docker  # noqa: F401
@@ -81,6 +83,22 @@ def test_no_defect_passes(model, distractions):
 @given(distractions=DISTRACTIONS)
 def test_a_correct_cluster_passes(model, distractions):
     assert exit_code(model, **distractions) == 0
+
+
+class ExitsInEachPeriod(Exits):
+    """When the load ends, the disk of a healthy node fills."""
+
+    async def probe(self):
+        if self.term > 1 or getattr(self, "stuck", ()):
+            node = next(node for node in NODES if node not in getattr(self, "stuck", ()))
+            await self.heal(await self.inject(PlannedFault("full", FaultSpec("disk-full", (node,)), 0, 0, "")))
+        return await super().probe()
+
+
+@pytest.mark.parametrize("model", [Model, *(model for model, _, claims, _ in TABLE if "recovery" in claims)])
+def test_an_exit_in_the_same_period_neither_hides_an_outage_nor_is_one(model, tmp_path):
+    result, _ = fuzz(type(model.__name__, (ExitsInEachPeriod, model), {}), tmp_path / "store", 3)
+    assert result["exit_code"] in ((0,) if model is Model else (1, 2))
 
 
 class AnExitStopsAll(Exits, Model):
