@@ -16,6 +16,7 @@ from checker.claims import (
     coverage,
     coverage_floor,
     fencing,
+    log_messages,
     node_exits,
     replica_digests,
     unexpected_exceptions,
@@ -76,6 +77,8 @@ def check(
             wanted.append("told")
         if node_exits.CLAIM not in wanted and (node_exits.exits(history.events) or client_exits.exits(history.events)):
             wanted.append(node_exits.CLAIM)
+        if log_messages.CLAIM not in wanted and log_messages.is_implied(history.events):
+            wanted.append(log_messages.CLAIM)
         if replica_digests.CLAIM not in wanted and replica_digests.is_implied(history.events, options):
             wanted.append(replica_digests.CLAIM)
         exemptions = exemptions_of(history.operations, Timeline.of(history.events), options)

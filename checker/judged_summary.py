@@ -37,6 +37,7 @@ PHRASES: Mapping[str, tuple[str, ...]] = {
     "answers": ("{judged answer}",),
     "timely": ("{judged acquire}", "the slowest overran its wait by {latest_s} s"),
     "asserted": ("{judged step}",),
+    "logs": ("{judged line}",),
     "errors": ("{judged call}",),
 }
 _FIELD = re.compile(r"\{(\w+)( [^}]+)?\}")

@@ -34,8 +34,12 @@ def header(lines: Sequence[str]) -> slice | None:
 
 def message(lines: Sequence[str]) -> str:
     """Return a program's dying message without its numbers, which differ each time; empty if there is none."""
-    text = " ".join(_NUMBERED.sub("N", _dying_message(lines)).split())
-    return text[:MESSAGE_CHARACTERS]
+    return without_numbers(_dying_message(lines))
+
+
+def without_numbers(text: str) -> str:
+    """Return the start of a message, with N for each word that has a digit."""
+    return " ".join(_NUMBERED.sub("N", text).split())[:MESSAGE_CHARACTERS]
 
 
 def _dying_message(lines: Sequence[str]) -> str:

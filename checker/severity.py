@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from checker.claims import node_exits
-from checker.claims.catalog import CATALOG, rank
+from checker.claims.catalog import CATALOG, OF_NODES, rank
 from checker.claims.claim import Family, Severity
 from checker.faults import unseen_syncs
 from checker.verdict import Finding, Results, Verdict
@@ -83,4 +82,4 @@ def _count(number: int, noun: str) -> str:
 
 def proves_itself(claim: str) -> bool:
     """Return whether one violation is proof. A slow machine or a broken harness may explain a late answer."""
-    return is_safety(claim) or claim == node_exits.CLAIM
+    return is_safety(claim) or claim in OF_NODES

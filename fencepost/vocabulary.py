@@ -45,6 +45,7 @@ _CHECKS = {
     "recovery": ("the service recovers", "no recovery"),
     "progress": ("a majority keeps serving", "stalled service"),
     "asserted": ("steps end as expected", "unexpected result"),
+    "logs": ("no declared error is logged", "logged error"),
     "crashes": ("no crashes", "crashed process"),
 }
 

@@ -35,6 +35,7 @@ UNPROVABLE = {
     "recovery": "the claim depends on a recovery time that the runner measured",
     "crashes": "the claim depends on the state of processes, which the runner observed",
     "asserted": "the claim depends on what the scenario expects of its steps",
+    "logs": "the claim depends on the nodes' logs, which are not part of the history",
     "beliefs": "the claim only counts overlaps, and is never violated",
     "coverage": "the claim only counts what the run exercised",
 }

@@ -18,6 +18,7 @@ from checker.claims import (
     guarded_resource,
     leases,
     linearizable,
+    log_messages,
     lost_lock,
     lost_updates,
     mutual_exclusion,
@@ -396,6 +397,16 @@ _RECORDS = (
         meaning=("The scenario states what a correct lock answers at this step. Here the answer differed.",),
     ),
     Claim(
+        name=log_messages.CLAIM,
+        check=lambda case: log_messages.check(case.history.events, case.timeline),
+        severity=Severity.AVAILABILITY,
+        family=Family.LOGS,
+        rank=UNRANKED,
+        description="No node logged a line that matches `fail_on_log`.",
+        harm="a node logged an error",
+        meaning=("The service declares this line to be a failure, even if no client has noticed one yet.",),
+    ),
+    Claim(
         name=COVERAGE,
         check=lambda case: coverage.check(
             case.found,
@@ -451,6 +462,9 @@ EXCLUSION = of_family(Family.EXCLUSION)
 
 BY_TOKENS = tuple(claim.name for claim in _RECORDS if claim.by_tokens)
 OF_ONE_HOLDER = tuple(claim.name for claim in _RECORDS if claim.one_holder)
+
+#: The claims about what a node did, whatever its clients saw.
+OF_NODES = (node_exits.CLAIM, log_messages.CLAIM)
 
 #: Claims about locks that several clients may hold at once.
 OF_SEVERAL = tuple(name for name in EXCLUSION if missing(name, Promises()))

@@ -38,6 +38,7 @@ class Family(StrEnum):
     ANSWERS = "answers"  # one call returned the wrong thing, or at the wrong time
     LIVENESS = "liveness"  # a free lock could not be acquired
     FAIRNESS = "fairness"
+    LOGS = "logs"  # a node reported a failure itself
     INFORMATION = "information"  # never `invalid`, whatever the service does
 
 

@@ -20,6 +20,7 @@ from checker.claims import (
     fencing,
     guarded_resource,
     linearizable,
+    log_messages,
     mutual_exclusion,
     node_exits,
     recovery,
@@ -67,9 +68,10 @@ def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int =
     if (
         node_exits.exits(columns.others)
         or client_exits.exits(columns.others)
+        or log_messages.is_implied(columns.others)
         or replica_digests.is_implied(columns.others, options)
     ):
-        raise UnsupportedHistoryError("a process exited by itself, or replicas were read")
+        raise UnsupportedHistoryError("a process exited by itself, or logs or replicas were read")
     if options.promises is not None and any(declared_shifts(timeline, options.promises)):
         raise UnsupportedHistoryError("a clock jump is a known limit of the lock")
     if recovery.CLAIM in wanted and (options.across_keys or options.must_serve or any(waits.recorded(columns.others))):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ast
 import contextlib
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
@@ -28,7 +29,7 @@ SECOND_RELEASE = "second-release"
 #: In `unpromised`: the lock relies on its clients' clocks.
 CLOCKS = "clocks"
 
-_ATTRIBUTES = ("server", "packages", "promises", "unpromised", "python", "safe_for")
+_ATTRIBUTES = ("server", "packages", "promises", "unpromised", "python", "safe_for", "fail_on_log")
 #: The scenario fields with which an adapter describes the user's own containers.
 CLUSTER_FIELDS = ("compose", "image", "nodes", "leader", "replica", "ready_timeout", "auth", "tls")
 #: The methods that define each form of adapter class, in order of precedence.
@@ -76,6 +77,8 @@ class Adapter:
     program: Program | None = None
     #: Its CLUSTER_FIELDS as plain data, not yet validated.
     cluster: Mapping[str, Any] = field(default_factory=dict)
+    #: Regular expressions that no line of a node's log may match.
+    fail_on_log: tuple[str, ...] = ()
 
     def usages(self, asynchronous: bool | None = None) -> frozenset[str]:
         """Return the ways of calling that the adapter supports, such as "thread" or "fork".
@@ -190,6 +193,7 @@ def _described(source: Module, lineage: Lineage | None, name: str, root: Path, m
         asynchronous=asynchronous or (False if whole and (form != "context" or yields) else None),
         safe_for=_choices(said, "safe_for", SAFE_FOR, file),
         cluster={name: said[name] for name in CLUSTER_FIELDS if said.get(name)},
+        fail_on_log=_log_patterns(said.get("fail_on_log", []), file),
     )
 
 
@@ -291,6 +295,22 @@ def _promises(said: Any, file: Path) -> dict[str, Any]:
     if not isinstance(said, dict) or not all(isinstance(name, str) for name in said):
         raise UnknownNameError(f"promises in {file} is {said!r}: expected a dictionary such as {{'lease': 'renewed'}}")
     return said
+
+
+def log_pattern_problem(pattern: str) -> str | None:
+    """Return why a text cannot be used in `fail_on_log`; None if it can."""
+    try:
+        return "it matches even an empty line" if re.search(pattern, "") else None
+    except (re.error, OverflowError, RecursionError) as problem:
+        return str(problem)
+
+
+def _log_patterns(said: Any, file: Path) -> tuple[str, ...]:
+    patterns = said if isinstance(said, list | tuple) else [said]
+    for pattern in patterns:
+        if problem := log_pattern_problem(pattern) if isinstance(pattern, str) else "it is not a string":
+            raise UnknownNameError(f"fail_on_log in {file} has {pattern!r} ({problem}): expected a regular expression")
+    return tuple(patterns)
 
 
 def _choices(attributes: Mapping[str, Any], name: str, known: Sequence[str], file: Path) -> tuple[str, ...]:

@@ -10,14 +10,15 @@ import math
 from collections.abc import Iterable
 
 from checker import Finding
-from checker.claims import replica_digests
+from checker.claims import log_messages, replica_digests
 from checker.severity import is_safety, worst_first
 
 
 def shown_s(finding: Finding) -> float:
     """Return when (s) the history had shown a violation; infinity if it is about the whole run."""
     ends_s = (call.invoked_s if call.completed_s is None else call.completed_s for call in finding.operations)
-    return float(max(ends_s, default=finding.data.get("exited_s", math.inf)))
+    recorded = "read_s" if finding.claim == log_messages.CLAIM else "exited_s"
+    return float(max(ends_s, default=finding.data.get(recorded, math.inf)))
 
 
 def share_a_call(finding: Finding, other: Finding) -> bool:
@@ -30,7 +31,7 @@ def in_order(findings: Iterable[Finding]) -> list[Finding]:
 
 
 def select(violations: Iterable[Finding]) -> list[Finding]:
-    """Return the first violation of safety, the first of any kind, and the worst one.
+    """Return the first violation of safety, the first of any kind, the worst one, and each logged message.
 
     Several checks may notice one event. The finding of the most severe check then stands for it.
     """
@@ -39,6 +40,8 @@ def select(violations: Iterable[Finding]) -> list[Finding]:
     of_clients = [finding for finding in ordered if finding.claim != replica_digests.CLAIM]
     if any(is_safety(finding.claim) for finding in of_clients):
         ordered = of_clients
+    logged = [finding for finding in ordered if finding.claim == log_messages.CLAIM]
+    ordered = [finding for finding in ordered if finding not in logged]
     events = [
         finding
         for place, finding in enumerate(ordered)
@@ -47,7 +50,7 @@ def select(violations: Iterable[Finding]) -> list[Finding]:
     by_time = sorted(events, key=shown_s)
     unsafe = [finding for finding in by_time if is_safety(finding.claim)]
     chosen: list[Finding] = []
-    for finding in (*unsafe[:1], *by_time[:1], *events[:1]):
+    for finding in (*unsafe[:1], *by_time[:1], *events[:1], *logged):
         if finding not in chosen:
             chosen.append(finding)
     return chosen

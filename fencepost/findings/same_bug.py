@@ -17,8 +17,8 @@ from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from checker.claims import node_exits
-from checker.claims.catalog import EXCLUSION
+from checker.claims import log_messages
+from checker.claims.catalog import EXCLUSION, OF_NODES
 from checker.severity import is_safety
 from fencepost.diagnosis import mistakes
 from fencepost.diagnosis.observations.overlaps import OWN_LOCKS_ONLY
@@ -83,7 +83,7 @@ class Clues:
 
     @property
     def is_exit(self) -> bool:
-        return self.claim == node_exits.CLAIM and not self.is_basic_check
+        return self.claim in OF_NODES and not self.is_basic_check
 
     @property
     def is_race(self) -> bool:
@@ -360,6 +360,8 @@ def in_a_replay(known: BugEntry, violated: Collection[str], entries: Collection[
     It has the same faults, so the same diagnosis is the same bug, whichever check noticed it this time. So is the same
     check, unless each entry has another diagnosis.
     """
+    if known.claim == log_messages.CLAIM and known.diagnosis:  # each message is a bug of its own
+        return any(entry.diagnosis == known.diagnosis for entry in entries)
     own = of_diagnosis(known.claim, known.diagnosis, known.cause)
     shown = [of_diagnosis(entry.claim, entry.diagnosis, entry.cause) for entry in entries]
     if known.diagnosis and any(entry.diagnosis == known.diagnosis for entry in entries):
@@ -413,4 +415,6 @@ def key_in_search(claim: str, situation: str) -> SearchKey:
 
 def key_of_entry(entry: BugEntry) -> Hashable:
     """Return what tells apart the entries of runs with different seeds: the place, and the fix or else the faults."""
+    if entry.claim == log_messages.CLAIM:
+        return entry.diagnosis
     return entry.fix or (entry.claim, entry.when), entry.where[:1]

@@ -16,6 +16,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from checker.claims import log_messages
 from checker.history import Event
 from checker.severity import severity_of
 from checker.timeline import Timeline
@@ -68,6 +69,9 @@ def of_run(results: Mapping[str, Any], events: Sequence[Event], system: str, lib
     found: list[Violation] = []
     for claim, evidence in explanation.violations(results):
         own = Signature.of_violation(claim, evidence, system, library)
+        if claim == log_messages.CLAIM:  # one message is one bug, under any faults
+            found.append(Violation(replace(own, faults=(), situation="a node's log"), evidence=evidence))
+            continue
         call, request = _targeted(evidence, timeline, events)
         signature = replace(own, situation=_situation(own, evidence, timeline), call=call, request=request)
         former, run = former_ids.of_violation(own, whole_run)

@@ -12,9 +12,10 @@ from enum import StrEnum
 from typing import Any
 
 from checker import severity
-from checker.claims import catalog
+from checker.claims import catalog, log_messages
 from checker.explain import renewals
 from checker.faults import unseen_syncs
+from checker.faults.fault_scope import PROBE_NS
 from checker.history import Event, History, Operation
 from checker.operations import OPEN
 from checker.options import Options
@@ -264,9 +265,13 @@ def _explain_calls(
         _add_last_holder(scene)
     if "exited_s" in data:
         scene.add_step(round(data["exited_s"] * 1e9), f"{data.get('client') or data['node']} is found dead", ".")
-    if "read_s" in data:
+    if claim == log_messages.CLAIM:
+        scene.add_step(round(data["read_s"] * 1e9), f"{cluster.named(data['node'])} logs", f": {data['text']}")
+    elif "read_s" in data:
         scene.add_step(round(data["read_s"] * 1e9), f"{' and '.join(data['nodes'])} report different states", ".")
     start, end = _frame(scene, both)
+    if claim == log_messages.CLAIM:
+        end = round(data["read_s"] * 1e9)
     faults = _nearest(plot_data.faults(view.timeline), start, end, end if both is None else both[0])
     reigns = [reign for reign in leaders(view.timeline, last) if reign.time <= end and reign.end >= start]
     operations = [call for call in view.operations if call.index in cited]
@@ -283,7 +288,9 @@ def _explain_calls(
                 -100 - place,
             )
         elif len(rivals) < 2 and reign.time > start:
-            scene.add_step(reign.time, f"{cluster.named(reign.node)} leads", ".", -100 - place)
+            scene.add_step(
+                _leads_from(scene, reign, operations), f"{cluster.named(reign.node)} leads", ".", -100 - place
+            )
     steps = _chosen_steps(scene.steps)
     numbers = {about: number for number, (_, about) in enumerate(steps, 1) if about != -1}
     rows = [
@@ -308,6 +315,17 @@ def _explain_calls(
         drawn if drawn and drawn.has_requests else None,
         has_cause=cause is not None or scene.late is not None,
     )
+
+
+def _leads_from(scene: _ExplanationBuilder, reign: LeadershipPeriod, calls: Sequence[Operation]) -> int:
+    """Return when (ns) a node was first known to lead. It may have granted a lock before the monitor saw that."""
+    cluster, times = scene.cluster, [reign.time]
+    for call in calls:
+        is_unseen = 0 <= reign.time - call.last_time <= PROBE_NS and cluster.leader_at(call.end) != reign.node
+        is_own = scene.servers.get(call.index, call.node) == reign.node
+        if is_unseen and is_own and call.outcome == "ok" and reign.node in cluster.possible_servers(call):
+            times.append(call.last_time - 1)
+    return min(times)
 
 
 def _date_answers(scene: _ExplanationBuilder, calls: Sequence[Operation]) -> None:

@@ -129,7 +129,7 @@ class Run:
             own = self.service.owns_nodes and not self.service.undisturbed
             stamping = log_stamps.following(self.service.logs, self._folder, clock, own=own)
             try:
-                async with stamping if self._keeps else nullcontext():
+                async with stamping if self._keeps else nullcontext(), self.service.log_watch.recording(record):
                     await recording.run()
             finally:
                 self.resolved = recording.faults()

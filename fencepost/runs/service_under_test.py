@@ -33,6 +33,7 @@ from fencepost.runs import client_providers, lock_readiness, recording_proxies
 from fencepost.runs.client_entries import ClientEntries, SupportsEntries
 from fencepost.runs.connection_pool import ConnectionPool, Open
 from fencepost.runs.log_stamps import LogFollower
+from fencepost.runs.log_watch import LogWatch
 from fencepost.runs.node_starvation import NodeStarvation
 from fencepost.runs.time_budgets import (
     PhaseError,
@@ -43,7 +44,7 @@ from fencepost.runs.time_budgets import (
     start_budget_s,
     stop_budget_s,
 )
-from fencepost.scenario import Scenario, container_fields, credentials, fault_plan, hosts_file
+from fencepost.scenario import Scenario, adapters, container_fields, credentials, fault_plan, hosts_file
 from fencepost.scenario.model import addresses
 from nemesis.faults.clients import client_name
 from nemesis.kinds import LOSE_REPLY
@@ -69,6 +70,7 @@ class Service:
         self.system = self.place.system
         self.starvation = NodeStarvation(self.place)
         self.logs = LogFollower(self.place)
+        self.log_watch: LogWatch = owner.log_watch if owner else LogWatch(self.place, adapters.log_patterns(scenario))
         #: Whether the nodes were running before this run, and no run injects faults into them.
         self.undisturbed = False
         self._server, self._probed_s = self, -math.inf
@@ -93,6 +95,7 @@ class Service:
     def share(self, server: Service) -> None:
         """Use what `server` knows and observes of its nodes, which serve many runs at once and get no faults."""
         self.starvation, self.logs, self.serving = server.starvation, server.logs, server.serving
+        self.log_watch = LogWatch(server.place, adapters.log_patterns(self._scenario), from_start=False)
         self._server, self.undisturbed = server, True
 
     def version(self) -> str:

@@ -14,6 +14,7 @@ from collections.abc import Collection
 
 import checker
 from checker.bounds import SETTLE_NS
+from checker.claims import log_messages
 from checker.history import Event
 from checker.severity import proves_itself
 from fencepost.run_folder import RunFolder
@@ -34,8 +35,13 @@ class ViolationWatch:
     def __init__(self, folder: RunFolder, interrupts: Interrupts, checks: Collection[str], *, scripted: bool) -> None:
         self._folder = folder
         self._interrupts = interrupts
+        # The message that a replay looks for may come after another.
+        only_logs = set(checks) == {log_messages.CLAIM}
+        checks = [check for check in checks if check != log_messages.CLAIM]
         self._final_checks = set(filter(proves_itself, checks))
-        self._after_steps = EarlyEnd(folder, interrupts, expected=True, checks=checks) if scripted else None
+        self._after_steps = (
+            EarlyEnd(folder, interrupts, expected=True, checks=checks) if scripted and not only_logs else None
+        )
         self._events: list[Event] = []
         self._closed = threading.Event()
         self._thread: threading.Thread | None = None

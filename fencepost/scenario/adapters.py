@@ -85,6 +85,12 @@ def for_scenario(scenario: Scenario) -> Adapter | None:
     return replace(found, program=found.program.with_artefact(Path(scenario.subject)))
 
 
+def log_patterns(scenario: Scenario) -> tuple[str, ...]:
+    """Return the `fail_on_log` of a scenario and of its adapter. Raises UnknownNameError."""
+    adapter = for_scenario(scenario)
+    return (*scenario.fail_on_log, *(adapter.fail_on_log if adapter else ()))
+
+
 def promises(scenario: Scenario) -> Promises | None:
     """Return the promises of the scenario's library or, without one, of its system; None if they are unknown.
 

@@ -184,6 +184,8 @@ class Scenario:
     repeat: int = 1
     #: How many leases a lock may take to expire, if the lock's promises do not say.
     expiry_factor: float | None = None
+    #: Regular expressions that no line of a node's log may match, beside those of the adapter.
+    fail_on_log: tuple[str, ...] = ()
 
     def node_names(self) -> tuple[str, ...]:
         """Return the names of the Compose services that are the nodes, or else n1, n2, ..."""

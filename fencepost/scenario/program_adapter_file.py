@@ -19,6 +19,7 @@ from cluster.libraries.adapter_metadata import CLOCKS, CLUSTER_FIELDS, NEEDED_CA
 from cluster.libraries.program_adapter import Program, matches
 from cluster.libraries.runtime.command_wrapper import PLACEHOLDERS, SUBSTITUTION
 from cluster.registry import UnknownNameError
+from fencepost.scenario.syntax.value_parsers import log_patterns
 from fencepost.scenario.syntax.yaml_document import (
     Fields,
     InvalidValueError,
@@ -33,7 +34,7 @@ from fencepost.scenario.syntax.yaml_parsing import RECURSIVE
 SUFFIXES = (".yaml", ".yml")
 FIELDS = (
     *("server", "command", "build", "sources", "calls", "promises", "unpromised", "safe_for", "name", "version", "env"),
-    *("wrap", "refused", "token", *CLUSTER_FIELDS),
+    *("wrap", "refused", "token", "fail_on_log", *CLUSTER_FIELDS),
 )
 OPTIONAL_CALLS = ("renew", "held", "token", "acquire_shared", "lost")
 
@@ -147,6 +148,7 @@ def _adapter(name: str, file: Path, fields: Fields) -> Adapter:
         form="program",
         safe_for=fields.get("safe_for", _some_of(SAFE_FOR), ()),
         program=program,
+        fail_on_log=fields.get("fail_on_log", log_patterns, ()),
         cluster={name: _plain(fields.items[name]) for name in CLUSTER_FIELDS if name in fields},
     )
 

@@ -103,6 +103,7 @@ FIELDS = (
     "nemesis",
     "recovery",
     "checks",
+    "fail_on_log",
     "coverage",
     "expect",
     "reproduces",
@@ -404,6 +405,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         reproduces=fields.get("reproduces", reproduces.read, None),
         path=path,
         test=test,
+        fail_on_log=fields.get("fail_on_log", value_parsers.log_patterns, ()),
         roles=roles,
         repeat=fields.get("repeat", lambda item: item.integer(1, ROUNDS_MAX), 1),
     )

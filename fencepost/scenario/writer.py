@@ -98,6 +98,7 @@ def to_plain(scenario: Scenario) -> dict[str, Any]:
         "nemesis": [_fault(spec) for spec in scenario.nemesis],
         **({} if scenario.recovery == RECOVER_ALL else {"recovery": scenario.recovery}),
         "checks": list(scenario.checks),
+        **_given(fail_on_log=list(scenario.fail_on_log)),
         "coverage": dict(scenario.coverage),
         "expect": _expectation(scenario.expect),
     }

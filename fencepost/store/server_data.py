@@ -11,7 +11,8 @@ import shutil
 from collections.abc import Collection
 from pathlib import Path
 
-from checker.claims import acquire_timeouts, lost_lock, node_exits, release_answers, unexpected_exceptions
+from checker.claims import acquire_timeouts, lost_lock, release_answers, unexpected_exceptions
+from checker.claims.catalog import OF_NODES
 from checker.faults.traits import traits
 from cluster.registry import is_own
 from fencepost.scenario import Scenario
@@ -25,7 +26,7 @@ def may_explain(scenario: Scenario, violated: Collection[str]) -> bool:
 
     A stock server under a library is not, unless it crashed or a fault hit it.
     """
-    if scenario.library is None or node_exits.CLAIM in violated:
+    if scenario.library is None or not set(OF_NODES).isdisjoint(violated):
         return True
     is_under_test = scenario.deployment is not None or is_own(scenario.system) or "/" in (scenario.server_version or "")
     was_hit = any(traits(fault.fault).group != "clients" for fault in scenario.nemesis)

@@ -26,4 +26,4 @@ class Diagnosis(msgspec.Struct, frozen=True):
 
     @property
     def sentence(self) -> str:
-        return f"{self.name.capitalize()}: {self.summary}"
+        return f"{self.name.partition(':')[0].capitalize()}: {self.summary}"

@@ -20,7 +20,18 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from checker import Finding, History, Promises
-from fencepost.diagnosis.clusters import clocks, leases, lost_writes, majorities, outages, replicas, tokens, wording
+from checker.claims import log_messages
+from fencepost.diagnosis.clusters import (
+    clocks,
+    leases,
+    logged_errors,
+    lost_writes,
+    majorities,
+    outages,
+    replicas,
+    tokens,
+    wording,
+)
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.diagnosis.clusters.diagnosis import Diagnosis
 from fencepost.diagnosis.clusters.experiment import Experiment
@@ -50,6 +61,8 @@ def diagnose(
 ) -> Diagnosis | None:
     """Return what led to a violation, or None if no rule fits. Without `promises`, clients keep their nodes."""
     cluster = Cluster(history, promises, shown_s(finding))
+    if finding.claim == log_messages.CLAIM:
+        return logged_errors.describe(finding, cluster)
     if cluster.size < 2 or not cluster.faults:
         return None
     experiment = experiment or Experiment()

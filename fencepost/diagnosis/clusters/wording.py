@@ -123,7 +123,7 @@ def server(call: Operation, cluster: Cluster) -> str:
 def wrong_server(right: Operation, wrong: Operation, cluster: Cluster) -> str:
     """Return who gave a wrong answer. A node that has restarted since the right one may have answered on its own."""
     restarted = cluster.restarted(cluster.between(right.index, wrong.end), wrong.end)
-    if cluster.pinned and wrong.node in restarted and wrong.node != cluster.server(wrong):
+    if not cluster.roams and wrong.node in restarted and wrong.node != cluster.server(wrong):
         return THE_CLUSTER
     return server(wrong, cluster)
 
@@ -163,4 +163,4 @@ def ending(fault: Fault, cluster: Cluster) -> str:
         return f"{_clocks(fault, cluster)} {_jumps(fault, jump_ns, past=False)}, to the right time"
     if shifts_clock(fault):
         return f"{_clocks(fault, cluster)} {verb} no longer skewed"
-    return f"the {fault.kind} of {who} ends"
+    return f"the {fault.kind} {'on' if fault.kind == 'command' else 'of'} {who} ends"

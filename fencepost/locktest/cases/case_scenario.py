@@ -9,8 +9,7 @@ from typing import Any, NamedTuple
 
 from checker import Finding
 from checker.bounds import CALL_S, SETTLE_NS, STUCK_S
-from checker.claims import node_exits
-from checker.claims.catalog import CATALOG, EXCLUSION
+from checker.claims.catalog import CATALOG, EXCLUSION, OF_NODES
 from checker.faults.known_limits import LEFTOVER
 from checker.operations import UNLIMITED
 from checker.severity import is_safety, proves_itself
@@ -151,7 +150,7 @@ class Waiver(NamedTuple):
 
 NO_WAIVER = Waiver()
 #: The claims about what clients see. No waiver covers a node's exit.
-OF_CLIENTS = frozenset(CATALOG) - {node_exits.CLAIM}
+OF_CLIENTS = frozenset(CATALOG) - set(OF_NODES)
 #: For a grant that nothing ends. That never excuses a second holder.
 STUCK = Waiver(frozenset(claim for claim in OF_CLIENTS if not is_safety(claim)), LEFTOVER, "lease: ends")
 

@@ -15,8 +15,8 @@ from functools import cached_property
 from pathlib import Path
 
 from checker import COVERAGE, Finding, History, Promises, Results, Verdict
-from checker.claims import acquire_timeouts, availability, node_exits
-from checker.claims.catalog import EXCLUSION
+from checker.claims import acquire_timeouts, availability
+from checker.claims.catalog import EXCLUSION, OF_NODES
 from checker.faults.disturbed_time import USUAL_STALLS_NS
 from checker.faults.fault_scope import FOREVER
 from checker.faults.known_limits import LIMITS
@@ -161,7 +161,7 @@ class Attempt:
         again = replace(self, outcome=replace(self.outcome, results=results))
         # Its script was written for other promises, so a step that failed shows nothing.
         unsafe = any(is_safety(finding.claim) for finding in (*again.violations, *again.doubts))
-        return unsafe or node_exits.CLAIM in self.violated
+        return unsafe or not set(OF_NODES).isdisjoint(self.violated)
 
     @cached_property
     def starved(self) -> bool:

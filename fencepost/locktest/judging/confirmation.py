@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from checker.claims import node_exits
+from checker.claims.catalog import OF_NODES
 from checker.severity import is_safety, worst_first
 from fencepost.locktest.cases.baseline_cases import WAIT
 from fencepost.locktest.cases.case_scenario import Cause
@@ -175,7 +175,7 @@ def distrust_forks(log: RunLog) -> None:
     due_to_forks = {cause for run in failed if _failures_with_forks(log, run.name) > 1 for cause in run.causes}
     explained, unexplained = list[Run](), list[Run]()
     for run in failed:
-        if node_exits.CLAIM in run.attempt.violated:  # no client makes a server exit
+        if set(OF_NODES).intersection(run.attempt.violated):  # no client may make a server fail
             continue
         if due_to_forks.issuperset(cause for cause in run.causes if cause.safety):
             explained.append(run)
@@ -219,6 +219,6 @@ def disturbed_runs(log: RunLog) -> set[Run]:
 def _failed_only_beside_others(log: RunLog) -> set[Run]:
     if not cases_interfere(log):
         return set()
-    failed = (run for run in log.runs if run.causes and node_exits.CLAIM not in run.attempt.violated)
+    failed = (run for run in log.runs if run.causes and set(OF_NODES).isdisjoint(run.attempt.violated))
     on_shared_server = (run for run in failed if not (run.attempt.case.own_server or run.attempt.case.alone))
     return {run for run in on_shared_server if passed_alone(log, run.name)}

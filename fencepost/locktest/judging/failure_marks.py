@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from checker import Finding
-from checker.claims import node_exits
+from checker.claims import log_messages, node_exits
 from fencepost.diagnosis.blame import Blame
 from fencepost.diagnosis.clusters import Diagnosis
 from fencepost.findings import bug_marks
@@ -22,6 +22,8 @@ from nemesis.kinds import RANDOM
 
 def of_cause(cause: Cause, failure: Failure, blame: Blame, runs: Sequence[Run], *, telling: bool) -> tuple[Mark, ...]:
     """Return the marks of a cause. `blame` is of its example, whose line is `telling` if few bugs would lead there."""
+    if cause.claim == log_messages.CLAIM:  # its message is in the ID
+        return ()
     if cause.fault and blame.spent_wait is None:  # otherwise the cluster's fault only made a client wait
         return _of_cluster(cause, runs)
     # What a run with several causes shows besides may be another bug.

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from checker.claims import acquire_timeouts, availability, release_answers
+from checker.claims import acquire_timeouts, availability, log_messages, release_answers
 from checker.claims.catalog import EXCLUSION
 from checker.severity import worst_first
 from fencepost.findings.lock_tests import Trigger
@@ -28,6 +28,8 @@ def of_failure(failure: Found, all_found: Sequence[Found]) -> list[Named]:
     """Return the claims and triggers under which earlier releases reported a failure, the most exact first."""
     cause = failure.cause
     if cause.ending == root_causes.CLIENT_EXIT:  # they reported only the exits of nodes
+        return []
+    if cause.claim == log_messages.CLAIM:  # they read no logs
         return []
     if cause.circumstance == root_causes.KEEPS_FAILING.format("release"):  # they saw it as a stuck lock
         return [(availability.CLAIM, failure.plain_trigger)]

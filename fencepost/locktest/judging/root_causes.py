@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from itertools import groupby, islice
 
 from checker import Finding
-from checker.claims import client_exits, mutual_exclusion, node_exits
+from checker.claims import client_exits, log_messages, mutual_exclusion, node_exits
 from checker.claims.outages import OUTAGE
 from checker.explain.finding_messages import FINDINGS_MAX
 from checker.severity import is_safety
@@ -45,15 +45,16 @@ def causes_of(attempt: Attempt) -> dict[Cause, Finding]:
         # A full list of findings may hide more, on any key. That of `mutual-exclusion` has room for each further key.
         keys = [one.key for one in findings[: place + 1] if one.claim == finding.claim]
         listed = set(keys) if finding.claim == mutual_exclusion.CLAIM else keys
-        if attempt.case.cause_of is not None and len(listed) >= FINDINGS_MAX:
+        if attempt.case.cause_of is not None and len(listed) >= FINDINGS_MAX and finding.claim != log_messages.CLAIM:
             causes.setdefault(attempt.case.cause_of(finding.claim, None), finding)
     return causes
 
 
 def _first_few(attempt: Attempt) -> Iterator[Finding]:
     """Yield the first violations of each claim. A later one may follow from a violation that is not listed."""
-    for _, violations in groupby(attempt.violations, lambda finding: finding.claim):
-        yield from first_violations.in_order(islice(violations, FINDINGS_MAX))
+    for claim, violations in groupby(attempt.violations, lambda finding: finding.claim):
+        limit = None if claim == log_messages.CLAIM else FINDINGS_MAX
+        yield from first_violations.in_order(islice(violations, limit))
 
 
 def symptoms_of(attempt: Attempt, causes: Mapping[Cause, Finding]) -> Iterator[tuple[Symptom, Cause]]:
@@ -98,6 +99,8 @@ def _follows(finding: Finding, worse: Finding) -> bool:
 
     It is if it involves one of the same calls. A lock that has already failed also need not stay available.
     """
+    if log_messages.CLAIM in (finding.claim, worse.claim):  # an accepted message must hide nothing else
+        return False
     if first_violations.share_a_call(finding, worse):
         return True
     if worse.data.get("kind") == client_exits.KIND:  # the lock must go on serving the others
@@ -176,6 +179,8 @@ def is_faultless(attempt: Attempt) -> bool:
 
 
 def _cause(attempt: Attempt, finding: Finding) -> Cause:
+    if finding.claim == log_messages.CLAIM:  # one message is one bug, whichever case shows it
+        return Cause(finding.claim, "a node's log", ending=finding.data["kind"])
     if (cause_of := attempt.case.cause_of) is None:
         return _library_cause(attempt, finding)
     cause = cause_of(finding.claim, finding.key)

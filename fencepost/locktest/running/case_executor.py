@@ -39,7 +39,7 @@ from fencepost.runs.results.record import Rules
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError, first_grant_budget_s
-from fencepost.scenario import Scenario
+from fencepost.scenario import Scenario, adapters
 from fencepost.store.layout import folder_name
 from nemesis.faults.clients import client_name
 
@@ -92,7 +92,9 @@ class Executor:
             failure = ending if isinstance(ending, str) else None
             interrupts.enough = ending.reason if isinstance(ending, StoppedEarly) else None
         else:
-            shared = not case.own_server and not (case.alone and self._starts_servers)
+            # A line in a shared log would not say which case has caused it.
+            needs_server = case.alone or bool(adapters.log_patterns(scenario))
+            shared = not case.own_server and not (needs_server and self._starts_servers)
             placed = self._shared(scenario, folder) if shared else scenario
             async with self.load.server(exclusive=case.alone) if shared else contextlib.nullcontext():
                 failure = await self._record(case, placed, folder, interrupts, shared=shared)

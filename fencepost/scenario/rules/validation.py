@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from checker import CLAIMS, EXCUSABLE, NEVER_INVALID, PromiseError, Promises
-from checker.claims import asserted
+from checker.claims import asserted, log_messages
 from checker.claims.coverage import FAULT_KINDS
 from cluster import places, registry, systems
 from cluster.libraries import adapter_metadata
@@ -59,6 +59,10 @@ def rule_violations(scenario: Scenario) -> Iterator[RuleViolation]:
     if scenario.test is not None and scenario.place != "local" and scenario.deployment is None:
         remedy = "local, or `compose` or `image`: a test starts its own servers"
         yield RuleViolation("place", f"{scenario.place} for a test", remedy)
+    if scenario.fail_on_log and scenario.servers:
+        yield RuleViolation(
+            "fail_on_log", "this field with `servers`, whose logs cannot be read", "nodes that Fencepost starts"
+        )
     yield from _sharing(scenario)
     yield from _workload(scenario)
     yield from _usage(scenario)
@@ -448,7 +452,7 @@ def _expectation(scenario: Scenario) -> Iterator[RuleViolation]:
             field = f"expect.{name}[{position}]"
             if claim not in possible:
                 yield RuleViolation(field, f"{claim}, {never}", f"some of {', '.join(possible)}")
-            elif claim not in (*scenario.checks, asserted.CLAIM):
+            elif claim not in (*scenario.checks, asserted.CLAIM, log_messages.CLAIM):
                 checked = [one for one in scenario.checks if one in possible]
                 remedy = "a claim that is checked: " + (
                     f"one of {', '.join(checked)}" if checked else "add it to checks"

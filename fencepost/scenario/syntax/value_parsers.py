@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from cluster import quantities
+from cluster.libraries.adapter_metadata import log_pattern_problem
 from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, match_name
 
 T = TypeVar("T")
@@ -99,3 +100,15 @@ def factor(item: Item) -> float:
     if number is None:
         raise InvalidValueError(item.found(), "a factor, such as 1.5")
     return number
+
+
+def log_patterns(item: Item) -> tuple[str, ...]:
+    """Return one regular expression for log lines, or a list of them."""
+    return item.each("regular expressions", _log_pattern) if item.is_list() else (_log_pattern(item),)
+
+
+def _log_pattern(item: Item) -> str:
+    pattern = item.text("a regular expression")
+    if problem := log_pattern_problem(pattern):
+        raise InvalidValueError(f"{item.found()} ({problem})", "a regular expression")
+    return pattern

@@ -139,9 +139,12 @@ def test_a_token_that_goes_back_has_a_cause_only_if_the_counter_began_again(toke
 
 
 @pytest.mark.parametrize("restart_s", [8, 11.5], ids=["the leader counted on", "at once"])
-def test_a_token_that_a_restarted_follower_repeats_is_not_blamed_on_the_leader(restart_s):
+@pytest.mark.parametrize("promises", [PINNED, ROAMING])
+def test_a_token_that_a_restarted_follower_repeats_is_not_blamed_on_the_leader(restart_s, promises):
     used = [line for n in (1, 2, 3) for line in (*grant(3 * n, 2, n), *call(3 * n + 0.5, 2, f"release {n}", "ok"))]
-    found = diagnosed(leader(0, "n2"), used, fault("kill", "n1", 4, restart_s), grant(12, 1, 2), claim="fencing")
+    found = diagnosed(
+        leader(0, "n2"), used, fault("kill", "n1", 4, restart_s), grant(12, 1, 2), claim="fencing", promises=promises
+    )
     assert "n1" in found.when
     assert "n2" not in found.seen[-1][1]
     assert "n2 granted" not in found.summary

@@ -24,7 +24,9 @@ def on_page(*parts):
 
 
 def verbs(steps):
-    return re.findall(r"grants|killed|restarted|elected", " ".join(steps).replace(" gets ", " grants "))
+    return re.findall(
+        r"grants|killed|restarted|elected", " ".join(steps).replace(" gets ", " grants ").replace(" leads", " elected")
+    )
 
 
 #: The faults of `cluster_histories` are verified 10 ms after their start, and so are their ends.
@@ -49,8 +51,9 @@ def test_a_long_story_keeps_the_restart_of_each_kill_that_it_shows(shown):
     assert re.fullmatch("grants (killed restarted ){3,4}grants", " ".join(verbs(steps)))
 
 
-def test_a_leader_is_elected_before_it_grants():
-    steps = in_entry(*FAILOVER[:3], grant(9, 3), leader(9.05, "n3"))
+@pytest.mark.parametrize("shown", [in_entry, on_page])
+def test_a_leader_is_elected_before_it_grants(shown):
+    steps = shown(*FAILOVER[:3], grant(9, 3), leader(9.05, "n3"))
     assert verbs(steps) == ["grants", "killed", "elected", "grants"]
 
 

@@ -1,0 +1,116 @@
+"""Lines that match `fail_on_log` fail a run, and each message is one bug."""
+
+import asyncio
+import json
+
+import pytest
+
+import checker
+from checker import Verdict
+from checker.history import Recorder
+from cluster import redaction
+from cluster.errors import PlaceError
+from cluster.libraries import adapter_metadata
+from cluster.registry import UnknownNameError
+from fencepost.findings import same_bug, violations
+from fencepost.report import bug_entry
+from fencepost.runs.log_watch import MESSAGES_PER_PATTERN_MAX, LogWatch
+from fencepost.scenario import ScenarioError, load
+from tests.fencepost.typed import fencepost
+
+SCENARIO = """
+place: sim
+nodes: 3
+time_limit: 4s
+workload: {kind: mutex, clients: 3, keys: 1, rate: 10/s, lease: 2s, hold: 10ms}
+nemesis: [{fault: kill, target: leader, at: 1s, for: 2s}]
+fail_on_log: %s
+"""
+
+
+class Logs:
+    def __init__(self, **texts):
+        self.texts, self.nodes = texts, tuple(texts)
+
+    async def read_log(self, node, offset):
+        if self.texts[node] is None:
+            raise PlaceError("its host is down")
+        return self.texts[node][offset:].encode(), len(self.texts[node])
+
+
+def judged(watch):
+    recorder, events = Recorder(lambda: 0), []
+
+    async def run():
+        async with watch.recording(lambda *fields, **named: events.append(recorder.append(*fields, **named))):
+            pass
+
+    asyncio.run(run())
+    return checker.check(events, ["mutual-exclusion"]).claims["logs"]
+
+
+@pytest.mark.parametrize(
+    ("alpha", "beta", "verdict", "findings"),
+    [
+        ("fine\n", "", Verdict.VALID, 0),
+        ("", "", Verdict.NOT_JUDGED, 0),
+        ("fine\n", None, Verdict.UNKNOWN, 1),
+        ("BUG: gap\n", None, Verdict.INVALID, 2),
+        ("\x1b[31mBUG\x1b[0m: without a line break", "", Verdict.INVALID, 1),
+        ("Dec BUG: gap at 7 from beta\n", "Jan BUG: gap at 0x1f from alpha\n", Verdict.INVALID, 1),
+        ("BUG: gap\nBUG: two leaders\nBUG: gap\n", "", Verdict.INVALID, 2),
+        ("mismatch in red\nmismatch in blue\n", "", Verdict.INVALID, 1),
+    ],
+)
+def test_each_message_is_one_finding(alpha, beta, verdict, findings):
+    result = judged(LogWatch(Logs(alpha=alpha, beta=beta), ["BUG:", "(?P<message>mismatch) in"]))
+    assert (result.verdict, len(result.findings)) == (verdict, findings)
+
+
+def test_a_flood_hides_no_other_pattern():
+    flood = "".join(f"BUG: {'x' * length}\n" for length in range(50))
+    findings = judged(LogWatch(Logs(n1=f"{flood}mismatch\n"), ["BUG:", "mismatch"])).findings
+    assert (len(findings), findings[-1].data["kind"]) == (MESSAGES_PER_PATTERN_MAX + 1, "mismatch")
+
+
+def test_a_line_between_two_runs_fails_only_the_next():
+    logs = Logs(n1="")
+    watch, verdicts = LogWatch(logs, ["BUG"]), []
+    for line in ("fine\n", "BUG\n", "fine\n", "BUG\n"):
+        logs.texts["n1"] += line
+        verdicts.append(judged(watch).verdict)
+    assert verdicts == [Verdict.VALID, Verdict.INVALID] * 2
+
+
+@pytest.mark.parametrize("pattern", ["BUG", "horse"])
+def test_no_part_of_a_secret_is_recorded(pattern):
+    redaction.register("correct-horse-7-staple")
+    [finding] = judged(LogWatch(Logs(n1="BUG: correct-horse-7-staple\n"), [pattern])).findings
+    assert "staple" not in repr(finding)
+
+
+@pytest.mark.parametrize("patterns", ['["("]', '["BUG|"]', '[["BUG"]]'])
+def test_a_bad_pattern_is_refused(patterns, tmp_path):
+    (tmp_path / "s.yaml").write_text(SCENARIO % patterns)
+    with pytest.raises(ScenarioError, match=":7: fail_on_log"):
+        load(tmp_path / "s.yaml")
+    (tmp_path / "mine.py").write_text(f"class Mine:\n    fail_on_log = {patterns}\n    def lock(self): ...")
+    with pytest.raises(UnknownNameError, match="fail_on_log"):
+        adapter_metadata.find("mine", [tmp_path])
+
+
+@pytest.mark.slow
+def test_each_message_has_its_entry_its_id_and_its_replay(tmp_path):
+    (tmp_path / "s.yaml").write_text(SCENARIO % '["role=leader term=[2-9]", "event=started term=[1-9]"]')
+    run, ids = tmp_path / "store/latest", []
+    for seed in "12":
+        assert fencepost("run", "s.yaml", "--seed", seed, cwd=tmp_path).returncode == 1
+        results, events = json.loads((run / "results.json").read_text()), checker.read(run / "history.jsonl").events
+        ids.append({found.signature.id for found in violations.of_run(results, events, "lockd", "")})
+    assert (len(ids[0]), ids[0]) == (2, ids[1])
+    first, second = bug_entry.read(run)
+    assert "killed" in second.when
+    assert [same_bug.in_a_replay(known, ["logs"], [first]) for known in (first, second)] == [True, False]
+    assert fencepost("repro", run.resolve() / "repro.yaml", cwd=tmp_path).returncode == 1
+    (tmp_path / "s.yaml").write_text(SCENARIO % "Traceback")
+    assert fencepost("run", "s.yaml", cwd=tmp_path).returncode == 0
