@@ -82,6 +82,11 @@ def of_diagnosis(claim: str, name: str, cause: str) -> Mark:
     return Mark(Basis.DIAGNOSIS, _SAME_DIAGNOSIS.get(name, name), claim)
 
 
+def of_log_message(message: str) -> Mark:
+    """Return the mark by which a test, a search and a single run recognize one logged error."""
+    return Mark(Basis.SYMPTOM, f"logged: {message}")
+
+
 def weakness(blame: Blame, situation: str) -> Iterator[Mark]:
     """Yield what a cluster had to withstand before a violation. `situation` is the state that the lock was in."""
     end = max((call.end for call in blame.cited), default=len(blame.history.events))

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from checker import Verdict
+from checker.claims import log_messages
 from checker.explain.finding_messages import FINDINGS_MAX
 from checker.history import Event, HistoryError, read
 from checker.severity import proves_itself, worst_first
@@ -204,6 +205,8 @@ def _marked(violation: Violation, evidence: LibraryRun) -> Violation:
 
 
 def _diagnosed(violation: Violation, entries: Sequence[bug_entry.BugEntry]) -> Violation:
+    if violation.signature.claim == log_messages.CLAIM:  # the other entries of this claim are other bugs
+        return violation
     own = (entry for entry in entries if entry.claim == violation.signature.claim and entry.diagnosis)
     marks = (bug_marks.of_diagnosis(entry.claim, entry.diagnosis, entry.cause) for entry in own)
     return replace(violation, marks=(*violation.marks, *marks))

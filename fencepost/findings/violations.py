@@ -21,7 +21,7 @@ from checker.history import Event
 from checker.severity import severity_of
 from checker.timeline import Timeline
 from fencepost.findings import former_ids
-from fencepost.findings.bug_marks import Mark
+from fencepost.findings.bug_marks import Mark, of_log_message
 from fencepost.findings.signature import NO_FAULT, Signature
 from fencepost.report import explanation
 
@@ -70,7 +70,8 @@ def of_run(results: Mapping[str, Any], events: Sequence[Event], system: str, lib
     for claim, evidence in explanation.violations(results):
         own = Signature.of_violation(claim, evidence, system, library)
         if claim == log_messages.CLAIM:  # one message is one bug, under any faults
-            found.append(Violation(replace(own, faults=(), situation="a node's log"), evidence=evidence))
+            signature = replace(own, faults=(), situation="a node's log")
+            found.append(Violation(signature, evidence=evidence, marks=(of_log_message(own.kind),)))
             continue
         call, request = _targeted(evidence, timeline, events)
         signature = replace(own, situation=_situation(own, evidence, timeline), call=call, request=request)

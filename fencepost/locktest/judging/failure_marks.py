@@ -22,8 +22,8 @@ from nemesis.kinds import RANDOM
 
 def of_cause(cause: Cause, failure: Failure, blame: Blame, runs: Sequence[Run], *, telling: bool) -> tuple[Mark, ...]:
     """Return the marks of a cause. `blame` is of its example, whose line is `telling` if few bugs would lead there."""
-    if cause.claim == log_messages.CLAIM:  # its message is in the ID
-        return ()
+    if cause.claim == log_messages.CLAIM:
+        return (bug_marks.of_log_message(cause.ending),)
     if cause.fault and blame.spent_wait is None:  # otherwise the cluster's fault only made a client wait
         return _of_cluster(cause, runs)
     # What a run with several causes shows besides may be another bug.
