@@ -18,6 +18,8 @@ INNOCENT = (
     "partition, shape: isolated-leader",
     "pause, target: follower",
 )
+#: A fault that recurs is near every violation. The second schedule is for bugs that the first one prevents.
+SCHEDULES = ("at: 700ms, every: 3100ms, for: 1200ms", "at: 100ms, for: 200ms")
 SEEDS = range(40)
 TIME_LIMIT_NS = 30 * 10**9
 
@@ -47,7 +49,7 @@ def with_fault(scenario, fault, folder):
 place: sim
 time_limit: 20s
 workload: {{kind: mutex, clients: 3, keys: 1, rate: 10/s, lease: 5s, hold: 1s}}
-nemesis: [{{fault: {fault}, at: 700ms, every: 3100ms, for: 1200ms}}]""")
+nemesis: [{{fault: {fault}}}]""")
     return replace(scenario, nemesis=(*scenario.nemesis, *load(folder / "innocent.yaml").nemesis))
 
 
@@ -67,9 +69,10 @@ def failing_runs(mutant, folder):
             plain = replace(shipped, place="sim", mutant=mutant, seed=seed, time_limit_ns=limit_ns)
             if not simulate(plain).violated:  # only a fault without which the bug shows is innocent
                 continue
-            runs = (simulate(with_fault(plain, fault, folder)) for fault in INNOCENT)
-            if failing := [run for run in runs if run.violated]:
-                return failing
+            for schedule in SCHEDULES:
+                runs = (simulate(with_fault(plain, f"{fault}, {schedule}", folder)) for fault in INNOCENT)
+                if failing := [run for run in runs if run.violated]:
+                    return failing
     return []
 
 
