@@ -9,8 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import re
-from collections.abc import AsyncIterator, Sequence
-from typing import TYPE_CHECKING
+from collections.abc import AsyncIterator, Callable, Sequence
 
 from checker import panics
 from checker.claims.log_messages import LOGGED, READ
@@ -21,8 +20,7 @@ from cluster.places.base import Place, ReadsLogs
 from cluster.redaction import redact
 from fencepost.runs.log_stamps import LINE_BYTES_MAX
 
-if TYPE_CHECKING:
-    from fencepost.runs.workload_phases import Record
+Record = Callable[..., object]
 
 INTERVAL_S = 0.1
 LAST_READ_BUDGET_S = 10.0

@@ -17,7 +17,7 @@ from fencepost.diagnosis.clusters.cluster import Cluster, shifts_clock
 
 def may_end_lease(cluster: Cluster, grant: Operation, answer: Operation) -> bool:
     """Return whether the clocks of any nodes can have ended a grant before an answer."""
-    return _ends_lease(cluster, grant, answer, product(cluster.nodes, repeat=2))
+    return _ends_lease(cluster, grant, answer, product(cluster.nodes, cluster.nodes))
 
 
 def may_end_lease_at_server(cluster: Cluster, grant: Operation, answer: Operation) -> bool:

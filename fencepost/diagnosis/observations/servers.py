@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from checker.claims import availability, recovery
 from checker.error_reasons import HELD, Reason
+from checker.faults.clock_shifts import declared_shifts
 from checker.faults.traits import Effect, traits
 from checker.history import OPEN, Operation
 from checker.operations import refused
+from checker.promises import Promises
 from checker.timeline import NANOSECONDS
 from checker.verdict import Fault, name_fault
-from fencepost.diagnosis.blame import Blame, end_of
-from fencepost.diagnosis.clusters import clock_shifts, clocks
-from fencepost.diagnosis.clusters.cluster import Cluster
+from fencepost.diagnosis.blame import Blame, end_of, start_of
 from fencepost.diagnosis.observations.observation import Observation, ending, seconds
 from nemesis.kinds import KILL, POWER_CUT, STOP
 
@@ -63,11 +63,11 @@ def _lost_grant(blame: Blame, holder: Operation, rival: Operation) -> Observatio
 
 
 def _hint(blame: Blame, holder: Operation, rival: Operation, during: list[Fault]) -> str:
-    cluster = Cluster(blame.history, None)
-    if cluster.size > 1:
+    if (blame.timeline.nodes or 1) > 1:
         return ""  # `diagnosis.clusters` weighs the faults of a cluster
     if during and all(traits(fault.kind).effect is Effect.SHIFTS_CLOCK for fault in blame.server_faults):
-        return clocks.FIX if clock_shifts.may_end_lease(cluster, holder, rival) else ""
+        hint = "measure leases on a monotonic clock, or declare the promise clock: wall"
+        return hint if _shifts_used_up_lease(blame, holder, rival, during) else ""
     endless = blame.finding.data.get("endless")
     if endless and end_of(rival) - end_of(holder) > (holder.lease_ns or 0):
         return ""  # the holder's renewals, or its session, may have failed
@@ -77,6 +77,12 @@ def _hint(blame: Blame, holder: Operation, rival: Operation, during: list[Fault]
         if of_all and not endless and blame.held_until < fault.start_s * NANOSECONDS:
             return "the lock did not survive the restart: store it durably before confirming it, and restore its lease"
     return ""
+
+
+def _shifts_used_up_lease(blame: Blame, holder: Operation, rival: Operation, during: list[Fault]) -> bool:
+    shifts = (shift for shift in declared_shifts(blame.timeline, Promises(clock="wall")) if shift.fault in during)
+    gain_ns = sum(shift.size_ns for shift in shifts if shift.can_shorten(end_of(holder), end_of(rival), shift.nodes))
+    return gain_ns > max(0, start_of(holder) + (holder.lease_ns or 0) - end_of(rival))
 
 
 def _named(faults: list[Fault]) -> str:

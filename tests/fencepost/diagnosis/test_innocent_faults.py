@@ -19,7 +19,7 @@ INNOCENT = (
     "pause, target: follower",
 )
 #: A fault that recurs is near every violation. The second schedule is for bugs that the first one prevents.
-SCHEDULES = ("at: 700ms, every: 3100ms, for: 1200ms", "at: 100ms, for: 200ms")
+SCHEDULES = ("at: 700ms, every: 3100ms, for: 1200ms", "at: 100ms, for: 500ms")
 SEEDS = range(40)
 TIME_LIMIT_NS = 30 * 10**9
 
