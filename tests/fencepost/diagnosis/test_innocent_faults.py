@@ -8,7 +8,9 @@ from checker import History, Verdict
 from fencepost.diagnosis import clusters, first_violations
 from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.lockd_tools.kill_matrix import TARGETED_SCENARIOS, scenarios_for
+from fencepost.report import bug_entry
 from fencepost.scenario import load
+from tests.fencepost.typed import fencepost
 
 INNOCENT = (
     "clock, clock: wall, target: leader, jump: +1h",
@@ -84,3 +86,24 @@ def test_a_mutant_gets_its_own_cause_or_none(mutant, tmp_path):
     found = [diagnosis for run in runs for diagnosis in explained(run)]
     assert [diagnosis for diagnosis in found if mutant not in RIGHT or RIGHT[mutant] not in diagnosis.fix] == []
     assert found or mutant not in EXPLAINED
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("needs", ["", ", needs: [clock, pause]"])
+def test_a_reduced_file_carries_its_experiment(needs, tmp_path):
+    (tmp_path / "s.yaml").write_text(f"""
+mutant: lease-on-wall-clock
+place: sim
+nodes: 3
+roles: {{old: leader, other: follower}}
+workload:
+  steps:
+    - {{id: first, client: 0, node: old, do: acquire, lease: 30s}}
+    - {{id: rival, after: [jump, nap], at: 1s, client: 1, node: old, do: acquire, retry: 5s}}
+nemesis:
+  - {{id: jump, fault: clock, clock: wall, jump: +1h, target: old, after: first, until: rival}}
+  - {{id: nap, fault: pause, target: other, after: first, until: rival}}
+reproduces: {{checks: [mutual-exclusion]{needs}}}""")
+    assert fencepost("run", "s.yaml", cwd=tmp_path).returncode == 1
+    entry = bug_entry.read(tmp_path / "store/latest")[0]
+    assert ("old (" in entry.when, "monotonic" in entry.fix) == (True, bool(needs))
