@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from checker.events import NEMESIS, Event
+from checker.faults.traits import traits
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ClaimResult, Finding, Verdict
 
@@ -46,6 +47,7 @@ def _finding(event: Event, timeline: Timeline) -> Finding:
     node, text, message = (str((event.value or {}).get(field)) for field in ("node", "text", "message"))
     # Damage often shows only when a node has returned.
     earlier = [fault for fault in timeline.with_attempts().faults if fault.start < event.index]
+    earlier = [fault for fault in earlier if traits(fault.kind).group != "clients"] or earlier
     active = timeline.active(event.index, event.index)
     faults = tuple(fault for fault in earlier if fault in active or fault in earlier[-EARLIER_FAULTS:])
     data = {"kind": message, "node": node, "text": text, "index": event.index, "read_s": event.time / NANOSECONDS}

@@ -47,8 +47,8 @@ def happening(fault: Fault, cluster: Cluster, *, past: bool = False) -> str:
     if leader in fault.targets:
         marked = (cluster.named(node) + " (the leader)" * (node == leader) for node in fault.targets)
         who = listed(marked) if several else f"{who}, the leader,"
-    if fault.kind in _PARTICIPLES:
-        return f"{who} {verb} {_PARTICIPLES[fault.kind]}"
+    if participle := _PARTICIPLES.get(fault.kind.removeprefix("client-")):
+        return f"{who} {verb} {participle}"
     details = cluster.timeline.details.get(fault.id, {})
     if fault.kind == "power-cut":
         moment = f" before `{details['before']}`" if "before" in details else ""
