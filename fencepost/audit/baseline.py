@@ -9,7 +9,7 @@ from typing import NamedTuple
 import msgspec
 
 from cluster.code_identity import build_digests
-from fencepost import audit_folder
+from fencepost import audit_folder, vocabulary
 from fencepost.atomic_files import document
 from fencepost.audit.earlier_bugs import EarlierBug
 from fencepost.audit.fault_table import FaultTable
@@ -78,7 +78,8 @@ class Baseline:
         reports = []
         for finding in storage.load(self._path / "findings"):
             example = RunFolder(self._path / "findings" / finding.id)
-            sentence = finding.entry.sentence if finding.entry else finding.id
+            kind = vocabulary.capitalized(vocabulary.bug(finding.signature.claim))
+            sentence = finding.entry.sentence if finding.entry else f"{kind}, {finding.id}"
             bug = EarlierBug(finding.id, sentence, min(finding.scenarios, default=""), _build(example))
             reports.append(Report(bug, example.repro, finding.entry))
         return reports

@@ -12,6 +12,7 @@ import pytest
 from packaging.version import Version
 
 from cluster.node import cli as lockd
+from fencepost.audit.baseline import Baseline
 from fencepost.commands import app
 from nemesis.kinds import KINDS
 from tests.compatibility import interface
@@ -95,6 +96,13 @@ def test_a_stored_finding_reproduces(release, project):
 def test_a_stored_audit_verifies(project):
     done = fencepost("audit", "verify", "audit", cwd=project)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.slow
+@each_release
+def test_a_stored_audit_or_store_is_a_baseline(project, release):
+    assert Baseline(project / "audit").table.to_dict()
+    assert FINDINGS[release] in [report.bug.id for report in Baseline(project / "store").reports]
 
 
 def test_each_release_has_a_new_version_and_its_upgrade_steps():

@@ -171,11 +171,15 @@ def test_a_scenario_chooses_the_clients_python(broken, tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("version", "code"), [("1.1", 1), ("1.2", 0)])
-def test_an_audit_of_a_lock_test_verifies(broken, tmp_path, version, code):
+def test_an_audit_of_a_lock_test_verifies_and_the_next_one_replays_its_bug(broken, tmp_path):
     (broken / "chaos/test.yaml").write_text("library: adapter\ntest: {only: [drop-reply]}\n")
-    out = tmp_path / "a"
-    run(code, "audit", "chaos/test.yaml", "--subject", wheel_of(tmp_path, version), "--out", out, cwd=broken)
-    done = fencepost("audit", "verify", out)
-    assert (done.returncode, "FAILED" in done.stdout) == (0, bool(code)), done.stdout
-    assert ("WARNED" in done.stdout) == (not code), "the filter leaves out basic faults"
+    baseline = ()
+    # The filter leaves out basic faults.
+    for version, code, result, fates in [("1.1", 1, "FAILED", set()), ("1.2", 0, "WARNED", {"fixed"})]:
+        out, wheel = tmp_path / f"audit-{version}", wheel_of(tmp_path, version)
+        run(code, "audit", "chaos/test.yaml", "--subject", wheel, "--out", out, *baseline, cwd=broken)
+        done = fencepost("audit", "verify", out, "--subject", wheel)
+        assert (done.returncode, result in done.stdout) == (0, True), done.stdout
+        earlier = json.loads((out / "statement.json").read_text())["predicate"]["earlierBugs"]
+        assert {bug["fate"] for bug in earlier} == fates, done.stdout
+        baseline = ("--baseline", out)
