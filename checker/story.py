@@ -41,9 +41,9 @@ def rounds(events: Iterable[Event]) -> list[Round]:
 
 
 def not_happened(events: Iterable[Event]) -> str | None:
-    """Return why the story did not happen; None if it did in some round, or if there is none."""
+    """Return why the story did not happen; None if some round did, or was stopped on course, or if there is none."""
     played = rounds(events)
-    if any(round.happened for round in played):
+    if any(round.happened is not False for round in played):
         return None
     return next((round.why for round in played if round.why), None)
 

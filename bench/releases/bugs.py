@@ -66,6 +66,7 @@ _NATS = Release("nats-server", "2.12.1", {"SYNC": "120s"}), Release("nats-server
 # Both releases have a bug in snapshots with the same symptom, which the search usually finds first.
 _SAFE_SNAPSHOTS = {"SAFE_SNAPSHOTS": "true"}
 _PYSYNCOBJ = Release("pysyncobj", "0.3.14", _SAFE_SNAPSHOTS), Release("pysyncobj", "0.3.17", _SAFE_SNAPSHOTS)
+_ZOOKEEPER = Release("zookeeper", "bookworm"), Release("zookeeper", "trixie")
 
 _DIVERGENCE = ("fencing", "agreement")
 _LOST_GRANT = ("mutual-exclusion", "fencing")
@@ -87,4 +88,5 @@ BUGS = {
     ),
     "pysyncobj-202-test": Bug(*_PYSYNCOBJ, "table_lock:TableLock", _LOST_GRANT, case="cluster.deposed-election"),
     "pysyncobj-snapshot": Bug(Release("pysyncobj", "0.3.17"), _PYSYNCOBJ[1], "table_lock:TableLock", _LOST_GRANT),
+    "zookeeper-4785": Bug(*_ZOOKEEPER, "recipe_lock:ThreeNodes", _DIVERGENCE),
 }

@@ -5,13 +5,17 @@ from __future__ import annotations
 import json
 import math
 import os
+from dataclasses import replace
 
 import pytest
 
-from bench.releases import images, with_fencepost
+from bench.releases import images, shelf, with_fencepost
 from bench.releases.__main__ import median_s
 from bench.releases.bugs import BUGS, Measurement
 from cluster.libraries import adapter_metadata
+from fencepost import scenario
+from fencepost.fuzzing.simulated.simulated_run import simulate
+from fencepost.scenario.rules import trigger_validation
 
 
 @pytest.mark.parametrize("name", BUGS)
@@ -54,3 +58,22 @@ def test_a_test_shows_the_symptom_only_in_its_case(tmp_path, name, guarantees, s
 @pytest.mark.parametrize(("times", "median"), [((10, 50, None), 50), ((10, None, None), math.inf)])
 def test_misses_count_towards_the_median(times, median):
     assert median_s([Measurement(seconds, 600, 0, 0) for seconds in times]) == median
+
+
+@pytest.mark.parametrize("name", sorted(shelf.STORIES.keys() & BUGS.keys()))
+def test_a_story_is_short_and_uses_the_adapter_of_its_bug(name):
+    story = scenario.read(shelf.STORIES[name])
+    assert story.library == BUGS[name].adapter
+    assert not list(trigger_validation.problems(story))
+    assert shelf.lines(name) <= 15
+
+
+def test_figure_8_shows_the_mutant_and_not_lockd():
+    story = replace(scenario.read(shelf.STORIES["lockd-figure-8"]), place="sim")
+    assert simulate(story).violated == ("agreement",)
+    assert simulate(replace(story, mutant=None)).results.exit_code == 0
+
+
+def test_the_shelf_counts_only_the_symptom_and_only_a_pass():
+    faulty = [shelf.Trial(1, frozenset([claim]), 20) for claim in ("fencing", "available")]
+    assert shelf.row("etcd-17780", faulty, [shelf.Trial(3, frozenset(), 9)]).endswith("| 1 of 2 | 20 s | 0 of 1 |")

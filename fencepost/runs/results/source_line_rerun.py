@@ -42,6 +42,8 @@ def is_useful(outcome: Outcome) -> bool:
     scenario = outcome.scenario
     if outcome.failure is not None or outcome.signal is not None:
         return False
+    if scenario.repeat > 1 or scenario.workload.load:  # a race may take minutes to show again
+        return False
     if all(entry.diagnosis for entry in bug_entry.read(outcome.folder.path)):
         return False
     adapter = scripted_adapter(scenario)
