@@ -24,6 +24,7 @@ from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, ScenarioError, read
 from fencepost.store import index
 from fencepost.suites import finding_replays
+from fencepost.suites.comparison import Row
 from fencepost.suites.entry_runner import entry_of
 
 STORIES = "earlier-bugs"
@@ -61,6 +62,13 @@ class BugReplays:
         runs = tuple(run for run in self._runs() if run not in earlier_runs)
         self.bugs.append(structs.replace(bug, runs=runs))
 
+    def applied_to(self, row: Row) -> Row:
+        """Return a scenario's comparison, in which bugs are fixed only if all of their replays say so."""
+        gone = (*row.fixed, *row.unseen)
+        if {bug.fate for bug in self.bugs if bug.scenario == row.scenario} == {Fate.FIXED}:
+            return replace(row, fixed=gone, unseen=())
+        return replace(row, fixed=(), unseen=gone)
+
     def _runs(self) -> list[str]:
         return [run.folder for run in reversed(index.runs(self.out / audit_folder.RUNS, keep=False))]
 
@@ -71,6 +79,8 @@ class BugReplays:
         self.console.print(tables.row("replaying", bug.sentence), soft_wrap=True)
         began_s = time.monotonic()
         replay = run_or_test.replay(scenario, self.out / audit_folder.RUNS, times=times)
+        if times and replay.exit is Exit.COVERAGE:  # only a whole replay repeats a run whose situation did not occur
+            replay = run_or_test.replay(scenario, self.out / audit_folder.RUNS)
         failed = [outcome for outcome in replay.outcomes if outcome.exit in (Exit.VIOLATED, Exit.HARNESS)]
         each_s = (time.monotonic() - began_s) / len(replay.outcomes)
         self.entries += (entry_of(Path(bug.story), outcome, each_s) for outcome in failed)

@@ -15,6 +15,7 @@ import math
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import checker
@@ -116,6 +117,8 @@ class FaultTable:
         self.rows: defaultdict[str, Row] = defaultdict(Row)
         self.has_cluster = False
         self.has_library = False
+        #: The reduced run of a test's bug, by each run that showed the bug.
+        self._stories: dict[Path, RunFolder] = {}
         for run in runs:
             self.has_library |= bool(run.section("library"))
             if (test := lock_test.read(run.path)) is None:
@@ -156,6 +159,10 @@ class FaultTable:
         self.has_cluster |= (
             scenario.deployment is None and scenario.system in systems.names() and is_clustered(scenario)
         )
+        stories = {name: failure.folder for failure in test.parts for name in failure.cases if failure.folder}
+        for case in test.runs:
+            if case.folder is not None and case.name in stories:
+                self._stories[run.path / case.folder] = RunFolder(run.path / stories[case.name])
         for case in test.cases:
             if case.folder is not None:
                 self._add_run(RunFolder(run.path / case.folder), case.guarantees, counts=test.search is None)
@@ -195,7 +202,7 @@ class FaultTable:
             self.rows[row_of(fault.kind)].count(fault.kind, 1, on_leader)
         for claim, checked in results_of(document(run.results)).claims.items():
             state = _state_of(checked) if states is None else states.get(claim, State.NOT_EXERCISED)
-            blamed = _blamed(run, state, checked, faults)
+            blamed = _blamed(self._stories.get(run.path, run), state, checked, faults)
             for name in blamed:
                 self.rows[name].mark(claim, state, shared=len(blamed) > 1)
             if state is State.NOT_PROMISED and checked.verdict is Verdict.VALID:
@@ -216,7 +223,7 @@ def _state_of(checked: ClaimResult) -> State:
     return State.worst([state, State.NOT_PROMISED]) if checked.excused else state
 
 
-def _blamed(run: RunFolder, state: State, checked: ClaimResult, faults: Sequence[Fault]) -> set[str]:
+def _blamed(story: RunFolder, state: State, checked: ClaimResult, faults: Sequence[Fault]) -> set[str]:
     """Return the rows for which a check's result counts."""
     if state is State.NOT_PROMISED:
         return _rows_of([fault for fault in faults if _was_excused(fault, checked)] or faults)
@@ -224,7 +231,7 @@ def _blamed(run: RunFolder, state: State, checked: ClaimResult, faults: Sequence
     if state is not State.BROKEN or not violations:
         return _rows_of(faults)
     with contextlib.suppress(ScenarioError, UserError):
-        bug = read(run.repro).reproduces
+        bug = read(story.repro).reproduces
         if bug is not None and bug.needs and (needed := _rows_of(faults) & set(map(row_of, bug.needs))):
             return needed
     calls = (call for finding in violations for call in finding.operations)

@@ -16,7 +16,8 @@ _TONES = {State.HELD: "valid", State.BROKEN: "invalid"}
 #: By the mark that needs it.
 _NOTES = {
     "*": "* beside other kinds of fault, any of which may be the cause",
-    ",": "seconds: the longest time without a successful call",
+    "(": "in parentheses: how many hit the leader",
+    ", ": "seconds: the longest time without a successful call",
     "known limit": "known limit: the lock does not promise this",
 }
 
@@ -35,8 +36,7 @@ class Overview:
 
     @property
     def headings(self) -> list[str]:
-        times = "times (leader)" if any(row.on_leader is not None for row in self.table.rows.values()) else "times"
-        return ["fault", times, *self._columns, *([] if self.previous is None else ["baseline"])]
+        return ["fault", "times", *self._columns, *([] if self.previous is None else ["baseline"])]
 
     @property
     def rows(self) -> list[list[Word]]:
@@ -44,7 +44,7 @@ class Overview:
 
     @property
     def notes(self) -> list[str]:
-        cells = " ".join(word.text for row in self.rows for word in row[2:])
+        cells = " ".join(word.text for row in self.rows for word in row[1:])
         return [note for mark, note in _NOTES.items() if mark in cells]
 
     def lines(self) -> list[str]:

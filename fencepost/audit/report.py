@@ -71,11 +71,16 @@ class Audit:
     def _regression(self) -> str | None:
         return f"got worse in {len(self.worse)} of {len(self.rows)} scenarios" if self.worse else None
 
+    @property
+    def replay_options(self) -> list[str]:
+        """A run stores no image, so without these its replay would test the one that the project names."""
+        return ["--subject", self.subject.name] if self.subject.kind == "image" and self.result.tied else []
+
     def bugs(self) -> list[tuple[BugEntry, AuditedRun]]:
         """Return each bug of the audited code once, with a run that shows it."""
         found: dict[str, tuple[BugEntry, AuditedRun]] = {}
         for run in self.result.runs:
-            for entry in () if run.planted else _bugs(run):
+            for entry in () if run.planted else _bugs(run, self.replay_options):
                 kinds = {known.diagnosis or known.claim for known, _ in found.values()}
                 # A replay's entry has no ID by which to recognize it.
                 if not (self.result.is_replay(run) and (entry.diagnosis or entry.claim) in kinds):
@@ -146,14 +151,14 @@ class Audit:
         }
 
 
-def _bugs(run: AuditedRun) -> Iterator[BugEntry]:
+def _bugs(run: AuditedRun, options: Sequence[str]) -> Iterator[BugEntry]:
     """Yield a run's stored entries, each with the command that replays it from the audit's parent directory."""
     if (folder := run.entry.folder) is None:
         return
     published = Path(*folder.resolve().parts[-4:])
     for entry in bug_entry.read(folder):
         file = published / run.repro_of(entry.id).relative_to(folder)
-        yield entry.shown_with(replay=shlex.join([NAME, "repro", str(file)]))
+        yield entry.shown_with(replay=shlex.join([NAME, "repro", str(file), *options]))
 
 
 def statement_subjects(subject: Subject, *, tied: bool) -> list[dict[str, Any]]:

@@ -82,7 +82,7 @@ def run(
         subject,
         Summary(suite.title(paths), tuple(entries), tuple(result.distrust)),
         result,
-        comparison.compare(before.runs, after) if before else [],
+        [replayed.applied_to(row) for row in comparison.compare(before.runs, after)] if before else [],
         before.describe() if before else None,
         seed,
         sorted({f"{one.label} at {one.place}" for one in after if one.label}),

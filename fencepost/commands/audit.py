@@ -85,7 +85,7 @@ def audit_run(
     console.print(tables.runs_table(audit.summary, audit.summary.entries), soft_wrap=True)
     for number, (entry, run) in enumerate(audit.bugs(), 1):
         report = ("Report", str(out / audit_folder.RUNS / str(run.folder) / "report.html"))
-        replay = command(["repro", str(run.repro_of(entry.id))])
+        replay = command(["repro", str(run.repro_of(entry.id)), *audit.replay_options])
         bug_entry.show(entry.shown_with(report, replay=replay).lines(f"{number}. "), console)
     private = {file.name: file for file in audit.private}  # each case of a test has the same files
     lines = [

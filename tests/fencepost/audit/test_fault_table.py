@@ -8,7 +8,7 @@ import pytest
 import checker
 from fencepost.audit.fault_table import Cell, FaultTable
 from fencepost.audit.overview import Overview
-from fencepost.locktest.results.result import CaseResult, LockTestResult, State
+from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
 from fencepost.locktest.results.search_figures import SearchFigures
 from fencepost.run_folder import RunFolder
 from tests.fencepost.audit.test_audit import CALM
@@ -23,10 +23,17 @@ def stored(path, faults, repro=""):
     for kind, at_s in faults.items():
         for action in ("inject", "skipped" if kind == "clock" else "injected"):
             script.note(at_s, kind, fault=kind, action=action, targets=["c"], evidence="seen")
+    path.mkdir(exist_ok=True)
     run.history.write_bytes(msgspec.json.Encoder().encode_lines(script.events))
     run.results.write_text(json.dumps(checker.check(script.events, ["mutual-exclusion"]).to_dict()))
     run.repro.write_text(CALM + repro)
     return run
+
+
+def table_of(test, path):
+    (path / "test.json").write_bytes(msgspec.json.encode(test))
+    (path / "scenario.yaml").write_text("library: etcd3gw\ntest: {}\n")
+    return FaultTable([RunFolder(path)])
 
 
 @pytest.mark.parametrize(
@@ -44,13 +51,20 @@ def test_a_violation_counts_for_the_faults_that_may_have_caused_it(tmp_path, fau
     assert "clock jumps" not in table.to_dict()
 
 
+def test_the_story_of_a_tests_bug_clears_the_other_faults_of_its_case(tmp_path):
+    stored(tmp_path / "case", {"kill": 1, "pause": 3})
+    stored(tmp_path / "story", {"pause": 3}, "reproduces: {needs: [pause]}")
+    case = CaseResult("both", "", "", State.BROKEN, guarantees={"mutual-exclusion": State.BROKEN}, folder="case")
+    failure = Failure("mutual-exclusion", None, "", "", ("both",), "story")
+    rows = table_of(LockTestResult("lock", "", "", 1, 1, "", {}, [failure], [], [], {}, [case]), tmp_path).rows
+    assert (rows["node kills"].cells, rows["node pauses"].cells) == ({}, {"one holder": FAILED})
+
+
 @pytest.mark.parametrize(("kept", "shown"), [(State.HELD, "passed"), (State.BROKEN, "undecided*")])
 def test_a_search_counts_the_faults_of_the_periods_that_it_deleted(tmp_path, kept, shown):
     search = SearchFigures(0, 9, 1, 900, 41, 0, 0, 0, {"kill": 40, "crash-loop": 1}, {})
     period = CaseResult("period", "faults", "", kept, guarantees={"mutual-exclusion": kept})
     test = LockTestResult("lock", "", "", 0, 1, "", {}, [], [], [], {}, [period], search=search)
-    (tmp_path / "test.json").write_bytes(msgspec.json.encode(test))
-    (tmp_path / "scenario.yaml").write_text("library: etcd3gw\ntest: {}\n")
-    table = FaultTable([RunFolder(tmp_path)])
+    table = table_of(test, tmp_path)
     assert [word.text for word in Overview(table).rows[0]] == ["node kills", "41", shown]
     assert list(table.missing()) == ["partitions", "node pauses"]

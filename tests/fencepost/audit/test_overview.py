@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path
 
 import msgspec
@@ -52,6 +53,8 @@ def test_a_bug_is_shown_as_it_was_stored_with_the_replay_of_its_case(tmp_path):
     bug_entry.write(run, [bug_entry.BugEntry(EXCLUSION, "Two <holders>", "f1", ("lease.py:58",), fix="compare first")])
     for text in ("Two &lt;holders&gt;", "lease.py:58", "compare first", "audit/runs/night/now/cases/late.2/repro.yaml"):
         assert text in audit.page()
+    tied = Result([replace(audit.result.runs[0], tied=True)])
+    assert "repro.yaml --subject lock:1.0" in replace(audit, subject=Subject("image", "lock:1.0"), result=tied).page()
 
 
 @pytest.mark.parametrize(("library", "clustered"), [("redis-py", False), ("etcd3gw", True)])

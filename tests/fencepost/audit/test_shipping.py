@@ -10,6 +10,7 @@ from cluster import systems
 from cluster.code_identity import Subject
 from fencepost import run_or_test
 from fencepost.audit import subject_check
+from fencepost.suites.comparison import Change
 from tests.fencepost.typed import fencepost
 
 LOAD = """
@@ -85,6 +86,7 @@ def test_a_scenario_or_guarantee_of_the_baseline_must_not_go_missing(good, tmp_p
 def test_a_fixed_bug_is_replayed_by_later_audits_and_fails_one_whose_suite_misses_it(broken, tmp_path):
     code, predicate = audit(tmp_path / "fixed", LOAD + BASIC, "--baseline", broken)
     assert (code, predicate["result"], fates(predicate)) == (0, "PASSED", ["fixed"])
+    assert Change.BETTER in (tmp_path / "fixed/audit.html").read_text()
     alone = LOAD.replace("nodes: 3", "nodes: 1") + BUG
     code, predicate = audit(tmp_path / "back", alone, "--baseline", tmp_path / "fixed")
     assert (code, predicate["result"], fates(predicate)) == (1, "FAILED", ["reproduced"])
