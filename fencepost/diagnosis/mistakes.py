@@ -149,12 +149,28 @@ def _failing_open(blame: Blame) -> str | None:
         harms = (availability.CLAIM, release_answers.CLAIM) if call.f == "release" else _OF_FALSE_GRANTS
         if call.outcome != "ok" or blame.finding.claim not in harms:
             continue
+        if call.f == "acquire" and _was_granted_earlier(blame, call):
+            continue
         last = blame.failed_release if call is blame.last_release else None
         if (last := last or next(reversed(requests), None)) is not None and blame.failed(last, call):
             return f"{call.f} reported success, although its last request, {last.label}, failed"
         if _was_unanswered_and_cut_off(blame, call):
             return f"{call.f} reported success while its client was cut off from the server"
     return None
+
+
+def _was_granted_earlier(blame: Blame, acquire: Operation) -> bool:
+    """Return whether the server had said yes before an acquire's last request, which may then be its first renewal."""
+    requests = blame.requests(acquire)
+    if not requests or blame.is_read(requests[-1]):  # a read may verify the write
+        return False
+    for request in (request for request in requests[:-1] if blame.answered(request, acquire)):
+        reply = blame.reply(request) or ""
+        # Other replies are less clear, so they do not outweigh a failure that the run injected.
+        seems_stored = effects.has_stored(request, reply) and requests[-1] is not blame.targeted
+        if seems_stored or (request.label in effects.OVERWRITES and reply == "OK"):
+            return True
+    return False
 
 
 def _was_unanswered_and_cut_off(blame: Blame, call: Operation) -> bool:

@@ -31,6 +31,10 @@ OVERLAPS = {
         ("SET", "acquire", "check then act"),
     ),
     "an error is a grant": (f"{grant(1)}; 0 acquire k; lost 0 SET; 0 ok", ("SET", "acquire", "failing open")),
+    "a first renewal that fails within the acquire": (
+        f"{grant(1)}; 0 acquire k; > 0 SET OK; > 0 EVALSHA error NOSCRIPT; 0 ok",
+        (None, "acquire", None),
+    ),
     "an outage is a grant": (
         f"{grant(1)}; {fault('client-disconnect', 'client-0')}; 0 acquire k; 0 ok",
         (None, "acquire", "failing open"),
