@@ -11,6 +11,7 @@ Wrong advice costs its reader more than none, so:
 
 from __future__ import annotations
 
+from checker.claims import recovery
 from fencepost.diagnosis.blame import Blame
 from fencepost.diagnosis.observations import calls, overlaps, servers, stuck_locks
 from fencepost.diagnosis.observations.observation import Observation
@@ -21,7 +22,8 @@ def observe(blame: Blame) -> Observation:
     found = _of_calls(blame) if blame.cited else None
     data = blame.finding.data
     if "slow" in data and not (found and found.hint):  # slow is not stuck, so no line is at fault
-        return Observation(data.get("measured", ""), data.get("advice", ""))
+        shown_as = recovery.CLAIM if data["slow"] == "recovery" else None
+        return Observation(data["measured"], data["advice"], shown_as=shown_as)
     return found or Observation()
 
 

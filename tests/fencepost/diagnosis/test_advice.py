@@ -50,7 +50,9 @@ def test_a_forked_child_s_release_is_blamed_and_not_the_next_acquire(tmp_path):
 def test_a_cluster_that_does_not_serve_again_is_no_stuck_lock(tmp_path):
     test = replayed("pysyncobj", tmp_path, only=("cluster.power-one",))
     outages = [failure for failure in (*test.failures, *test.unconfirmed) if failure.claim == "available"]
-    assert {(one.shown_claim, "503" in one.seen, one.hint) for one in outages} == {("recovery", True, "")}
+    assert {outage.shown_claim for outage in outages} == {"recovery"}
+    # One outage has ended, and only that one can be declared.
+    assert {("503" in outage.seen, bool(outage.hint)) for outage in outages} == {(True, False), (False, True)}
 
 
 @pytest.mark.parametrize(

@@ -1,10 +1,11 @@
 """Which request is blamed for a violation, and which well-known mistake its evidence matches."""
 
 import re
+from pathlib import Path
 
 import pytest
 
-from fencepost.diagnosis import culprit, mistakes
+from fencepost.diagnosis import clusters, culprit, mistakes
 from fencepost.locktest.results.result import Mistake
 from tests.docs.markdown import DOCS
 from tests.fencepost.locktest.constructed_runs import EXPIRED, STUCK, blame, fault, grant, refused
@@ -106,9 +107,9 @@ def test_only_a_write_can_be_retried_blindly(label, is_retry):
 
 def test_every_mistake_has_a_section_in_the_manual():
     headings = re.findall("^## (.*)", (DOCS / "guides/mistakes.md").read_text(), re.MULTILINE)
-    assert {f"mistakes#{one.lower().replace(' ', '-')}" for one in headings} == {
-        Mistake(name, "").page for name in mistakes.RULES
-    }
+    rules = "".join(file.read_text() for file in Path(clusters.__file__).parent.glob("*.py"))
+    linked = {*(Mistake(name, "").page for name in mistakes.RULES), *re.findall(r"mistakes#[\w-]+", rules)}
+    assert {f"mistakes#{heading.lower().replace(' ', '-')}" for heading in headings} == linked
 
 
 @pytest.mark.parametrize(("lease_ms", "blamed"), [(9000, False), (100, True)])
