@@ -53,9 +53,9 @@ def drafts(
     wide = whole.without(faults[:-FAULTS_MAX])
     quick = replace(narrow.only_cited(), paced=False)
     race = narrow if narrow.faults else whole.without(faults[:-1])
-    shortest = [quick, *quick.with_leader_cut_off_first()]
-    wider = narrow, replace(narrow, paced=False), wide, _under_load(race), _under_load(wide)
-    found = [*(reversed(shortest) if by_chance else shortest), *wider]
+    forced = list(quick.with_leader_cut_off_first())
+    found = [*forced, quick, narrow] if by_chance else [quick, narrow, *forced]
+    found += replace(narrow, paced=False), wide, _under_load(race), _under_load(wide)
     return list(dict.fromkeys(outline for outline in found if outline.calls or outline.faults or outline.under_load))
 
 

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from checker.faults.traits import Effect, Topology, traits
+from checker.faults.traits import Effect, traits
 from cluster.plurals import counted
 from nemesis import kinds
 from nemesis.spec import FaultSpec
@@ -112,6 +112,7 @@ class Outline:
         times_s = [time_s for fault in self.faults for time_s in (fault.start_s, fault.end_s) if math.isfinite(time_s)]
         if times_s or self.paced:
             times_s += (call.end_s for call in self.calls)
+        times_s += (election.time_s for election in self.elections[1:])
         return max(times_s, default=0) - min(times_s, default=0)
 
     def leader_at(self, time_s: float) -> str | None:
@@ -174,17 +175,21 @@ class Outline:
         A crash must hit the moment between the leader's reply and its message to the others. A partition that begins
         before the call holds that moment open.
         """
-        fault = next((fault for fault in self.faults if fault.may_depose), None)
-        if fault is None or traits(fault.spec.fault).topology not in (Topology.DOWN, Topology.CUT):
-            return
-        leader = self.leader_at(fault.start_s) or fault.targets[0]
-        raced = next((call for call in self.calls[:-1] if 0 <= fault.start_s - call.end_s < RACE_S), None)
-        if raced is None or fault.targets != (leader,):
-            return
-        start_s = math.nextafter(raced.end_s, -math.inf)
-        cut = Fault(FaultSpec(kinds.PARTITION, fault.targets), start_s, fault.verified_s)
+        for fault in self.faults:
+            leader = self.leader_at(fault.start_s) or fault.targets[0]
+            raced = next((call for call in self.calls[:-1] if 0 <= fault.start_s - call.end_s < RACE_S), None)
+            if raced is not None and fault.may_depose and leader in fault.targets:
+                yield self._cut_off(leader, math.nextafter(raced.end_s, -math.inf), fault)
+                return
+
+    def _cut_off(self, leader: str, start_s: float, instead_of: Fault) -> Outline:
         successor = next(node for node in self.nodes if node != leader)
-        sides = {call: leader if call.end_s <= fault.start_s else successor for call in self.calls}
-        calls = tuple(replace(call, node=call.node and sides[call]) for call in self.calls)
-        elections = Election(-math.inf, leader), Election(fault.verified_s, successor)
-        yield Outline(self.nodes, calls, (cut,), elections if self.elections else ())
+        earlier = {call.client for call in self.calls if call.end_s <= instead_of.start_s}
+        calls = tuple(
+            replace(call, node=call.node and (leader if call.client in earlier else successor)) for call in self.calls
+        )
+        # A client that stays with the old leader learns of the loss only when that node is back.
+        end_s = math.nextafter(calls[-1].end_s, -math.inf) if calls[-1].node == leader else math.inf
+        cut = Fault(FaultSpec(kinds.PARTITION, (leader,)), start_s, instead_of.verified_s, end_s)
+        elections = Election(-math.inf, leader), Election(instead_of.verified_s, successor)
+        return Outline(self.nodes, calls, (cut,), elections if self.elections else ())

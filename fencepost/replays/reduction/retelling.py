@@ -133,6 +133,13 @@ class _Story:
         self._after, self._returning, self._latest_s = [name + STARTED], [], self._now_s
         return after, _rounded_ns(pause_s) if self._outline.paced and pause_s >= GRAIN_S else 0
 
+    def _await_returning(self) -> None:
+        """Make what follows wait until the nodes whose faults have ended serve again, unless a fault may stop them."""
+        nodes = [node for node in self._returning if node in self._role_of]
+        if nodes and not replace(self._outline, faults=tuple(self._faults)).disturbed_at(self._now_s):
+            self._after += [self._role_of[node] + SERVES for node in dict.fromkeys(nodes)]
+            self._latest_s = self._now_s
+
     def _pause_s(self) -> float:
         if self._latest_s is None:
             return LEAD_IN_S if self._outline.under_load else 0
@@ -168,6 +175,8 @@ class _Story:
         name = self._name(
             {LOST: "check", "acquire": "rival" if self._clients[call.client] else "take"}.get(call.do, call.do)
         )
+        if call.do != "acquire" and not self._outline.paced:  # an acquire can be retried instead
+            self._await_returning()
         after, delay_ns = self._cue(name)
         own = [step for other, step in self._calls.items() if other.client == call.client]
         if not delay_ns:  # a client's steps run in order anyway
@@ -194,7 +203,7 @@ class _Story:
         if self._is_disturbed(call):
             return replace(step, retry_ns=_rounded_ns(self._since_last_fault_s(call))) if call.is_grant else step
         if not call.is_grant:
-            return replace(step, retry_ns=retry_ns) if call.do == "release" else step
+            return replace(step, retry_ns=retry_ns)
         if not is_last:
             return replace(step, retry_ns=retry_ns, needs=(GRANTED,) if call.is_cited else ())
         until = (ANSWER,) if retry_ns and not self._expired_lease_ns(call) else ()
@@ -229,10 +238,8 @@ class _Story:
 
     def _start_fault(self, fault: Fault) -> None:
         name = self._name("cut" if fault.spec.fault == kinds.PARTITION else fault.spec.fault)
-        others = replace(self._outline, faults=tuple(self._faults))
-        if self._returning and self._pause_s() >= GRAIN_S and not others.disturbed_at(self._now_s):
-            self._after += [self._role_of[node] + SERVES for node in self._returning if node in self._role_of]
-            self._latest_s = self._now_s
+        if self._pause_s() >= GRAIN_S:
+            self._await_returning()
         after, delay_ns = self._cue(name)
         self._faults[fault] = replace(self._by_role(fault), id=name, after=after, at_ns=delay_ns or None)
 

@@ -107,9 +107,12 @@ checks: [{check}]""")
     return load(folder / "s.yaml")
 
 
-def test_a_race_with_a_crash_becomes_a_partition_that_a_correct_service_passes(tmp_path):
-    (outline,) = OUTLINE.with_leader_cut_off_first()
-    story = override(retold(outline, scenario(tmp_path, "commit-with-minority", ""), 1, releases=True))
+@pytest.mark.parametrize("nodes", [("n1",), ("n2", "n1", "n3")])
+@pytest.mark.parametrize("wrong", [TWO_GRANTS[1], Call(9, 9.1, 4, "n1", "release", "a", (), 1)])
+def test_a_race_with_a_crash_becomes_a_partition_that_a_correct_service_passes(tmp_path, nodes, wrong):
+    crash = replace(POWER, spec=FaultSpec("kill", nodes))
+    (outline,) = replace(OUTLINE, calls=(TWO_GRANTS[0], wrong), faults=(crash,)).with_leader_cut_off_first()
+    story = override(retold(outline, scenario(tmp_path, "grant-before-commit", "", "linearizable"), 1, releases=True))
     assert [simulate(replace(story, mutant=mutant)).results.exit_code for mutant in (story.mutant, None)] == [1, 0]
 
 
