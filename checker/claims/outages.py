@@ -175,7 +175,8 @@ class Outages:
         elif wait.clients:
             failed = _FAILED.get(wait.call, "acquire a free lock")
             headline = f"after healing, clients of {nodes} failed to {failed} {within}"
-            data["clients"] = list(wait.clients)
+            is_of_nodes = self._serving(since, event.time).isdisjoint(silent) and len(wait.clients) > len(silent)
+            data |= {"nodes": silent} if is_of_nodes else {"clients": list(wait.clients)}
             during = between(self._history.operations, since, event.time, lambda call: call.invoke.time)
             own = (call for call in during if self._impacts.client(call) in wait.clients and call.node in silent)
             failures = [call for call in own if call.f == wait.call and call.outcome != "ok"]

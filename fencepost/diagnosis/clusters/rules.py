@@ -63,8 +63,10 @@ def diagnose(
     cluster = Cluster(history, promises, shown_s(finding))
     if finding.claim == log_messages.CLAIM:
         return logged_errors.describe(finding, cluster)
-    if cluster.size < 2 or not cluster.faults:
+    if cluster.size < 2:
         return None
+    if not cluster.faults:  # a lease can end late without any
+        return outages.late(Incident(finding, cluster))
     experiment = experiment or Experiment()
     incident = Incident(finding, cluster, needs_its_faults=experiment.covers(cluster.faults))
     found = next(filter(None, (rule(incident) for rule in RULES)), None)

@@ -262,15 +262,16 @@ def _clues(failure: Failure, cause: Cause, *, faultless: bool) -> Clues:
 
 def _with_run_clues(clues: Clues, runs: Sequence[Run], blame: Blame) -> Clues:
     errors = (call.error for call in reversed(blame.cited) if call.reason is Reason.RAISED)
+    slow = blame.finding.data.get("slow")  # one declaration covers it, whichever rule and error showed it
     return dataclasses.replace(
         clues,
         runs=frozenset(runs),
         violated=frozenset(claim for run in runs for claim in run.attempt.violated),
         call=None if blame.call is None else blame.call.f,
-        kind=blame.finding.data.get("kind", ""),
+        kind=slow or blame.finding.data.get("kind", ""),
         shape=blame.shape,
         step=blame.cited[-1].value.get(STEP) if blame.cited else None,
-        raised=next((message_kind(error) for error in errors if error), None),
+        raised=None if slow else next((message_kind(error) for error in errors if error), None),
         hangs=symptoms.is_hang(blame.finding),
         short_lease=blame.short_lease is not None,
         outwaited_lease=blame.outwaited_lease,

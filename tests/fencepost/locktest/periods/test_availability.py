@@ -444,7 +444,7 @@ def test_fuzz(model, periods, claims, items, tmp_path):
 )
 def test_a_slow_cluster_gets_one_entry_with_the_line_that_declares_it(model, line, tmp_path):
     (bug,) = fuzz(model, tmp_path / "store")[0]["failures"]
-    assert line in json.dumps(bug)
+    assert line in bug["diagnosis"]["hint"]
 
 
 @pytest.mark.slow
