@@ -67,14 +67,14 @@ def run(
             stories.note(job.entry, entry, filing.file(parts), filing.findings)
             plan.kept_s = stories.needed_s
         reasons = [entry.message, entry.run.get("failure") or "", *(test.problems if test else ())]
-        shortage = next(filter(disk_space.is_shortage, reasons), None) or disk_space.shortage(store)
-        cut_short = (entry.run.get("interrupted") or shortage) and entry.status in (Status.UNKNOWN, Status.HARNESS)
+        is_full = any(map(disk_space.is_shortage, reasons)) or disk_space.shortage(store)
+        cut_short = (entry.run.get("interrupted") or is_full) and entry.status in (Status.UNKNOWN, Status.HARNESS)
         if entry.status is not Status.NOT_RUN and not cut_short:  # --resume repeats the others
             for part in parts:
                 journal.add(job, spent_s(), part)
-        if shortage and not journal.shortage:
-            journal.shortage = shortage
-            raise disk_space.DiskFullError(shortage)
+        if is_full and not journal.shortage:
+            journal.shortage = f"the disk of {store} is full; free some space, then use --resume"
+            raise disk_space.DiskFullError(journal.shortage)
 
     def report(job: Job, entry: Entry) -> None:
         try:

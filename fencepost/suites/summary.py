@@ -66,10 +66,7 @@ class Summary:
     def gaps(self) -> list[str]:
         """Why the suite may have missed a violation. It is complete if there is no such reason."""
         runs = (f"{counted(self.count(status), 'run')} {what}" for status, what in _GAPS.items() if self.count(status))
-        stopped = (
-            f"the disk is full ({self.shortage}); free some space, then use --resume" if self.shortage else INTERRUPTED
-        )
-        return [*([stopped] if self.interrupted else []), *runs, *self.distrust]
+        return [*([self.shortage or INTERRUPTED] if self.interrupted else []), *runs, *self.distrust]
 
     @property
     def headline(self) -> str:

@@ -140,7 +140,7 @@ def test_a_disk_that_fills_up_after_the_first_bug(search, tmp_path, monkeypatch)
 
     with at_the_first_bug(lambda *_: monkeypatch.setattr(atomic_files, "_write", failing)):
         assert search(models.ElectionRepeatsTokens, store) == (1, ["new"])
-    assert FULL.strerror in json.loads((tmp_path / "summary.json").read_text())["gaps"][0]
+    assert f"{store} is full" in json.loads((tmp_path / "summary.json").read_text())["gaps"][0]
     assert len(storage.load(store / "findings")) == 1
 
 
