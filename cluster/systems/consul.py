@@ -9,7 +9,7 @@ from types import MappingProxyType
 from cluster.systems.base import Address, Feature, Launch, NodeCounts, NodeStatus, NodeUnreachable, NodeView
 from cluster.systems.server import Server, hangs_up, members, shell
 
-START = 'printf %s "$2" >"$1"; exec "$3" agent -config-file "$1"'
+START = 'printf %s "$2" >"$1"; shift 2; exec "$@"'
 
 
 class Consul(Server):
@@ -50,7 +50,8 @@ class Consul(Server):
             "performance": {"raft_multiplier": 1},  # the timing that Consul recommends for production
             "session_ttl_min": "1s",
         }
-        command = shell(START, node.data / "consul.json", json.dumps(config), self.program)
+        file = node.data / "consul.json"
+        command = shell(START, file, json.dumps(config), self.program, "agent", "-config-file", file, *self.options)
         return replace(command, env={"CHECKPOINT_DISABLE": "1"})
 
     def readiness_request(self) -> bytes:

@@ -67,6 +67,7 @@ class Etcd(Server):
             *("--listen-peer-urls", f"http://{peer.listen}"),
             *("--initial-advertise-peer-urls", f"http://{members[node.id]}"),
             *("--initial-cluster", ",".join(f"{name}=http://{members[name]}" for name in sorted(members))),
+            *self.options,
         )
 
     def readiness_request(self) -> bytes | None:

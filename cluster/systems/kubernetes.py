@@ -62,6 +62,7 @@ class Kubernetes(Server):
             *(node.data, self.program, f"--etcd-servers=http://{node.peers[STORAGE_NODE]}", *OPTIONS),
             *(f"--bind-address={node.listen.host}", f"--secure-port={node.listen.port}"),
             f"--advertise-address={(node.advertise or node.listen).host}",
+            *self.options,
         )
 
     async def ready(self, address: Address, timeout: float) -> bool:

@@ -17,8 +17,11 @@ if ! [ -e "$1/db" ]; then
   mariadb-install-db --no-defaults --datadir="$1/db.new" --tmpdir=. --skip-test-db >&2
   mv "$1/db.new" "$1/db"
 fi
-exec "$4" --no-defaults --user="$(id -un)" --datadir="$1/db" --socket=socket --bind-address="$2" --port="$3" \\
-  --tmpdir=. --skip-grant-tables --skip-name-resolve --max-connect-errors=4294967295 --max-connections=500
+data=$1 host=$2 port=$3 program=$4
+shift 4
+exec "$program" --no-defaults --user="$(id -un)" --datadir="$data/db" --socket=socket --tmpdir=. \\
+  --bind-address="$host" --port="$port" --skip-grant-tables --skip-name-resolve \\
+  --max-connect-errors=4294967295 --max-connections=500 "$@"
 """
 
 
@@ -39,4 +42,4 @@ class MariaDB(Server):
     tells_version = r"([\d.]+)-MariaDB"
 
     def launch(self, node: NodeView) -> Launch:
-        return shell(START, node.data, node.listen.host, node.listen.port, self.program)
+        return shell(START, node.data, node.listen.host, node.listen.port, self.program, *self.options)

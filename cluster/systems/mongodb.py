@@ -68,6 +68,7 @@ class MongoDB(Server):
             *("--wiredTigerCacheSizeGB", 0.25, "--oplogSize", 16, "--nounixsocket", "--quiet"),
             *("--setParameter", "diagnosticDataCollectionEnabled=false"),
             *("--setParameter", "shutdownTimeoutMillisForSignaledShutdown=0"),
+            *self.options,
         )
 
     async def ready(self, address: Address, timeout: float) -> bool:

@@ -14,9 +14,10 @@ APPARMOR_PROFILES = Path("/etc/apparmor.d")
 #: `root` may connect from anywhere without a password; --skip-grant-tables would turn off networking. Without a host
 #: cache, probes that never log in cannot get the harness blocked.
 START = """
-data=$1 host=$2 port=$3
-set -- "$4" --no-defaults --user="$(id -un)" --skip-log-bin --performance-schema=OFF --auto-generate-certs=OFF \\
-  --loose-innodb-redo-log-capacity=8M --innodb-buffer-pool-size=32M
+data=$1 host=$2 port=$3 program=$4
+shift 4
+set -- "$program" --no-defaults --user="$(id -un)" --skip-log-bin --performance-schema=OFF --auto-generate-certs=OFF \\
+  --loose-innodb-redo-log-capacity=8M --innodb-buffer-pool-size=32M --max-connections=500 "$@"
 if ! [ -e "$data/db" ]; then
   rm -rf "$data/db.new"
   echo "CREATE USER root@'%'; GRANT ALL ON *.* TO root@'%';" >"$data/init.sql"
@@ -24,7 +25,7 @@ if ! [ -e "$data/db" ]; then
   mv "$data/db.new" "$data/db"
 fi
 exec "$@" --datadir="$data/db" --socket= --mysqlx=OFF --secure-file-priv=NULL --bind-address="$host" --port="$port" \\
-  --skip-name-resolve --host-cache-size=0 --max-connections=500
+  --skip-name-resolve --host-cache-size=0
 """
 
 
@@ -40,7 +41,7 @@ class MySQL(MariaDB):
     tells_version = r"\n(\d+\.[\d.]+)"
 
     def launch(self, node: NodeView) -> Launch:
-        return shell(START, node.data, node.listen.host, node.listen.port, self.program)
+        return shell(START, node.data, node.listen.host, node.listen.port, self.program, *self.options)
 
     def installed(self) -> str | None:
         """Return the path of `mysqld`, or None if it is missing, confined, or only the link that MariaDB installs."""

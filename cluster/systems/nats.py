@@ -45,4 +45,4 @@ class Nats(Server):
             command += ["--cluster_name", "fencepost", "--cluster", f"nats://{peer.listen}"]
             command += ["--cluster_advertise", peer.advertise or peer.listen]
             command += ["--routes", ",".join(f"nats://{address}" for address in peer.peers.values())]
-        return self.command(*command)
+        return self.command(*command, *self.options)

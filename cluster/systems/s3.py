@@ -28,4 +28,4 @@ class S3(Server):
         folders = ("--config-dir", node.data / "config", "--certs-dir", node.data / "certs", node.data / "s3")
         offline = dict.fromkeys(("MINIO_UPDATE", "MINIO_CALLHOME_ENABLE", "MINIO_BROWSER"), "off")
         login = dict.fromkeys(("MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD"), CREDENTIAL)
-        return replace(self.command("server", "--address", node.listen, *folders), env=offline | login)
+        return replace(self.command("server", "--address", node.listen, *self.options, *folders), env=offline | login)

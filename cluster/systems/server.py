@@ -61,6 +61,8 @@ class Server:
     environment: conda.Environment | None = None
     #: Other commands or files that nodes need. `launch` gets their paths from `helper`.
     helpers: Sequence[str] = ()
+    #: Further arguments for `program`, which a user's subclass may replace. Each `launch` must pass them on.
+    options: Sequence[str] = ()
     #: The names of additional ports, with Feature.PORTS.
     ports: Sequence[str] = ()
     #: For a sharded system: each initial primary and its replica, with the default number of nodes.

@@ -78,7 +78,7 @@ class ZooKeeper(Server):
         if node.peers:
             for name, address in {**peer.peers, node.id: peer.advertise or peer.listen}.items():
                 config += f"server.{name.lstrip('n')}={address}:{elections[name].port}\n"
-        command = [self.program, self.memory, *SHORT_LIVED, _QUIET_PROBES]
+        command = [self.program, self.memory, *SHORT_LIVED, _QUIET_PROBES, *self.options]
         command += ["org.apache.zookeeper.server.quorum.QuorumPeerMain", str(data / "zoo.cfg")]
         return shell(START, data, node.id.lstrip("n"), config, self.classes, *command)
 
