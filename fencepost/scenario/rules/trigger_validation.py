@@ -9,7 +9,7 @@ from fencepost.scenario import story_order
 from fencepost.scenario.model import Scenario
 from fencepost.scenario.syntax.yaml_document import choice
 from nemesis.kinds import HOLDS
-from nemesis.node_references import node_of
+from nemesis.node_references import LEADS, SERVES, node_of
 from nemesis.spec import Problem
 from nemesis.step_signals import HEALED, REPLACED, STARTED, TIMEOUT
 from workloads.spec import ANSWER
@@ -48,10 +48,17 @@ def problems(scenario: Scenario) -> Iterator[Problem]:
     for path, names in waits.items():
         for name in names:
             if name not in signals and node_of(name) is None:
-                remedy = choice(name, tuple(signals)) if signals else "the id of a step or fault"
-                yield Problem(path, repr(name), remedy)
+                yield Problem(path, repr(name), _events_like(name, signals, scenario))
     if signals:
         yield from _cycles(scenario)
+
+
+def _events_like(name: str, signals: list[str], scenario: Scenario) -> str:
+    """Return what may stand in place of an unknown event."""
+    subject = name.partition(".")[0]
+    if subject not in signals and subject in (*scenario.roles, *scenario.node_names()):
+        return choice(name, (subject + SERVES, subject + LEADS))
+    return choice(name, signals) if signals else "the id of a step or fault"
 
 
 def _cycles(scenario: Scenario) -> Iterator[Problem]:

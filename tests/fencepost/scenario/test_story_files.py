@@ -85,3 +85,11 @@ def test_without_a_leader_probe_each_use_of_the_leader_is_named(read):
     with pytest.raises(ScenarioError) as refusal:
         read(STORY.replace("etcd-lock", "redlock-py") + "nodes: 3")
     assert {problem.line for problem in refusal.value.problems} == {2, 10, 12}
+
+
+@pytest.mark.parametrize(
+    ("wrong", "offered"), [("old.ready", "old.serves"), ("n2", "n2.leads"), ("cut.over", "cut.healed")]
+)
+def test_an_unknown_event_gets_the_events_of_its_subject(read, wrong, offered):
+    with pytest.raises(ScenarioError, match=offered):
+        read(STORY.replace("old.serves", wrong))
