@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from checker.claims import asserted
 from checker.claims.catalog import CATALOG, OF_NODES, rank
 from checker.claims.claim import Family, Severity
 from checker.faults import unseen_syncs
@@ -41,7 +42,9 @@ def headline(violated: Iterable[str | Finding], *, cases: int | None = None, und
     problems = sorted(violated, key=lambda one: worst_first(_claim(one)))
     unsafe = [one for one in problems if is_safety(_claim(one))]
     if unsafe:
-        parts = [f"unsafe: {harm_of(unsafe[0])}"]
+        # A step may as well expect that the lock is available.
+        label = "failed" if _claim(unsafe[0]) == asserted.CLAIM else "unsafe"
+        parts = [f"{label}: {harm_of(unsafe[0])}"]
         if isinstance(unsafe[0], Finding):
             parts[0] = unseen_syncs.with_caveat(parts[0], unsafe[0])
         if len(unsafe) > 1:

@@ -74,10 +74,12 @@ class FindingBuilder:
         *,
         key: str | None = None,
         data: Mapping[str, Any] | None = None,
+        since: int | None = None,
     ) -> Finding:
         """Build a finding whose message is `headline`, followed by one line per operation.
 
-        `operations` pairs each operation with a phrase that explains its role in the finding.
+        `operations` pairs each operation with a phrase that explains its role in the finding. Its faults are those
+        during the operations, or from the history index `since` on.
         """
         cited = tuple(cite(operation, role) for operation, role in operations)
         lines = [
@@ -87,6 +89,7 @@ class FindingBuilder:
         faults: tuple[Fault, ...] = ()
         if operations:
             start, end = _span([operation for operation, _ in operations])
+            start = start if since is None else min(start, since)
             faults = self._timeline.active(start, end)
             lines += self._circumstances(start, end, faults)
         # An error may span several lines, but a message has one fact per line.

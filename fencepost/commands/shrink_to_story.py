@@ -17,7 +17,7 @@ from fencepost.report.bug_entry import BugEntry
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario
-from fencepost.shrinking.shrink import NothingToShrinkError, no_violation_message
+from fencepost.shrinking.shrink import NothingToShrinkError, no_violation_message, shrinkable
 from fencepost.store import layout
 
 Say = Callable[[str], object]
@@ -52,7 +52,7 @@ def _example_in(folder: RunFolder, claim: str | None) -> Example | None:
         return None
     run = StoredRun(folder)
     claims = [claim] if claim else [*(entry.claim for entry in bug_entry.read(folder.path)), *run.violated]
-    finding = next(filter(None, (stored.violation(run.results, name) for name in claims)), None)
+    finding = next(filter(None, (stored.violation(run.results, name) for name in shrinkable(claims))), None)
     return None if finding is None else (folder, finding)
 
 

@@ -10,7 +10,7 @@ import math
 from collections.abc import Iterable
 
 from checker import Finding
-from checker.claims import log_messages, replica_digests
+from checker.claims import asserted, log_messages, replica_digests
 from checker.severity import is_safety, worst_first
 
 
@@ -23,6 +23,11 @@ def shown_s(finding: Finding) -> float:
 
 def share_a_call(finding: Finding, other: Finding) -> bool:
     return not {call.index for call in finding.operations}.isdisjoint(call.index for call in other.operations)
+
+
+def _stands_for(worse: Finding, finding: Finding) -> bool:
+    """Return whether two checks noticed one event. A failed `expect` does not say which rule of a lock was broken."""
+    return worse.claim not in (finding.claim, asserted.CLAIM) and share_a_call(finding, worse)
 
 
 def in_order(findings: Iterable[Finding]) -> list[Finding]:
@@ -45,12 +50,13 @@ def select(violations: Iterable[Finding]) -> list[Finding]:
     events = [
         finding
         for place, finding in enumerate(ordered)
-        if not any(worse.claim != finding.claim and share_a_call(finding, worse) for worse in ordered[:place])
+        if not any(_stands_for(worse, finding) for worse in ordered[:place])
     ]
     by_time = sorted(events, key=shown_s)
     unsafe = [finding for finding in by_time if is_safety(finding.claim)]
+    checked = [finding for finding in by_time if finding.claim != asserted.CLAIM]
     chosen: list[Finding] = []
-    for finding in (*unsafe[:1], *by_time[:1], *events[:1], *logged):
+    for finding in (*unsafe[:1], *checked[:1], *events[:1], *logged):
         if finding not in chosen:
             chosen.append(finding)
     return chosen

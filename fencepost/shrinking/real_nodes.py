@@ -22,7 +22,7 @@ from fencepost import scenario as scenarios
 from fencepost.fuzzing.simulated.simulated_run import SimulatedRun
 from fencepost.runs import runner
 from fencepost.scenario import Expectation, Scenario
-from fencepost.shrinking.shrink import Attempt, NothingToShrinkError, Shrinker, no_violation_message
+from fencepost.shrinking.shrink import Attempt, NothingToShrinkError, Shrinker, no_violation_message, shrinkable
 
 #: The confidence level for rates.
 CONFIDENCE = 0.95
@@ -82,7 +82,9 @@ class Trials:
         if not violated:
             raise NothingToShrinkError(_why_nothing(scenario, runs, shrinker.claim))
         # The most frequent one where several have the same rank.
-        shrinker.claim = claim = min((claim for claim, _ in Counter(violated).most_common()), key=shrinker.rank)
+        shrinker.claim = claim = min(
+            (claim for claim, _ in Counter(shrinkable(violated)).most_common()), key=shrinker.rank
+        )
         failing = [run for run in runs if claim in run.violated]
         shrinker.repeats = repeats_for(len(failing), len(runs))
         self.say(f"{_describe_rate(runs, claim)}; each candidate runs up to {shrinker.repeats} times")

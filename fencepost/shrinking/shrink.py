@@ -24,6 +24,7 @@ from concurrent.futures import Executor
 from dataclasses import dataclass, field, replace
 from itertools import islice
 
+from checker.claims import asserted
 from cluster.plurals import counted
 from cluster.registry import UnknownNameError
 from fencepost.fuzzing.simulated.simulated_run import SimulatedRun, simulate
@@ -155,7 +156,7 @@ class Shrinker:
         if not wanted:
             scenario = first.scenario
             raise NothingToShrinkError(f"{no_violation_message(self.claim)} in {scenario.name}, seed {scenario.seed}")
-        self.claim = min(wanted, key=self.rank)
+        self.claim = min(shrinkable(wanted), key=self.rank)
         self.first, self.best = first, self._expecting(first)
         self.accepted = [self.best]
         self._take("faults made explicit", iter([replace(self.best.scenario, nemesis=first.resolved)]))
@@ -223,6 +224,15 @@ class Shrinker:
         assert self.claim is not None
         checks = tuple(dict.fromkeys([*run.scenario.checks, self.claim]))
         return replace(run, scenario=replace(run.scenario, checks=checks, expect=Expectation((self.claim,))))
+
+
+def shrinkable(violated: Sequence[str]) -> list[str]:
+    """Return the claims that apply to any scenario. Raises NothingToShrinkError if only others failed."""
+    if set(violated) == {asserted.CLAIM}:
+        raise NothingToShrinkError(
+            "a step's `expect` holds only for the story as written; a correct lock could fail a shorter one"
+        )
+    return [claim for claim in violated if claim != asserted.CLAIM]
 
 
 def no_violation_message(claim: str | None) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from functools import cached_property
 
 from checker import Finding
-from checker.claims import availability, fencing, leases, linearizable, mutual_exclusion, release_answers
+from checker.claims import asserted, availability, fencing, leases, linearizable, mutual_exclusion, release_answers
 from checker.error_reasons import HELD
 from checker.history import OPEN, Operation
 from checker.lock.grant_intervals import calls_by_grant
@@ -123,13 +123,15 @@ class Incident:
 
     def _vanished_grant(self) -> tuple[Operation, Operation] | None:
         promises = self.cluster.promises
-        if self.finding.claim not in _OF_GRANTS or (promises is not None and promises.several):
+        if self.finding.claim not in (*_OF_GRANTS, asserted.CLAIM) or (promises is not None and promises.several):
             return None
         for grant in filter(is_grant, self.cited):
             calls = self.cluster.history.by_key[grant.key]
             own = calls_by_grant(calls, ("release", "renew")).get(grant.index, ())
             rivals = [call for call in calls if is_grant(call) and grant.end < call.end]
             answer = min([*rivals, *filter(is_denial, own)], key=lambda call: call.end, default=None)
+            if self.finding.claim == asserted.CLAIM and answer is not self.cited[-1]:
+                continue  # the story accepts this loss
             if answer is not None and answer.last_time <= self.cited[-1].last_time and self._outlasts(grant, answer):
                 return grant, answer
         return None
