@@ -74,9 +74,16 @@ class BugStories:
                 logger.exception("%s could not be reduced", failure.id)
             interrupts.first = interrupts.first or reduction.signal
 
-    @property
-    def runs(self) -> list[Outcome]:
-        return [story.outcome for story in self._stories.values() if story is not None]
+    def write_reports(self, result: LockTestResult) -> None:
+        """Make each story the replay in its failure's directory. Raises OSError."""
+        for failure in result.parts:
+            if (story := self._stories.get(failure.id)) is None:
+                continue
+            example = RunFolder(self._folder.path / str(failure.folder))
+            if example == story.outcome.folder:
+                stored.write_reports(story.outcome)
+            else:
+                story.lend_to(example)
 
     def applied_to(self, result: LockTestResult) -> LockTestResult:
         return replace(result, failures=list(map(self._retold, result.failures)))
@@ -93,13 +100,15 @@ class BugStories:
 
 def _shown_by(failure: Failure, story: Reduced, test: Path) -> Failure:
     run, finding = story.outcome.folder, story.finding
+    failure = replace(failure, rows=(("Story", f"{story.size}; it failed in {story.rate} on fresh clusters"),))
+    if finding.claim != failure.violated:
+        return failure
     failure = replace(
         failure,
         folder=run.path.relative_to(test).as_posix(),
         title=bug_entry.read(run.path)[0].when,
         message=headline(finding),
         cited=tuple(call.index for call in finding.operations),
-        rows=(("Story", f"{story.size}; it failed in {story.rate} on fresh clusters"),),
     )
     if failure.source is not None:  # only the original run was traced, and it points to the client
         return failure

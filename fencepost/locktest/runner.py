@@ -301,8 +301,7 @@ class _Test:
         for attempt in (*(run.attempt for run in log.runs), *log.repeated_checks.values()):
             if attempt.relative_to(folder.path) in examples:
                 case_directories.write_reports(attempt.outcome)
-        for story in self._stories.runs:
-            case_directories.write_reports(story)
+        self._stories.write_reports(done)
         write_json(folder.path / result.FILE, msgspec.to_builtins(done))
         write_text(folder.report, html_report.render(done, folder.path))
         checked = (run.attempt.outcome.results for run in confirmation.representative_runs(log))

@@ -69,7 +69,7 @@ class RunStories:
             yield replace(entry, results=results) if stories else entry
 
     def _reduce(self, bug: _Bug, until: float) -> str | None:
-        """Return the directory of a run of the bug's story; None if none was found."""
+        """Return the directory of a run of the bug's story; None if the original run stays its example."""
         if self.interrupted or time.monotonic() >= until:
             return None
         signature = bug.violation.signature
@@ -81,6 +81,9 @@ class RunStories:
         story = None
         try:
             story = reduction.of(bug.run, bug.run.path, lambda: layout.create(self.store, base.name, link=False).path)
+            if story is not None and story.finding.claim != signature.claim:
+                story.lend_to(bug.run)
+                story = None
         except KeyboardInterrupt:
             self.interrupted = True
         except Exception:  # the bug stands without its story

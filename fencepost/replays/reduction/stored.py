@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import shutil
 import tempfile
 import time
 from collections.abc import Callable
@@ -17,7 +18,7 @@ from checker.severity import is_safety, proves_itself
 from checker.verdict import Verdict
 from fencepost.atomic_files import write_json
 from fencepost.diagnosis import first_violations
-from fencepost.diagnosis.clusters import Experiment
+from fencepost.diagnosis.clusters import Experiment, diagnose
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.exits import UserError
 from fencepost.replays.driver import try_once
@@ -27,6 +28,7 @@ from fencepost.replays.reduction.outline import Outline
 from fencepost.replays.reduction.reducer import OutOfTimeError, Performance, Story
 from fencepost.replays.reduction.retelling import retold
 from fencepost.replays.trial import Shown
+from fencepost.report import bug_entry
 from fencepost.run_folder import RunFolder
 from fencepost.runs.interrupts import SIGNALS, terminable
 from fencepost.runs.results import analysis, bug_report, repro_file
@@ -59,6 +61,16 @@ class Reduced:
         assert self.scenario.reproduces is not None
         return Experiment(self.scenario.reproduces.needs, self.scenario.reproduces.not_with)
 
+    def lend_to(self, run: RunFolder) -> None:
+        """Make this the replay of the original run, whose own file is kept as `original.yaml`. Raises OSError.
+
+        That run stays the bug's example if another check notices the bug in the story: the check is in its ID.
+        """
+        if not (original := run.path / "original.yaml").exists():
+            shutil.copy(run.repro, original)
+        shutil.copy(self.outcome.folder.repro, run.repro)
+        bug_report.update_scenario(run)
+
 
 def applies_to(scenario: Scenario) -> bool:
     """Return whether a bug of this scenario can be retold: it has a cluster, and is not about a client's own code."""
@@ -84,6 +96,7 @@ class Reduction:
     def __init__(self, scenario: Scenario, finding: Finding, until: float, say: Callable[[str], object]) -> None:
         self._base = scenario
         self._finding = finding
+        self._diagnosis: str | None = None
         self._until = until
         self._say = say
         self._durations_s: list[float] = []
@@ -99,6 +112,8 @@ class Reduction:
         The trials run in the directory `scratch`. Return None if no story failed reliably in time. Raises OSError.
         """
         cluster = Cluster(checker.read(original.history), StoredRun(original).drawing_options.promises)
+        diagnosis = diagnose(self._finding, cluster.history, cluster.promises)
+        self._diagnosis = diagnosis.name if diagnosis and is_safety(self._finding.claim) else None
         options = _options(original, cluster, self._base)
         is_chance = self._base.workload.steps is None
         outlines = drafts(self._finding, cluster, self._base.node_names(), options, by_chance=is_chance)
@@ -109,6 +124,12 @@ class Reduction:
             if found is None or (found.seen < 2 and not proves_itself(self._finding.claim)):
                 return None
             return self._stored(found, RunFolder(target()))
+
+    def _violation_in(self, outcome: Outcome) -> Finding | None:
+        """Return a run's violation of the bug's check, or else one with its diagnosis: chance decides which notices."""
+        entries = bug_entry.read(outcome.folder.path)
+        alike = (entry.claim for entry in entries if entry.safety and entry.diagnosis == self._diagnosis)
+        return next(filter(None, (violation(outcome.results, claim) for claim in (self._finding.claim, *alike))), None)
 
     def _story(self, outline: Outline, rounds: int) -> Scenario:
         return retold(outline, self._base, rounds, releases=is_safety(self._finding.claim))
@@ -131,36 +152,42 @@ class Reduction:
         self._durations_s.append(time.monotonic() - began_s)
         self.signal = trial.outcome.signal
         shown = trial.shown
-        if shown is Shown.SAME_BUG and violation(trial.outcome.results, self._finding.claim) is None:
-            shown = Shown.OTHER_BUG
+        if shown in (Shown.SAME_BUG, Shown.OTHER_BUG):
+            shown = Shown.SAME_BUG if self._violation_in(trial.outcome) else Shown.OTHER_BUG
         if shown is not Shown.SAME_BUG and (self.signal is not None or time.monotonic() >= self._until):
             raise OutOfTimeError
-        self._say(f"{what}: {_RESULTS.get(shown, shown)}" + (f" ({trial.reason})" if trial.reason else ""))
+        reason = trial.others[0].diagnosis or trial.others[0].kind if trial.others else trial.reason
+        self._say(f"{what}: {_RESULTS.get(shown) or f'{shown} ({reason})'}")
         return Performance(shown, _rounds(trial.outcome.folder), trial.outcome)
 
     def _stored(self, found: Story[Outcome], folder: RunFolder) -> Reduced:
         failing = (performance for performance in found.performances if performance.shown is Shown.SAME_BUG)
         outcome = min(failing, key=lambda performance: performance.rounds).run
         assert outcome is not None
-        finding = violation(outcome.results, self._finding.claim)
+        finding = self._violation_in(outcome)
         assert finding is not None
         outcome.folder.path.replace(folder.path)
         outcome = replace(outcome, folder=folder)
-        results = outcome.to_dict()
-        write_json(folder.results, results)
+        write_json(folder.results, outcome.to_dict())
 
         entries = bug_report.rewrite(folder, Experiment(found.needs, found.not_with))
         entry = next((entry for entry in entries if entry.claim == finding.claim), entries[0])
+        checks = tuple(dict.fromkeys((finding.claim, self._finding.claim)))
         runs = len(found.performances)
-        bug = Reproduces((finding.claim,), entry.diagnosis, found.seen, runs, found.needs, found.not_with)
+        bug = Reproduces(checks, entry.diagnosis, found.seen, runs, found.needs, found.not_with)
         scenario = replace(self._story(found.outline, found.rounds), reproduces=bug)
         if scenario.place == "sim":  # there the seed makes the failure certain
             scenario = replace(scenario, seed=outcome.scenario.seed)
         repro_file.write(folder.repro, scenario)
-        events = checker.read(folder.history).events
-        bug_report.write(folder, results, events)
-        analysis.write_report(folder.report, events, results, analysis.run_info(outcome))
+        write_reports(outcome)
         return Reduced(scenario, outcome, finding, found.outline.summary, f"{found.seen} of {runs} runs")
+
+
+def write_reports(run: Outcome) -> None:
+    """Write `issue.md` and the page of a story's run, from its stored entries and `repro.yaml`. Raises OSError."""
+    events, results = checker.read(run.folder.history).events, run.to_dict()
+    bug_report.write(run.folder, results, events)
+    analysis.write_report(run.folder.report, events, results, analysis.run_info(run))
 
 
 def _options(run: RunFolder, cluster: Cluster, scenario: Scenario) -> Options:

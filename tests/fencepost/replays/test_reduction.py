@@ -124,6 +124,11 @@ def test_each_form_of_story_passes_on_a_correct_service(tmp_path, faults, form):
     assert simulate(override(story)).results.exit_code == 0
 
 
+def failing_run(plan, store):
+    plans = (replace(plan, seed=seed) for seed in range(30))
+    return runner.run(next(plan for plan in plans if plan.checks[0] in simulate(plan).violated), store, Console())
+
+
 INNOCENT = "{fault: pause, target: follower, at: 1s, for: 1s}, {fault: clock, clock: wall, target: follower, jump: -5s,"
 
 
@@ -137,8 +142,7 @@ INNOCENT = "{fault: pause, target: follower, at: 1s, for: 1s}, {fault: clock, cl
 )
 def test_a_random_run_becomes_a_story_with_its_cause(tmp_path, mutant, kind, guilty):
     plan = scenario(tmp_path, mutant, f"{INNOCENT} at: 1s, for: 6s}}, {{fault: {kind}, {guilty}, at: 3s, for: 4s}}")
-    plans = (replace(plan, seed=seed) for seed in range(30))
-    run = runner.run(next(plan for plan in plans if plan.checks[0] in simulate(plan).violated), tmp_path, Console())
+    run = failing_run(plan, tmp_path)
     original = run.folder.repro.read_text()
     reduction = stored.Reduction(plan, stored.violation(run.results, plan.checks[0]), math.inf, print)
     folder = reduction.of(run.folder, tmp_path, lambda: tmp_path / "story").outcome.folder
@@ -150,3 +154,16 @@ def test_a_random_run_becomes_a_story_with_its_cause(tmp_path, mutant, kind, gui
     assert simulate(replace(story, mutant=None)).results.exit_code == 0
     assert bug_entry.read(folder.path)[0].fix
     assert run.folder.repro.read_text() == original
+
+
+@pytest.mark.slow
+def test_a_story_in_which_another_check_notices_the_bug_becomes_the_replay_of_the_original_run(tmp_path):
+    cut = "{fault: partition, shape: isolated-leader, at: 1s, for: 6s}"
+    plan = scenario(tmp_path, "grant-before-commit", cut, "mutual-exclusion")
+    run = failing_run(plan, tmp_path)
+    original = run.folder.repro.read_text()
+    other = replace(plan, checks=("fencing",))
+    reduction = stored.Reduction(other, stored.violation(run.results, "mutual-exclusion"), math.inf, print)
+    reduction.of(run.folder, tmp_path, lambda: tmp_path / "story").lend_to(run.folder)
+    assert "fencing" in simulate(load(run.folder.repro)).violated
+    assert (run.folder.path / "original.yaml").read_text() == original
