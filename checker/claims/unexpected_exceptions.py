@@ -35,7 +35,7 @@ from checker.error_reasons import DECLARES_NONE, EXPECTED, RAISED, Reason
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import STARVATION, Exemptions, doubted
-from checker.faults.fault_scope import DELAYING_FAULTS, FOREVER, nanoseconds
+from checker.faults.fault_scope import CLOCKS, DELAYING_FAULTS, FOREVER, nanoseconds
 from checker.faults.recovered_callers import recovered_calls
 from checker.history import History, Operation
 from checker.intervals import IntervalIndex
@@ -128,7 +128,8 @@ class _Trouble:
 
     Any fault explains a timeout. Any other exception needs a delay of `_TIMEOUT_NS_MIN`, and a programming error one of
     `_SHORT_DELAY_NS`. An election, a fault that does more than delay, and a call that timed out explain everything.
-    But what happened only to another client explains no programming error.
+    But what happened only to another client explains no programming error. Unless it can block the server, as a paused
+    transaction does, it explains other exceptions only on that client's keys.
     """
 
     def __init__(self, history: History, exemptions: Exemptions) -> None:
@@ -140,6 +141,8 @@ class _Trouble:
         self._recovered = recovered_calls(history, exemptions)
         #: When each fault began, by how much it can have delayed a call, and the only clients that it reached.
         faults: list[tuple[int, int, frozenset[int] | None]] = [(one, FOREVER, None) for one, _ in exemptions.elections]
+        #: The faults that leave nothing waiting at the server.
+        confined: list[tuple[int, int, frozenset[int] | None]] = []
         for fault in (*timeline.faults, *timeline.attempts):
             start = nanoseconds(fault.start_s)
             impact = impacts.get((fault.kind, start))
@@ -152,18 +155,30 @@ class _Trouble:
                 since = injected.get(fault.id, start) if fault.kind.startswith("hold-") else start
                 delay_ns = FOREVER if impact.closes else impact.lag if impact.lag < FOREVER else impact.end - since
             faults.append((start, delay_ns, impact and impact.clients))
+            if impact and impact.clients and (impact.closes or impact.kind in CLOCKS):
+                confined.append(faults[-1])
         self.first = min((start for start, *_ in faults), default=FOREVER)
         general = (start for start, delay, clients in faults if delay >= _SHORT_DELAY_NS and not clients)
         self._anything = min(general, default=FOREVER)
         earlier = (one for one in history.operations if self.first <= one.last_time < self._anything)
         timeouts = filter(_timed_out, earlier)
         faults += ((one.last_time, FOREVER, frozenset({self._client(one)})) for one in timeouts)
-        self._ordinary = min((start for start, delay, _ in faults if delay >= _TIMEOUT_NS_MIN), default=FOREVER)
+        spreading = set(faults).difference(confined)
+        self._ordinary = min((start for start, delay, _ in spreading if delay >= _TIMEOUT_NS_MIN), default=FOREVER)
+        self._by_key = history.by_key
+        self._troubled_keys: dict[str, int] = {}
         #: The same for programming errors, by client; under None for all.
         self._programming: dict[int | None, int] = {}
         for start, _, clients in sorted((one for one in faults if one[1] >= _SHORT_DELAY_NS), key=lambda one: one[0]):
             for client in clients or (None,):
                 self._programming.setdefault(client, start)
+
+    def _key_troubled_from(self, key: str) -> int:
+        """Return when (ns) a fault first hit a client that uses the key."""
+        if key not in self._troubled_keys:
+            users = set(map(self._client, self._by_key[key]))
+            self._troubled_keys[key] = min(self._programming.get(client, FOREVER) for client in users)
+        return self._troubled_keys[key]
 
     def describe(self, call: Operation) -> str:
         """Return why no fault explains the call's exception."""
@@ -180,7 +195,7 @@ class _Trouble:
         if call.last_time >= self._anything:
             return True
         if not _is_programming_error(call):
-            return call.last_time >= self._ordinary
+            return call.last_time >= self._ordinary or call.last_time >= self._key_troubled_from(call.key)
         return any(call.last_time >= self._programming.get(one, FOREVER) for one in (None, self._client(call)))
 
 

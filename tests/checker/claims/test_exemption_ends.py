@@ -214,6 +214,13 @@ def test_a_fault_explains_exceptions_until_their_caller_has_recovered(kind, line
     assert is_violated("errors", USED + fault(kind, "n1", 5, 5.5) + lines) is violated
 
 
+@pytest.mark.parametrize(
+    ("kind", "client", "violated"), [("client-kill", 1, False), ("client-kill", 3, True), ("client-pause", 3, False)]
+)
+def test_a_killed_client_explains_exceptions_only_on_its_keys(kind, client, violated):
+    assert is_violated("errors", USED + fault(kind, f"client-{client}", 5, 9) + acquire(7, 2, RAISES)) is violated
+
+
 @pytest.mark.parametrize(("node", "confirmed_at", "violated"), [("n1", 20, False), ("n1", 50, True), ("n3", 20, True)])
 def test_a_fault_explains_a_cautious_answer_until_the_grant_is_confirmed(node, confirmed_at, violated):
     answers = [(confirmed_at, "1 lost a\n1 fail held"), (60, "1 lost a\n1 ok")]
