@@ -102,6 +102,8 @@ def _held_up(acquire: Operation, exemptions: Exemptions) -> Iterator[Span]:
         return
     felt = exemptions.impacts.affecting(acquire, acquire.invoke.time, end)
     faults = [fault for fault in felt if fault.clients is None and fault.kind not in CLOCKS]
+    if not any(fault.end + SETTLE_NS < end for fault in faults):
+        return  # the fault itself exempts the other calls of that time
     for start, recovered in open_calls.explained(acquire, faults, exemptions):
         if recovered > since:
             yield Span(max(since, start), min(end, recovered), acquire)
