@@ -17,7 +17,7 @@ import checker
 from checker import CLAIMS, Finding, Options
 from checker.history import Event
 from cluster import places, systems
-from fencepost import worker_pools
+from fencepost import replays, worker_pools
 from fencepost.atomic_files import write_text
 from fencepost.commands import bug_ids, shrink_to_story
 from fencepost.commands.app import EPILOG, QuietOption, StoreOption, expect_writable, make_console, write_file
@@ -30,6 +30,7 @@ from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
 from fencepost.scenario import Scenario, adapters
 from fencepost.scenario.brief import dump_brief
+from fencepost.scenario.story import is_story
 from fencepost.shrinking import candidates as simpler
 from fencepost.shrinking import shrink as shrinking
 from fencepost.shrinking.real_nodes import SHRINKING, Trials
@@ -72,8 +73,8 @@ def shrink(
     same claim stays violated. Writes a scenario for `repro` and two diagrams (Mermaid and SVG). Ctrl-C writes the
     smallest scenario so far. Exits with 0 if there is a result, and with 2 if there is none.
 
-    A stored run of a cluster is reduced at its own place. Other scenarios are simulated where possible, which makes the
-    result deterministic. On real nodes, the result's failure rate is measured.
+    A story or a stored run of a cluster is reduced at its own place. Other scenarios are simulated where possible,
+    which makes the result deterministic. On real nodes, the result's failure rate is measured.
     """
     if claim is not None and claim not in CLAIMS:
         raise UserError(f"--claim: found {claim!r}; expected one of {', '.join(CLAIMS)}")
@@ -138,10 +139,10 @@ class _Small:
 
 def _smallest(plan: Scenario, job: _Job, jobs: int | None, *, may_simulate: bool, is_as_stored: bool) -> _Small:
     """Return a story if the bug has one, or else the result of delta debugging."""
-    on_cluster = plan.test is not None or (plan.place != "sim" and applies_to(plan))
+    on_cluster = plan.test is not None or (applies_to(plan) and (plan.place != "sim" or is_story(plan)))
     simulates = may_simulate and places.unfit("sim", systems.create(plan.system, plan.mutant)) is None
     example = shrink_to_story.example_beside(plan, job.claim) if on_cluster and is_as_stored else None
-    if on_cluster and example is None and (plan.test is not None or not simulates):
+    if on_cluster and example is None and (plan.test is not None or is_story(plan) or not simulates):
         job.say("replaying the original until it fails")
         example = shrink_to_story.new_example(plan, job.claim, job.store, job.until(plan))
     story = example and shrink_to_story.story_of(plan, example, job.store, job.until(plan), job.say)
@@ -153,11 +154,18 @@ def _smallest(plan: Scenario, job: _Job, jobs: int | None, *, may_simulate: bool
         raise shrinking.NothingToShrinkError("no short story failed reliably in time; the original still replays")
     if example:
         job.say("no short story failed reliably; removing parts of the original instead")
-    return _by_parts(replace(plan, place="sim") if simulates else plan, job, jobs)
+    try:
+        return _by_parts(replace(plan, place="sim") if simulates else plan, job, jobs)
+    except shrinking.NothingToShrinkError:
+        if example or not (on_cluster and replays.wanted(plan)):
+            raise
+    # A report that names its nodes misses its bug if the simulation elects another leader.
+    return _smallest(plan, job, jobs, may_simulate=False, is_as_stored=False)
 
 
 def _by_parts(plan: Scenario, job: _Job, jobs: int | None) -> _Small:
     claim, say = job.claim, job.say
+    plan = replace(plan, reproduces=None)  # its rate and its evidence are those of the original
 
     def observe(step: shrinking.Step) -> None:
         assert shrinker.best is not None

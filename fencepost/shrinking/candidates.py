@@ -12,6 +12,7 @@ from checker.history import NEMESIS, Event
 from checker.verdict import CitedOperation, Finding, Verdict
 from fencepost.fuzzing.simulated.simulated_run import SimulatedRun
 from fencepost.scenario import Scenario
+from fencepost.scenario.story import is_story
 from nemesis.spec import FOR_NS_MIN, FaultSpec, first_start_ns
 from workloads.scripted_steps import ACTIONS
 from workloads.similar_keys import PLAIN
@@ -38,6 +39,8 @@ THINNED = (32, 8, 2)
 def earlier_end(run: SimulatedRun) -> Iterator[Scenario]:
     """End the run just after the finding's operations, or at a half or three quarters of its length."""
     scenario = run.scenario
+    if is_story(scenario) and scenario.workload.steps is not None:  # cut short, it could not pass after a fix
+        return
     limits = [scenario.time_limit_ns // 2, scenario.time_limit_ns * 3 // 4]
     first = finding(run)
     if first is not None and first.operations:

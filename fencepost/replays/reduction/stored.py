@@ -73,8 +73,13 @@ class Reduced:
 
 
 def applies_to(scenario: Scenario) -> bool:
-    """Return whether a bug of this scenario can be retold: it has a cluster, and is not about a client's own code."""
+    """Return whether a bug of this scenario can be retold: it has a cluster, and is not about a client's own code.
+
+    Retelling would also lose what an author's steps `expect`.
+    """
     steps = scenario.workload.steps or ()
+    if any(step.expect for step in steps):
+        return False
     uses_client = any(step.child or step.reuse or step.cancel_ms or step.do in ("fork", "drop") for step in steps)
     at_request = any(fault.fault in kinds.MESSAGE_FAULTS for fault in scenario.nemesis)
     return scenario.nodes > 1 and scenario.place != "existing" and not (uses_client or at_request)

@@ -7,6 +7,8 @@ from itertools import cycle
 import pytest
 from rich.console import Console
 
+from fencepost.commands.shrink import shrink
+from fencepost.exits import Finished
 from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.replays import Shown
 from fencepost.replays.reduction import reducer, stored
@@ -95,13 +97,14 @@ def test_without_its_failover_the_old_leader_takes_the_part_of_the_new_one():
     assert OUTLINE.without([PAUSE]).elections == FAILOVER
 
 
-def scenario(folder, mutant, faults, check="mutual-exclusion"):
+def scenario(folder, mutant, faults, check="mutual-exclusion", roles=""):
     (folder / "s.yaml").write_text(f"""
 place: sim
 nodes: 3
 mutant: {mutant}
 time_limit: 8s
 workload: {{kind: mutex, clients: 6, keys: 4, rate: 20/s, lease: 6s, hold: 100ms..2s}}
+roles: {{{roles}}}
 nemesis: [{faults}]
 checks: [{check}]""")
     return load(folder / "s.yaml")
@@ -167,3 +170,12 @@ def test_a_story_in_which_another_check_notices_the_bug_becomes_the_replay_of_th
     reduction.of(run.folder, tmp_path, lambda: tmp_path / "story").lend_to(run.folder)
     assert "fencing" in simulate(load(run.folder.repro)).violated
     assert (run.folder.path / "original.yaml").read_text() == original
+
+
+@pytest.mark.slow
+def test_shrink_reduces_a_report_by_role_without_its_run(tmp_path):
+    plan = scenario(tmp_path, "every-node-grants", "{fault: pause, target: idle, at: 1s, for: 1s}", roles="idle: one")
+    with pytest.raises(Finished) as finished:
+        shrink(plan.path, out=tmp_path / "small.yaml", folder=tmp_path / "store")
+    story = load(tmp_path / "small.yaml")
+    assert (finished.value.code, story.nemesis, story.reproduces.seen) == (0, (), 3)
