@@ -184,12 +184,13 @@ class Outline:
 
     def _cut_off(self, leader: str, start_s: float, instead_of: Fault) -> Outline:
         successor = next(node for node in self.nodes if node != leader)
-        earlier = {call.client for call in self.calls if call.end_s <= instead_of.start_s}
-        calls = tuple(
-            replace(call, node=call.node and (leader if call.client in earlier else successor)) for call in self.calls
-        )
-        # A client that stays with the old leader learns of the loss only when that node is back.
-        end_s = math.nextafter(calls[-1].end_s, -math.inf) if calls[-1].node == leader else math.inf
-        cut = Fault(FaultSpec(kinds.PARTITION, (leader,)), start_s, instead_of.verified_s, end_s)
+        *calls, last = self.calls
+        if own := [call for call in calls if call.is_grant and call.grant == last.grant]:
+            # The holder may not reach the new leader, so a rival shows that its grant is lost.
+            rival = 1 + max(call.client for call in calls)
+            last = replace(own[0], start_s=last.start_s, end_s=last.end_s, client=rival, grant=-1)
+        sides = {call: leader if call.end_s <= instead_of.start_s else successor for call in (*calls, last)}
+        moved = tuple(replace(call, node=call.node and node) for call, node in sides.items())
+        cut = Fault(FaultSpec(kinds.PARTITION, (leader,)), start_s, instead_of.verified_s)
         elections = Election(-math.inf, leader), Election(instead_of.verified_s, successor)
-        return Outline(self.nodes, calls, (cut,), elections if self.elections else ())
+        return Outline(self.nodes, moved, (cut,), elections if self.elections else ())

@@ -39,7 +39,7 @@ class OutOfTimeError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Performance(Generic[Run]):
-    """One run of a story on a fresh cluster, and the number of rounds that it began."""
+    """One run of a story on a fresh cluster, and the number of rounds that it needed."""
 
     shown: Shown
     rounds: int = 0

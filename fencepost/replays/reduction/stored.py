@@ -15,6 +15,7 @@ from pathlib import Path
 import checker
 from checker import Finding, story
 from checker.severity import is_safety, proves_itself
+from checker.timeline import Timeline
 from checker.verdict import Verdict
 from fencepost.atomic_files import write_json
 from fencepost.diagnosis import first_violations
@@ -156,14 +157,14 @@ class Reduction:
             raise OutOfTimeError from None
         self._durations_s.append(time.monotonic() - began_s)
         self.signal = trial.outcome.signal
-        shown = trial.shown
+        shown, finding = trial.shown, self._violation_in(trial.outcome)
         if shown in (Shown.SAME_BUG, Shown.OTHER_BUG):
-            shown = Shown.SAME_BUG if self._violation_in(trial.outcome) else Shown.OTHER_BUG
+            shown = Shown.SAME_BUG if finding else Shown.OTHER_BUG
         if shown is not Shown.SAME_BUG and (self.signal is not None or time.monotonic() >= self._until):
             raise OutOfTimeError
         reason = trial.others[0].diagnosis or trial.others[0].kind if trial.others else trial.reason
         self._say(f"{what}: {_RESULTS.get(shown) or f'{shown} ({reason})'}")
-        return Performance(shown, _rounds(trial.outcome.folder), trial.outcome)
+        return Performance(shown, _rounds(trial.outcome.folder, finding), trial.outcome)
 
     def _stored(self, found: Story[Outcome], folder: RunFolder) -> Reduced:
         failing = (performance for performance in found.performances if performance.shown is Shown.SAME_BUG)
@@ -205,7 +206,11 @@ def _options(run: RunFolder, cluster: Cluster, scenario: Scenario) -> Options:
     return options
 
 
-def _rounds(folder: RunFolder) -> int:
+def _rounds(folder: RunFolder, finding: Finding | None) -> int:
+    """Return how many rounds a run needed for its violation, which only the final phase may have noticed."""
     with contextlib.suppress(OSError, checker.HistoryError):  # a cluster that did not start has no history
-        return max(1, len(story.rounds(checker.read(folder.history).events)))
+        events = checker.read(folder.history).events
+        final = Timeline.of(events).final or len(events)
+        calls = (call.index for call in (finding.operations if finding else ()) if call.index < final)
+        return max(1, len(story.rounds(events[: max(calls, default=final)])))
     return 1
