@@ -106,7 +106,8 @@ class CaseProgress(Status):
         if not self._lacks_time:
             return f"{text}. "
         self._warned = True
-        return f"{text}, which is more than --for allows{time_needed.report(self.elapsed_s + agenda.required_s)}. "
+        advice = time_needed.report(self.elapsed_s + agenda.required_s, measured=agenda.needed_s is not None)
+        return f"{text}, which is more than --for allows{advice}. "
 
     def _rows_left_out(self, cut: Mapping[str, str]) -> list[str]:
         """Return the kinds of fault of which no case will run. `cut` has the row of each case that is left out."""

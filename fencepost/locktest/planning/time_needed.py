@@ -15,6 +15,8 @@ from fencepost.locktest.results.result import LockTestResult
 
 #: An estimate leaves out the repeats of unclear cases, the confirmation of a bug, and the clusters that those start.
 MARGIN = 2
+#: A plan that no case has measured also leaves out the service's own failovers.
+UNMEASURED_MARGIN = 4
 #: The time allowed for the first faults, if the end came before they were planned.
 FAULTS_S = 120
 
@@ -31,11 +33,12 @@ def reported_to(listener: Callable[[float], object]) -> Iterator[None]:
         _listener.reset(token)
 
 
-def report(estimate_s: float) -> str:
+def report(estimate_s: float, *, measured: bool) -> str:
     """Report that a verdict takes `estimate_s`. Return the advice to print, unless a listener gives its own."""
+    needs_s = estimate_s * (MARGIN if measured else UNMEASURED_MARGIN)
     if (listener := _listener.get(None)) is None:
-        return f"; use --for {minutes(MARGIN * estimate_s)}m"
-    listener(MARGIN * estimate_s)
+        return f"; use --for {minutes(needs_s)}m"
+    listener(needs_s)
     return ""
 
 
