@@ -43,7 +43,7 @@ def replay(
     times: int | None = None,
     until: float = math.inf,
     display: Display | None = None,
-    is_fixed: bool = False,
+    once: bool = False,
 ) -> replays.Replay:
     """Replay the file of a run, case, test or search, as `replays.replay` does. Raises UserError.
 
@@ -51,7 +51,7 @@ def replay(
     """
     display = display or Display(Console(quiet=True))
     bug = replays.wanted(scenario, entry)
-    done = replays.replay(scenario, bug, store, times=times, until=until, display=display, run=run, is_fixed=is_fixed)
+    done = replays.replay(scenario, bug, store, times=times, until=until, display=display, run=run, once=once)
     if not done.stopped and changed_calls.request_is_gone(done.outcomes) and (call := changed_calls.call_of(scenario)):
         display.say(call.announcement())
         test, outcome = locktest.run(call.test(), store, display.console)

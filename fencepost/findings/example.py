@@ -61,8 +61,8 @@ class Example:
             return False
         if worth != other:
             return worth > other
-        if not current:  # the first example stays, unless its lines have moved
-            return self._repeatable and self._entry.where != finding.shown.where
+        if not current:  # the first example stays, unless its test never finished it or its lines have moved
+            return finding.run is None or (self._repeatable and self._entry.where != finding.shown.where)
         if self._repeatable:  # a test lists its best example first
             return False
         # An explanation that names a cause cites one more operation, but is worth more than a shorter one.

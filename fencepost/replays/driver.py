@@ -38,17 +38,17 @@ def replay(
     until: float = math.inf,
     display: Display | None = None,
     run: Callable[..., Outcome] = runner.run,
-    is_fixed: bool = False,
+    once: bool = False,
 ) -> Replay:
     """Run the scenario until there is a result, or else `times` times. Raises UserError if no run can start.
 
     No run but the first starts after `until`, on the clock `time.monotonic`. `run` is called as `runner.run` is.
-    For a bug that `is_fixed`, one clean run of each assignment is enough, as for any regression test.
+    With `once`, one clean run of each assignment is enough.
     """
     display = display or Display(Console(quiet=True))
     choices = assignments.Assignments((scenario,)) if bug is None else assignments.of(scenario)
     state = _planned(scenario, bug, times, choices)
-    if is_fixed:
+    if once:
         state = replace(state, needed=min(state.needed, len(choices.scenarios)))
     turn = 0
     display.begin(scenario, state)

@@ -89,8 +89,9 @@ class FindingReplays:
         began_s = time.monotonic()
         if began_s + _length_s(story) >= until:
             return Replayed(reason=_NO_TIME)
+        once = finding.gone or _allows_for_chance(story)
         story = replace(story, reproduces=replays.wanted(story, finding.entry))
-        replay = run_or_test.replay(on_code_of(story, own[place]), self.store, until=until, is_fixed=finding.gone)
+        replay = run_or_test.replay(on_code_of(story, own[place]), self.store, until=until, once=once)
         self.console.print(tables.row("replay", f"{finding.id}  {replay.describe()}"), soft_wrap=True)
         self.interrupted = replay.signal is not None or replay.stopped == (Exit.UNKNOWN, "interrupted")
 
@@ -176,6 +177,12 @@ def likeness(story: Scenario, current: Scenario) -> list[bool]:
         return scenario.path, scenario.library, files, *versions, scenario.place
 
     return [old == new for old, new in zip(traits(story), traits(current), strict=True)]
+
+
+def _allows_for_chance(story: Scenario) -> bool:
+    """Return whether one clean run is evidence: a reduction gives a story as many rounds as its bug's rate needs."""
+    bug = story.reproduces
+    return story.repeat > 1 and bug is not None and 0 < bug.seen == bug.runs
 
 
 def _length_s(story: Scenario) -> float:
