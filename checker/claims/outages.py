@@ -3,7 +3,8 @@
 1. A wait that ran out (`checker.claims.waits`) is a violation. While a node is out, service is owed only if the lock
    promises to survive that. A step that was refused has waited only since its key was certainly free.
 2. Under a load of fresh keys, which are certainly free, the calls show an outage even if nothing waited for its end.
-   Each fault may break a connection again, so the recovery bound starts again after it.
+   So do a holder's calls on grants that are in force, under any load. Each fault may break a connection again, so the
+   recovery bound starts again after it.
 3. An exit is a matter for the claim `crashes`, and excuses only its own node. If the others are a majority, they get
    the time of a failover.
 4. CPU starvation makes an outage a doubt. A server that keeps serving is no reason for another's silence, and without
@@ -25,6 +26,7 @@ from typing import Any, NamedTuple
 from checker.bounds import FAILURES_MIN, LONG_NS, SETTLE_NS
 from checker.claims import node_exits, recovery, waits
 from checker.claims.possible_holds import spans_of_key
+from checker.claims.unexpected_exceptions import proper_calls
 from checker.claims.waits import NO_FAILOVER, Wait
 from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder
@@ -44,7 +46,7 @@ _FAILED = {"renew": "renew a lock", "release": "release a lock", LOST: "check wh
 
 
 class _Outage(NamedTuple):
-    """Unsuccessful acquires in a row, and the time (ns) from which no fault affected them."""
+    """Unsuccessful calls in a row, and the time (ns) from which no fault affected them."""
 
     calls: Sequence[Operation]
     start: int
@@ -105,6 +107,8 @@ class Outages:
         for attempts in waits.failed_steps(self._history, self._options.must_serve):
             if attempts[0].key not in explained:
                 findings += self._of_step(attempts)
+        if not findings:
+            findings = sorted(self._of_holders(), key=_is_doubt)[:1]
         verdict = Verdict.worst([result.verdict, *(finding.verdict for finding in findings)])
         return replace(result, verdict=verdict, findings=tuple(sorted(findings, key=_is_doubt)))
 
@@ -240,11 +244,12 @@ class Outages:
         for name, own in series.items():
             for granted, group in groupby(own, lambda call: call.outcome == "ok"):
                 for outage in () if granted else self._between_faults(list(group)):
-                    if outage.asked_ns >= self._bound_ns and self._owes_service(
-                        outage.last.node, outage.last.last_time
-                    ):
+                    if self._is_overdue(outage):
                         found.setdefault(name, outage)
         return found
+
+    def _is_overdue(self, outage: _Outage) -> bool:
+        return outage.asked_ns >= self._bound_ns and self._owes_service(outage.last.node, outage.last.last_time)
 
     def _between_faults(self, failures: Sequence[Operation]) -> Iterator[_Outage]:
         """Yield the failures of each period without a fault, or the failover after an exit."""
@@ -271,6 +276,39 @@ class Outages:
         )
         finding = self._finding(headline, sorted(first.calls, key=lambda call: call.last_time), seconds=seconds, **data)
         return self._judged(finding, [(outage.last.node, outage.start, outage.last.last_time) for outage in outages])
+
+    # Holders
+
+    def _of_holders(self) -> Iterator[Finding]:
+        """Yield a finding for each client whose renewals, releases or checks kept raising after a fault or election."""
+        troubles = [fault.start for fault in self._impacts.all] + [at for at, _ in self._time.exemptions.elections]
+        for failures in self._raising_series() if troubles else ():
+            if failures[0].last_time < min(troubles):  # the claim `errors` reports what no fault preceded
+                continue
+            keys = (self._history.by_key[key] for key in {call.key for call in failures})
+            proper = {index for calls in keys for index, _ in proper_calls(calls, self._time.exemptions)}
+            owed = [call for call in failures if call.index in proper]
+            for outage in filter(self._is_overdue, self._between_faults(owed) if owed else ()):
+                last, client = outage.last, self._impacts.client(outage.last)
+                seconds = (last.last_time - outage.start) / NANOSECONDS
+                headline = (
+                    f"client {client} failed to {_FAILED[last.f]} for {seconds:.1f} s, although no fault was active;"
+                    f" the limit is {self._options.recovery_s_max:g} s"
+                )
+                finding = self._finding(headline, outage.calls, seconds=seconds, call=last.f, clients=[client])
+                yield self._judged(finding, [(last.node, outage.start, last.last_time)])
+
+    def _raising_series(self) -> Iterator[list[Operation]]:
+        """Yield each holder's calls of one kind that raised in a row, for as long as the bound."""
+        series: defaultdict[Hashable, list[Operation]] = defaultdict(list)
+        for call in self._history.operations:
+            if call.f in _FAILED:
+                series[self._impacts.client(call), call.f].append(call)
+        for own in series.values():
+            for raised, group in groupby(own, lambda call: call.outcome == "info" and call.reason is Reason.RAISED):
+                calls = list(group)
+                if raised and calls[-1].last_time - calls[0].invoke.time >= self._bound_ns:
+                    yield calls
 
 
 def _is_doubt(finding: Finding) -> bool:

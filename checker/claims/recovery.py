@@ -58,9 +58,11 @@ def _served(timeline: Timeline, seconds_max: float, accounted_for: Set[str] | No
         if accounted_for is not None and not _misses_another(ready, accounted_for):
             continue
         if ready.error is not None or ready.seconds is None:
-            message = (
-                f"the cluster did not serve again after healing [{ready.index}]: {ready.error or 'no time recorded'}"
-            )
+            who = " and ".join(f"node {name}" for name in ready.missing) or "the cluster"
+            reason = ready.error or "no time recorded"
+            # The first line becomes a title, which must not end in the middle of the probe's report.
+            separator = "\n" if "\n" in reason else ": "
+            message = f"{who} did not serve again after healing [{ready.index}]{separator}{reason}"
             data = {"kind": NOT_READY, "index": ready.index, "error": ready.error}
         elif ready.seconds > seconds_max:
             message = (

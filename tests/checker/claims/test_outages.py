@@ -157,3 +157,34 @@ def test_a_wait_that_the_walk_gave_up_is_a_violation_if_the_service_had_to_serve
     history = fault(1, 3), [(41, nemesis(event, nodes=["n2"], ms=38_000, **value))]
     assert recovery(*history, promises=Promises(survives=("failover", "minority"))).verdict is if_promised
     assert recovery(*history, promises=Promises(survives=())).verdict is otherwise
+
+
+def holder_calls(name, until_s, *, after_s=0.1):
+    """Return a grant of 500 ms in each second, and a call on it, which raises from 1 s to `until_s`."""
+    for time_s in range(80):
+        client = min(max(0, time_s - 1), until_s) * CLIENTS  # an unknown outcome ends a process
+        answer = "fail held" if name == "lost" else "ok"
+        result = "info raised OSError" if 1 <= time_s <= until_s else answer
+        yield time_s + 0.1, f'{client} acquire s{time_s} lease_ms=500 node="n1"\n{client} ok'
+        yield time_s + 0.1 + after_s, f'{client} {name} s{time_s} node="n1"\n{client} {result}'
+
+
+@pytest.mark.parametrize("name", ["renew", "release", "lost"])
+def test_a_holders_calls_must_work_again_although_nothing_waits_for_them(name):
+    def judged(*parts):
+        return recovery(*parts, across_keys=False, promises=Promises(tokens="none"))
+
+    (finding,) = judged(fault(1, 3, "pause"), holder_calls(name, 40)).findings
+    assert (finding.verdict, finding.data["call"], finding.data["clients"]) == (Verdict.INVALID, name, [0])
+    assert judged(fault(1, 3, "pause"), holder_calls(name, 30)).verdict is Verdict.VALID
+    assert judged(fault(1, 20, "pause"), holder_calls(name, 40)).verdict is Verdict.VALID
+    expired = holder_calls(name, 40, after_s=0.8)
+    assert judged(fault(1, 3, "pause"), expired).verdict is Verdict.VALID
+
+
+def test_a_failed_probe_names_its_node_in_the_first_line():
+    ready = {"seconds": 0.1, "error": "not ready after 0.1s:\nn2 is dead", "missing": ["n2"]}
+    (finding,) = recovery(fault(1, 3), ready=ready).findings
+    title, _, details = finding.message.partition("\n")
+    assert "n2" in title
+    assert details == ready["error"]
