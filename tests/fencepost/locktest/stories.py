@@ -98,7 +98,8 @@ def text_of(case, story):
     lines.insert(1, nemesis("leader", node="n1", term=1) * clustered)
     add(story.before, 5)
     add("\n".join(events("inject", "injected")), story.failover_s)
-    if clustered and case.name.endswith(".leader") and story.unmet is None:
+    deposes = case.name.endswith(".leader") and not case.name.startswith("cluster.clock-")
+    if clustered and deposes and story.unmet is None:
         served = f'1 acquire k91 {TERMS} step="served"\n1 ok\n1 release k91\n1 ok'
         add(f"{nemesis('leader', node='n2', term=2)}\n{served}", 1)
     add(story.during, story.during_s)
