@@ -96,6 +96,7 @@ def _as_written(spec: WorkloadSpec) -> tuple[Step, ...]:
         lambda step: replace(step, grant=None),
         lambda step: replace(step, key=step.key if step.do in WITHOUT_GRANT else ""),
         lambda step: replace(step, key=""),
+        lambda step: replace(step, value=() if step.do == "renew" else step.value),
         lambda step: replace(
             step, value=tuple(part for part in step.value if step.do != "acquire" or part not in usual)
         ),

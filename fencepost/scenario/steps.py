@@ -70,8 +70,15 @@ def completed(spec: WorkloadSpec) -> tuple[Step, ...]:
         acquire = steps[position]
         grant = acquire.grant or f"steps[{position}]"
         steps[position] = replace(acquire, grant=grant)
-        steps.append(replace(step, grant=grant, key=step.key or acquire.key))
+        steps.append(replace(_with_lease_of(acquire, step), grant=grant, key=step.key or acquire.key))
     return tuple(steps)
+
+
+def _with_lease_of(acquire: Step, step: Step) -> Step:
+    """Return a renewal with its acquire's lease as the default. Without one, the checker could not rely on it."""
+    if step.do != "renew":
+        return step
+    return replace(step, value=tuple({"lease_ms": dict(acquire.value)["lease_ms"], **dict(step.value)}.items()))
 
 
 def _prefixed(step: Step, prefix: str) -> Step:

@@ -93,3 +93,9 @@ def test_without_a_leader_probe_each_use_of_the_leader_is_named(read):
 def test_an_unknown_event_gets_the_events_of_its_subject(read, wrong, offered):
     with pytest.raises(ScenarioError, match=offered):
         read(STORY.replace("old.serves", wrong))
+
+
+def test_a_renewal_has_the_lease_of_its_acquire(read):
+    scenario = read("workload: {lease: 2s, steps: [{client: 0, do: acquire, lease: 5s}, {client: 0, do: renew}]}")
+    assert scenario.workload.steps[1].value == (("lease_ms", 5000),)
+    assert read(dump_brief(scenario)) == scenario
