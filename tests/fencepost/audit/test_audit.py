@@ -14,15 +14,8 @@ import pytest
 from fencepost.audit import checksums, home_paths
 from fencepost.report import bug_entry
 from fencepost.runs.results import node_evidence
+from tests.fencepost.audit.calm_scenario import CALM
 from tests.fencepost.typed import fencepost
-
-CALM = """
-place: sim
-nodes: 3
-time_limit: 2s
-workload: {kind: mutex, clients: 4, keys: 2, rate: 50/s, lease: 1s, hold: 5ms..100ms}
-checks: [mutual-exclusion]
-"""
 
 
 @pytest.fixture(scope="module")

@@ -11,7 +11,7 @@ from fencepost.audit.overview import Overview
 from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
 from fencepost.locktest.results.search_figures import SearchFigures
 from fencepost.run_folder import RunFolder
-from tests.fencepost.audit.test_audit import CALM
+from tests.fencepost.audit.calm_scenario import CALM
 from tests.fencepost.report.renewing import two_holders
 
 FAILED, SHARED = Cell(State.BROKEN), Cell(State.BROKEN, shared=True)

@@ -8,7 +8,6 @@ import pytest
 
 import checker
 from checker import Options, Promises
-from checker.verdict import CitedOperation
 from fencepost.diagnosis import clusters
 from fencepost.report import bug_entry, explanation, request_diagram
 from fencepost.report.bug_entry import BugEntry
@@ -22,23 +21,9 @@ from tests.fencepost.diagnosis.cluster_histories import (
     history,
     leader,
 )
+from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, SURVIVES, citing, finding_of
 
-SURVIVES = ("restart", "failover", "minority")
-PINNED = Promises(survives=SURVIVES, connects_to="assigned", clock="monotonic")
 ROAMING = Promises(survives=SURVIVES, clock="monotonic")
-
-
-def finding_of(run, claim, promises):
-    return checker.check(run, [claim], Options(promises=promises)).claims[claim].findings[0]
-
-
-def citing(claim, *calls):
-    """Return a violation that cites these calls, whether or not a known limit would excuse it."""
-    cited = (
-        CitedOperation(one.index, None, 0, None, one.f, one.key, "", None, None, 0, one.last_time / 1e9, "")
-        for one in calls
-    )
-    return checker.Finding(claim, checker.Verdict.INVALID, "", "k", tuple(cited))
 
 
 def diagnosed(*parts, claim="mutual-exclusion", promises=PINNED):
@@ -46,9 +31,6 @@ def diagnosed(*parts, claim="mutual-exclusion", promises=PINNED):
     if any(one.token is not None for one in run.operations):
         promises = Promises(tokens="per-key", survives=SURVIVES, connects_to=promises.connects_to)
     return clusters.diagnose(finding_of(run, claim, promises), run, promises)
-
-
-FAILOVER = (leader(0, "n1"), grant(5, 1), fault("kill", "n1", 5.043), leader(8, "n3"), grant(9, 3))
 
 
 def test_a_grant_that_dies_with_its_leader_calls_for_a_majority():

@@ -7,7 +7,7 @@ from fencepost.diagnosis import clusters, observations
 from fencepost.diagnosis.blame import Blame
 from fencepost.diagnosis.clusters import Experiment
 from tests.fencepost.diagnosis.cluster_histories import call, denied, fault, grant, history, leader
-from tests.fencepost.diagnosis.test_clusters import FAILOVER, PINNED, citing
+from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, citing
 
 ONE_COUNTER = Promises(tokens="all-keys", connects_to="assigned")
 

@@ -8,7 +8,7 @@ from checker import Options
 from fencepost.diagnosis import clusters
 from fencepost.report import explanation
 from tests.fencepost.diagnosis.cluster_histories import fault, grant, history, leader
-from tests.fencepost.diagnosis.test_clusters import FAILOVER, PINNED, finding_of
+from tests.fencepost.diagnosis.failovers import FAILOVER, PINNED, finding_of
 
 
 def in_entry(*parts):

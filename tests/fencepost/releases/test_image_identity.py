@@ -52,7 +52,7 @@ def test_findings_replays_and_diff_agree_on_whether_an_image_has_changed(tmp_pat
     runs = stored(tmp_path / "s/1", before), stored(tmp_path / "s/2", now)
     assert (build_digests(runs[0].components())[0] in build_digests(runs[1].components())) == same
     assert any(tested_code._other_versions(*runs)) != same
-    scenario = SimpleNamespace(deployment=SimpleNamespace(variables=(), files=()))
+    scenario = SimpleNamespace(deployment=SimpleNamespace(variables=(), files=(), is_recorded=False))
     assert any(containers.differences(scenario, *runs)) != same
     assert len(comparison.newest_builds(index.runs(tmp_path, keep=False))) == 1 + same
 

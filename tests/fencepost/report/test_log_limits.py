@@ -12,7 +12,8 @@ from cluster.places.processes import log_limits
 from cluster.places.processes.node_log import NodeLog
 from fencepost.report import log_lines, node_logs, timed_log
 from fencepost.run_folder import RunFolder
-from tests.fencepost.report.test_node_logs import S, logged, two_holders
+from tests.fencepost.report.logged_runs import logged
+from tests.fencepost.report.renewing import S, two_holders
 
 LIMIT = 20_000
 RARE = b"WARN: stepping down, term 7\n"

@@ -18,6 +18,7 @@ from fencepost.report import explanation, log_lines, node_logs
 from fencepost.run_folder import RunFolder
 from fencepost.runs import log_stamps
 from fencepost.runs.results import analysis, bug_report
+from tests.fencepost.report.logged_runs import logged
 from tests.fencepost.report.renewing import S, explained, two_holders
 
 NIGHTS = (SuiteRunCounts("2026-01-01T00:00:00Z", 1, 1),)
@@ -32,12 +33,6 @@ PYTHON = [
     "-" * 40,
 ]
 JAVA = ["{}", "\tat java.base/sun.nio.ch.Net.poll(Native Method)", "\t... 3 more"]
-
-
-def logged(folder, node, lines):
-    path = folder.timed_log(node)
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text("".join(f"{at_s:9.3f} {text}\n" for at_s, text in lines))
 
 
 def shown(folder, faults=()):

@@ -11,8 +11,8 @@ from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.suites import local_workers
 from fencepost.suites.planning import Plan
 from fencepost.suites.short_budget import ShortBudget
-from tests.fencepost.audit.test_audit import CALM
-from tests.fencepost.locktest.planning.test_progress import started
+from tests.fencepost.audit.calm_scenario import CALM
+from tests.fencepost.locktest.planning.started_progress import started
 
 
 def advised_s(warnings):

@@ -23,7 +23,7 @@ from fencepost.store import disk_space
 from fencepost.suites.early_filing import EarlyFiling
 from fencepost.suites.findings_update import conclude
 from tests.fencepost.findings.filed_failures import failure, replayed  # noqa: F401
-from tests.fencepost.locktest.periods import test_availability as models
+from tests.fencepost.locktest.periods import model_defects as models
 from tests.fencepost.locktest.periods.scripted_search import adapter
 from tests.fencepost.locktest.stories import without_docker  # noqa: F401
 from tests.fencepost.suites.calm import CALM
