@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from rich.console import Console
 
@@ -96,16 +96,19 @@ def _example(replay: Replay) -> Trial:
 
 
 def _evidence(replay: Replay) -> Iterator[str]:
-    outcome = _example(replay).outcome
+    example = _example(replay)
+    outcome = example.outcome
     yield ""
     if 0 < len(outcome.steps) <= STEPS_MAX:
         yield from (*map(indented, outcome.steps), "")
     if replay.entry is not None:
         yield from (*replay.entry.lines(), "")
-    # Beside the bug, an entry that only repeats a check's finding is its aftermath.
-    for entry in replay.others:
-        if entry.is_diagnosed or not replay.seen:
-            yield from ("Also failed:" if replay.seen else "Another bug:", *entry.lines(), "")
+    for entry in example.others if replay.seen else ():
+        if entry.is_diagnosed:  # beside the bug, a check's bare finding is its aftermath
+            yield from ("Also failed:", *entry.lines(), "")
+    without_bug = tuple(trial for trial in replay.trials if trial.shown is Shown.OTHER_BUG)
+    for entry in replace(replay, trials=without_bug).others:
+        yield from ("Another bug:", *entry.lines(), "")
     if (subject := outcome.folder.subject()) is not None:
         yield indented(f"Tested: {subject.label}")
     warnings = () if outcome.results is None else outcome.results.warnings

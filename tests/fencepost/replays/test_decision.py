@@ -90,6 +90,11 @@ def test_the_entry_has_the_replays_own_evidence(repro, tmp_path):
     assert (printed.count("evidence of"), "evidence of run2" in printed) == (1, True)
 
 
+def test_another_bug_is_shown_once_even_if_a_later_run_reproduces(repro):
+    printed = repro([STUCK, STUCK, LOST])[0].stdout
+    assert [f"evidence of run{number}" in printed for number in (1, 2, 3)] == [True, False, True]
+
+
 def test_a_run_that_stopped_at_something_else_is_not_clean(repro):
     done, calls = repro([PASSED._replace(stopped="a violation"), PASSED, PASSED, PASSED])
     assert (done.returncode, [call["stop_at"] for call in calls]) == (0, [(outcomes.CHECK,), (), (), ()])
