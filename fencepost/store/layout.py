@@ -77,7 +77,9 @@ def folder_name(scenario: str) -> str:
 
 
 def _fresh(parent: Path, stamp: str) -> Path:
-    attempt = 1
+    # A name that gc has freed must not be used again: findings would take a new suite run for the deleted one.
+    suffixes = (path.name.rpartition("-")[2] for path in parent.glob(f"{stamp}-*"))
+    attempt = max((int(suffix) for suffix in suffixes if suffix.isdecimal()), default=1)
     while True:
         path = parent / (stamp if attempt == 1 else f"{stamp}-{attempt}")
         try:

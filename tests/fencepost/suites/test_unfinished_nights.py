@@ -6,6 +6,7 @@ import errno
 import json
 import os
 import shutil
+from datetime import UTC, datetime
 from pathlib import Path
 from unittest import mock
 
@@ -19,7 +20,7 @@ from fencepost.findings.sightings import Sighting
 from fencepost.locktest.bug_stories import BugStories
 from fencepost.locktest.periods.searcher import Searcher
 from fencepost.locktest.results import terminal
-from fencepost.store import disk_space
+from fencepost.store import disk_space, layout
 from fencepost.suites.early_filing import EarlyFiling
 from fencepost.suites.findings_update import conclude
 from tests.fencepost.findings.filed_failures import failure, replayed  # noqa: F401
@@ -58,6 +59,13 @@ def test_what_the_whole_test_calls_one_bug_is_one_finding(failure, tmp_path):  #
     EarlyFiling(tmp_path / "findings", "night/1").file([failure("paused"), failure("delayed")])
     assert concluded(tmp_path, "night/1", failure("paused"), failure("delayed", bug="paused")) == (1, [True])
     assert len(storage.load(tmp_path / "findings")) == 1
+
+
+def test_a_suite_run_never_gets_the_name_of_one_that_gc_has_deleted(tmp_path):
+    now = datetime.now(UTC)
+    deleted, kept = (layout.create(tmp_path, "night", now).path for _ in range(2))
+    deleted.rmdir()
+    assert layout.create(tmp_path, "night", now).path > kept
 
 
 def test_a_full_disk_starts_no_further_run(tmp_path, monkeypatch):
