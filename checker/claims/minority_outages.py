@@ -6,7 +6,8 @@ the bound of `progress`. Then these are violations:
 
 1. One kind of call keeps failing, for all clients or for one that cannot have chosen a faulty server. Acquires count on
    keys without a known holder, and other calls on grants that are in force.
-2. A key that is certainly free keeps being refused. That gets one more lease, for an entry that a lost server missed.
+2. A key that is certainly free keeps being refused, or all new keys are. That gets one more lease, for an entry that a
+   lost server missed.
 """
 
 from __future__ import annotations
@@ -68,7 +69,8 @@ def findings(
             break
     lasting = (calls for calls in history.by_key.values() if _lasts(calls, bound_ns))
     by_key = ([call for call in calls if call.f == "acquire"] for calls in lasting)
-    for refusals in _series(_series(by_key, refused, bound_ns), must_succeed, bound_ns):
+    fresh = [call for call in history.operations if call.f == "acquire" and history.by_key[call.key][0] is call]
+    for refusals in _series(_series([*by_key, fresh], refused, bound_ns), must_succeed, bound_ns):
         lease_ns = latest_expiry_ns(exemptions.promises, refusals[0].lease_ns)
         if overdue := _overdue(refusals, time, bound_ns + (lease_ns if lease_ns < FOREVER else 0)):
             yield _finding(claim, *overdue, limit, narrator)

@@ -3,8 +3,8 @@
 1. A wait that ran out (`checker.claims.waits`) is a violation. While a node is out, service is owed only if the lock
    promises to survive that. A step that was refused has waited only since its key was certainly free.
 2. Under a load of fresh keys, which are certainly free, the calls show an outage even if nothing waited for its end.
-   So do a holder's calls on grants that are in force, under any load. Each fault may break a connection again, so the
-   recovery bound starts again after it.
+   Under any load, so do exceptions on such keys, or on grants that are in force. Each fault may break a connection
+   again, so the recovery bound starts again after it.
 3. An exit is a matter for the claim `crashes`, and excuses only its own node. If the others are a majority, they get
    the time of a failover.
 4. CPU starvation makes an outage a doubt. A server that keeps serving is no reason for another's silence, and without
@@ -108,7 +108,7 @@ class Outages:
             if attempts[0].key not in explained:
                 findings += self._of_step(attempts)
         if not findings:
-            findings = sorted(self._of_holders(), key=_is_doubt)[:1]
+            findings = sorted(self._of_exceptions(), key=_is_doubt)[:1]
         verdict = Verdict.worst([result.verdict, *(finding.verdict for finding in findings)])
         return replace(result, verdict=verdict, findings=tuple(sorted(findings, key=_is_doubt)))
 
@@ -177,7 +177,7 @@ class Outages:
         if in_fault:
             headline = f"during the {wait.kind} of {nodes}, no client of another node was granted a lock {within}"
         elif wait.clients:
-            failed = _FAILED.get(wait.call, "acquire a free lock")
+            failed = _task(wait.call)
             headline = f"after healing, clients of {nodes} failed to {failed} {within}"
             is_of_nodes = self._serving(since, event.time).isdisjoint(silent) and len(wait.clients) > len(silent)
             data |= {"nodes": silent} if is_of_nodes else {"clients": list(wait.clients)}
@@ -277,10 +277,10 @@ class Outages:
         finding = self._finding(headline, sorted(first.calls, key=lambda call: call.last_time), seconds=seconds, **data)
         return self._judged(finding, [(outage.last.node, outage.start, outage.last.last_time) for outage in outages])
 
-    # Holders
+    # Exceptions
 
-    def _of_holders(self) -> Iterator[Finding]:
-        """Yield a finding for each client whose renewals, releases or checks kept raising after a fault or election."""
+    def _of_exceptions(self) -> Iterator[Finding]:
+        """Yield a finding for each client whose calls kept raising after a fault or election."""
         troubles = [fault.start for fault in self._impacts.all] + [at for at, _ in self._time.exemptions.elections]
         for failures in self._raising_series() if troubles else ():
             if failures[0].last_time < min(troubles):  # the claim `errors` reports what no fault preceded
@@ -292,23 +292,27 @@ class Outages:
                 last, client = outage.last, self._impacts.client(outage.last)
                 seconds = (last.last_time - outage.start) / NANOSECONDS
                 headline = (
-                    f"client {client} failed to {_FAILED[last.f]} for {seconds:.1f} s, although no fault was active;"
+                    f"client {client} failed to {_task(last.f)} for {seconds:.1f} s, although no fault was active;"
                     f" the limit is {self._options.recovery_s_max:g} s"
                 )
                 finding = self._finding(headline, outage.calls, seconds=seconds, call=last.f, clients=[client])
                 yield self._judged(finding, [(last.node, outage.start, last.last_time)])
 
     def _raising_series(self) -> Iterator[list[Operation]]:
-        """Yield each holder's calls of one kind that raised in a row, for as long as the bound."""
+        """Yield each client's calls of one kind that raised in a row, for as long as the bound."""
         series: defaultdict[Hashable, list[Operation]] = defaultdict(list)
         for call in self._history.operations:
-            if call.f in _FAILED:
+            if call.f in _FAILED or self._is_telling(call):
                 series[self._impacts.client(call), call.f].append(call)
         for own in series.values():
             for raised, group in groupby(own, lambda call: call.outcome == "info" and call.reason is Reason.RAISED):
                 calls = list(group)
                 if raised and calls[-1].last_time - calls[0].invoke.time >= self._bound_ns:
                     yield calls
+
+
+def _task(call: str) -> str:
+    return _FAILED.get(call, "acquire a free lock")
 
 
 def _is_doubt(finding: Finding) -> bool:

@@ -47,6 +47,7 @@ from checker.columns.table import (
     Mask,
     UnsupportedHistoryError,
 )
+from checker.error_reasons import Reason
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.faults.clock_shifts import declared_shifts
 from checker.lock import cross_grant_constraints as together
@@ -80,6 +81,10 @@ def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int =
         unserved = (columns.index > timeline.final) & (columns.f == ACQUIRE) & (columns.outcome != OK)
         if unserved.any():
             raise UnsupportedHistoryError("an acquire of the final phase did not succeed")
+    if recovery.CLAIM in wanted:
+        unknown = columns.operations(np.flatnonzero(columns.outcome == INFO))
+        if any(call.reason is Reason.RAISED for call in unknown):
+            raise UnsupportedHistoryError("exceptions may show an outage")
     narrator = FindingBuilder(timeline)
     found = coverage.measured(
         operations=int((columns.outcome != INFO).sum()),

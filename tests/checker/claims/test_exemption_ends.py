@@ -278,3 +278,13 @@ def test_clients_that_are_the_cluster_can_lose_their_quorum(paused, peers, has_q
     assert outcome(lost) == ("invalid" if has_quorum else NO_QUORUM)
     # This client was running, and could see how late its grant was.
     assert is_violated("mutual-exclusion", faults + acquire(6, 1, took=10) + acquire(17, 2), lease="renewed")
+
+
+@pytest.mark.parametrize(("answer", "healed_s"), [(RAISES, 5.5), ("fail held", 100)])
+@pytest.mark.parametrize(("until_s", "violated"), [(30, False), (60, True)])
+def test_an_outage_counts_although_no_key_is_asked_for_twice(answer, healed_s, until_s, violated):
+    lines = [*USED, LEADER, *fault("pause", "n3", 5, healed_s)]
+    for at in range(6, until_s):
+        process = 1 + 5 * at
+        lines.append((at, f'{process} acquire k{at} lease_ms=3000 node="n1"\n{process} {answer}'))
+    assert is_violated("available", lines) is violated
