@@ -239,9 +239,11 @@ def client_ports(
             else:
                 found[name] = inferred
     if unknown:
-        raise DeploymentError(
-            ports.question(unknown, {*found.values(), *ports.candidates(unknown.values(), built=built)})
-        )
+        declared = ports.candidates(unknown.values(), built=built)
+        question = ports.question(unknown, {*found.values(), *declared})
+        if found and not declared:
+            question += f". If {' or '.join(unknown)} is a job, set `services: [{', '.join(found)}]` instead"
+        raise DeploymentError(question)
     return found
 
 
