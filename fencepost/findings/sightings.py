@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
@@ -13,11 +13,13 @@ from typing import Any
 from checker import Verdict
 from checker.claims import log_messages
 from checker.explain.finding_messages import FINDINGS_MAX
-from checker.history import Event, HistoryError, read
-from checker.severity import proves_itself, worst_first
+from checker.history import Event, History, HistoryError, read
+from checker.severity import is_safety, proves_itself, worst_first
 from cluster.code_identity import build_digests
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import document
+from fencepost.diagnosis.clusters import diagnose
+from fencepost.diagnosis.mistakes import UNREPLICATED
 from fencepost.findings import accepted, bug_marks, violations
 from fencepost.findings.finding import Finding, SuiteRunCounts
 from fencepost.findings.lock_tests import FailureRecord
@@ -133,8 +135,20 @@ class Sighting:
             entries = bug_entry.read(self.run.path)
             return [_diagnosed(violation, entries) for violation in shown if proves_itself(violation.signature.claim)]
         if (case := self._reproduced()) is None or all(one.signature.claim != case.claim for one in shown):
-            return shown
+            return list(self._with_diagnoses(shown, History.of(events))) if events else shown
         return [_as_in_the_test(one, case) for one in shown]
+
+    def _with_diagnoses(self, shown: Sequence[Violation], history: History) -> Iterator[Violation]:
+        """Yield the violations, a cluster's unsafe ones with their diagnosis. Which check notices a bug is chance."""
+        promises = StoredRun(self.run).diagnosis_options.promises
+        for violation in shown:
+            claim = violation.signature.claim
+            mistakes = {mark.what for mark in violation.marks if mark.basis is bug_marks.Basis.MISTAKE}
+            is_of_client = bool(mistakes - {UNREPLICATED})
+            applies = is_safety(claim) and not violation.repeat and not is_of_client
+            found = diagnose(finding_of(violation.evidence, claim), history, promises) if applies else None
+            marks = [bug_marks.of_diagnosis(claim, found.name, found.cause)] if found else []
+            yield replace(violation, marks=(*violation.marks, *marks))
 
     def story_of(self, violation: Violation) -> tuple[Sighting, Violation] | None:
         """Return the run of the story that a violation was reduced to, and the violation there; None without one."""

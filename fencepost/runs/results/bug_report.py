@@ -102,9 +102,7 @@ def entry_of(
             return entry
     if blame is not None and mistakes.blames_client(mistakes.recognize(blame)):
         return entry
-    options = stored.drawing_options
-    if options.promises is not None and not folder.section("library"):  # a built-in client stays with its node
-        options = replace(options, promises=replace(options.promises, connects_to="assigned"))
+    options = stored.diagnosis_options
     diagnosis = clusters.diagnose(
         finding, History.of(events), options.promises, experiment or _recorded_experiment(stored, finding)
     )

@@ -158,6 +158,14 @@ class StoredRun:
         return checker.Options()
 
     @property
+    def diagnosis_options(self) -> checker.Options:
+        """The `drawing_options`, with the fact that a built-in client stays with its node."""
+        options = self.drawing_options
+        if options.promises is None or self.folder.section("library"):
+            return options
+        return replace(options, promises=replace(options.promises, connects_to="assigned"))
+
+    @property
     def claims(self) -> tuple[str, ...]:
         return self.rules.claims
 
