@@ -78,7 +78,7 @@ def unsupported() -> str | None:
 
 def tool_path() -> str:
     """Return PATH with the sbin directories, which ordinary users often lack."""
-    return os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/sbin", "/sbin"])
+    return os.pathsep.join(dict.fromkeys([*os.get_exec_path(), "/usr/sbin", "/sbin"]))
 
 
 def _explained(complaint: str) -> str:

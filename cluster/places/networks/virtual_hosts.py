@@ -33,7 +33,7 @@ from types import MappingProxyType
 from typing import Any, ParamSpec, TypeVar
 
 from cluster.concurrency import all_of
-from cluster.places.networks import namespace_syscalls
+from cluster.places.networks import namespace_syscalls, privileges
 from cluster.places.networks.async_process import HostProcess, PipedProcess
 from cluster.places.networks.namespace_syscalls import Kind
 
@@ -171,6 +171,7 @@ class Hosts(Mapping[str, Host]):
 
     async def open(self, homes: Mapping[str, Path]) -> None:
         """Create the network and the hosts, and move this thread into the network."""
+        os.environ["PATH"] = privileges.tool_path()  # root lacks sbin too, after `su` or under cron
         try:
             self._home = namespace_syscalls.network()
             self._start_init()

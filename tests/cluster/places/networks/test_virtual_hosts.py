@@ -15,6 +15,8 @@ import psutil
 import pytest
 
 from cluster.errors import PlaceError
+from cluster.places.agents.network_agent import run_step
+from cluster.places.agents.packet_filter import Step
 from cluster.places.base import Link, PortCut
 from cluster.places.networks import privileges
 from cluster.places.networks.namespace_links import HostLinks
@@ -85,6 +87,17 @@ async def serves(hosts: Hosts, name: str) -> None:
 async def passes(links: HostLinks, link: Link, port: str = MAIN_PORT, seconds: float = SILENCE_S) -> bool:
     async with links.probe_address(link, port) as address:
         return await heard(address, seconds) == link.target
+
+
+@needs_rights
+async def test_nft_is_found_although_path_lacks_sbin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", "/usr/bin:/bin")
+    hosts = Hosts()
+    await hosts.open({"n1": tmp_path / "n1"})
+    try:
+        assert await run_step(Step(("nsenter", f"--net={hosts['n1'].network}", "nft", "list", "ruleset"))) == ""
+    finally:
+        await hosts.close()
 
 
 @needs_rights
