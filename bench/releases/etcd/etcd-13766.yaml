@@ -1,7 +1,9 @@
-# A member can store that it has applied an entry before it has. If it is killed then, it skips that entry.
+# A member can store that it has applied an entry before it has. If it crashes then, it skips that entry.
+# It crashes here at its first commit of a backlog. This story has not shown the bug yet; `fencepost fuzz` does.
 library: txn_lock:Plain
 roles: {victim: follower}
-repeat: 40
-workload: {load: 24, rate: 4000/s}
+repeat: 10
+workload: {load: 12, rate: 2000/s}
 nemesis:
-  - {fault: kill, target: victim, at: 500ms, for: 500ms}
+  - {id: lag, fault: partition, target: victim, until: crash.started}
+  - {id: crash, fault: power-cut, target: victim, after: lag, at: 5s, before: "sync *db", nth: 2, keeps: writes, for: 500ms}
