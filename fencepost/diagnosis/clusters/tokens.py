@@ -25,6 +25,8 @@ def counter_went_back(incident: Incident) -> Diagnosis | None:
     lowest = min(call.token or 0 for call in earlier)
     began_again = wrong.token <= lowest and cluster.all_restarted(cluster.between(highest.index, wrong.end))
     began_again = began_again and not cluster.was_damaged(wrong.end)
+    # Grants that some nodes had missed may have been lost in a catch-up, although each node stores its counter.
+    began_again = began_again and any(not cluster.between(call.index, call.end) for call in earlier)
     again = "a second time" if highest.token == wrong.token else f"after token {highest.token}"
     return Diagnosis(
         "token went back",

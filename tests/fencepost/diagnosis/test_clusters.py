@@ -236,3 +236,10 @@ def test_a_slow_service_is_not_called_stuck():
     found = clusters.diagnose(finding, history(leader(0, "n1"), fault("kill", "n1", 5)))
     entry = bug_entry.diagnosed(found, BugEntry("recovery", ""), None)
     assert (entry.diagnosis, entry.hint, entry.cause) == ("late recovery", "declare 60s", "")
+
+
+def test_a_counter_is_not_blamed_for_grants_that_a_node_had_missed():
+    used = [*grant(2, 1, 1), *call(2.5, 1, "release 1", "ok")]
+    faults = fault("kill", "n3", 1, 4), fault("kill", "n1 n2 n3", 5, 6)
+    found = diagnosed(leader(0, "n1"), used, *faults, grant(9, 3, 1), claim="fencing")
+    assert (found.name, found.cause) == ("token went back", "")
