@@ -2,7 +2,8 @@
 
 Starting a cluster costs more than a story does, so the search takes few, large steps:
 
-1. It tries the drafts in turn, from the narrowest, until one shows the bug.
+1. It tries the drafts in turn, from the narrowest, until one shows the bug. If that took several rounds, and the next
+   draft takes one, it prefers the next.
 2. It drops that story's faults, or weakens them, as long as the bug still shows. What could not be dropped or weakened
    is the evidence for the bug's cause.
 3. It repeats the result on fresh clusters. If that misses the bug even once, it goes on with the next draft.
@@ -64,6 +65,11 @@ class Story(Generic[Run]):
         return sum(performance.shown is Shown.SAME_BUG for performance in self.performances)
 
     @property
+    def was_late(self) -> bool:
+        """Whether its first run needed several rounds."""
+        return self.performances[0].rounds > 1
+
+    @property
     def rate(self) -> float:
         return self.seen / len(self.performances)
 
@@ -97,9 +103,10 @@ def reduce(drafts: Sequence[Outline], perform: Perform[Run]) -> Story[Run] | Non
     """Return the most reliable story found in time; None unless one failed in most of its runs."""
     search = _Search(perform)
     with contextlib.suppress(OutOfTimeError):
-        for draft in drafts:
-            if search.finds_reliable(draft):
-                break
+        for story in search.failing(drafts):
+            if (reliable := search.reliable_form(story)) is not None:
+                return reliable
+        search.measure_unreliable()
     usable = [story for story in search.stories if story.rate > 1 / 2]
     return max(reversed(usable), key=lambda story: story.rate, default=None)
 
@@ -110,18 +117,29 @@ class _Search(Generic[Run]):
         self._shown: dict[Outline, Shown] = {}
         self.stories: list[Story[Run]] = []
 
-    def finds_reliable(self, draft: Outline) -> bool:
+    def failing(self, drafts: Sequence[Outline]) -> Iterator[Story[Run]]:
+        """Yield the drafts that show the bug, trying each only when it is needed."""
+        pending = list(drafts)
+        while pending:
+            stories = self._of_draft(pending.pop(0))
+            # A late failure may be luck, which takes many rounds to find out. Under load, it is the rule.
+            if any(story.was_late for story in stories) and pending and not pending[0].under_load:
+                stories += self._of_draft(pending.pop(0))
+            yield from sorted(stories, key=lambda story: story.was_late)
+
+    def _of_draft(self, draft: Outline) -> list[Story[Run]]:
         story = self._tried(draft, _rounds(draft), draft.summary)
-        found = []
-        while story is not None:
-            found.append(story)
-            story = self._simplified(story)
+        return [] if story is None else [story]
+
+    def reliable_form(self, story: Story[Run]) -> Story[Run] | None:
+        found = [story]
+        while (simpler := self._simplified(found[-1])) is not None:
+            found.append(simpler)
         # A simpler story may have failed by luck, where the one before it fails every time.
-        return any(map(self._is_reliable, reversed(found)))
+        return next(filter(self._is_reliable, reversed(found)), None)
 
     def _simplified(self, story: Story[Run]) -> Story[Run] | None:
-        needed = story.performances[0].rounds
-        rounds = _rounds(story.outline) if needed == 1 else story.rounds
+        rounds = story.rounds if story.was_late else _rounds(story.outline)
         attempts = (self._tried(outline, rounds, what) for what, outline in _simpler(story.outline))
         return next(filter(None, attempts), None)
 
@@ -136,9 +154,19 @@ class _Search(Generic[Run]):
         return self.stories[-1]
 
     def _is_reliable(self, story: Story[Run]) -> bool:
-        while len(story.performances) < RUNS:
-            story.performances.append(self._perform(story.outline, story.rounds, f"{story.outline.summary}, again"))
+        # A miss plays every round, so other drafts come first. Those under load are the last resort.
+        while len(story.performances) < RUNS and (story.rate == 1 or story.outline.under_load):
+            self._repeat(story)
         return story.rate == 1
+
+    def measure_unreliable(self) -> None:
+        """Complete the runs of the stories that have missed the bug, since there is no better one."""
+        for story in reversed(self.stories):
+            while len(story.performances) < RUNS:
+                self._repeat(story)
+
+    def _repeat(self, story: Story[Run]) -> None:
+        story.performances.append(self._perform(story.outline, story.rounds, f"{story.outline.summary}, again"))
 
 
 def _rounds(outline: Outline) -> int:

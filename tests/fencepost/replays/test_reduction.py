@@ -86,6 +86,26 @@ def test_a_story_that_failed_by_luck_gives_way_to_a_wider_one():
     assert reducer.reduce([quick], perform) is None
 
 
+@pytest.mark.parametrize(("lucky_round", "runs"), [(1, 2), (3, 1)])
+def test_a_lucky_draft_leaves_the_time_to_a_reliable_one(lucky_round, runs):
+    lucky = OUTLINE.without(OUTLINE.faults)
+    made = []
+
+    def perform(outline, rounds, _):
+        made.append(outline)
+        if outline.paced:
+            return Performance(Shown.SAME_BUG, 1)
+        return Performance(Shown.NOTHING, rounds) if made[1:] else Performance(Shown.SAME_BUG, lucky_round)
+
+    story = reducer.reduce([lucky, replace(lucky, paced=True)], perform)
+    assert (story.outline.paced, story.seen, made.count(lucky)) == (True, 3, runs)
+
+
+def test_a_story_that_missed_once_is_kept_if_none_is_better():
+    luck = cycle([Shown.SAME_BUG, Shown.NOTHING, Shown.SAME_BUG])
+    assert reducer.reduce([OUTLINE.without(OUTLINE.faults)], lambda *_: Performance(next(luck), 1)).seen == 2
+
+
 def test_a_race_gets_enough_rounds():
     story = reducer.reduce([OUTLINE], lambda *_: Performance(Shown.SAME_BUG, 10))
     assert 0.9**story.rounds < 0.05
