@@ -55,6 +55,8 @@ def _fault(kind: str, value: Mapping[str, Any], labels: Mapping[str, str]) -> st
 
 def _result(step: Mapping[str, Any], call: Event | None) -> str:
     result = step["result"] if "client" in step else ""
+    if step["do"] == "die" and result == ERROR:  # as intended
+        result = ""
     if call is not None and result == GRANTED and (token := (call.value or {}).get("token")) is not None:
         result = f"{result}, token {token}"
     elif call is not None and result == ERROR:

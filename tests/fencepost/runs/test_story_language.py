@@ -211,3 +211,7 @@ def test_a_story_starts_again_if_its_follower_wins_the_election(perform):
     runs = [perform(steps, [f"{CUT}, after: first"], roles, seed=seed) for seed in range(3)]
     assert {run.results.exit_code for run in runs} == {0}
     assert max(len(story.rounds(run.events)) for run in runs) > 1
+
+
+def test_an_intended_death_is_not_shown_as_an_error(perform):
+    assert "error" not in step_table.lines(perform([FIRST, "client: 0, do: die"]).events)[-1]
