@@ -35,6 +35,7 @@ OTHER_PROGRAMS = {
     "cp",
     "dask",
     "docker",
+    "grep",
     "echo",
     "env",
     "export",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
+from itertools import product
 from typing import Any
 
 from checker.faults.traits import Effect, traits
@@ -170,27 +171,26 @@ class Outline:
         return replace(self, calls=tuple(call for call in self.calls if call.is_cited))
 
     def with_leader_cut_off_first(self) -> Iterator[Outline]:
-        """Yield an outline that wins a race with replication every time, if the leader failed after a call.
+        """Yield an outline that wins a race with replication every time, if the leader failed near a call.
 
         A crash must hit the moment between the leader's reply and its message to the others. A partition that begins
         before the call holds that moment open.
         """
-        for fault in self.faults:
-            leader = self.leader_at(fault.start_s) or fault.targets[0]
-            raced = next((call for call in self.calls[:-1] if 0 <= fault.start_s - call.end_s < RACE_S), None)
-            if raced is not None and fault.may_depose and leader in fault.targets:
-                yield self._cut_off(leader, math.nextafter(raced.end_s, -math.inf), fault)
+        for fault, call in product(self.faults, self.calls[:-1]):
+            leader = self.leader_at(call.end_s) or fault.targets[0]
+            if fault.may_depose and leader in fault.targets and fault.start_s - RACE_S < call.end_s < fault.end_s:
+                yield self._cut_off(leader, math.nextafter(call.end_s, -math.inf), max(call.end_s, fault.start_s))
                 return
 
-    def _cut_off(self, leader: str, start_s: float, instead_of: Fault) -> Outline:
+    def _cut_off(self, leader: str, start_s: float, replaced_s: float) -> Outline:
         successor = next(node for node in self.nodes if node != leader)
         *calls, last = self.calls
         if own := [call for call in calls if call.is_grant and call.grant == last.grant]:
             # The holder may not reach the new leader, so a rival shows that its grant is lost.
             rival = 1 + max(call.client for call in calls)
             last = replace(own[0], start_s=last.start_s, end_s=last.end_s, client=rival, grant=-1)
-        sides = {call: leader if call.end_s <= instead_of.start_s else successor for call in (*calls, last)}
+        sides = {call: leader if call.end_s <= replaced_s else successor for call in (*calls, last)}
         moved = tuple(replace(call, node=call.node and node) for call, node in sides.items())
-        cut = Fault(FaultSpec(kinds.PARTITION, (leader,)), start_s, instead_of.verified_s)
-        elections = Election(-math.inf, leader), Election(instead_of.verified_s, successor)
+        cut = Fault(FaultSpec(kinds.PARTITION, (leader,)), start_s, replaced_s)
+        elections = Election(-math.inf, leader), Election(math.nextafter(replaced_s, math.inf), successor)
         return Outline(self.nodes, moved, (cut,), elections if self.elections else ())

@@ -181,13 +181,20 @@ class _Story:
         own = [step for other, step in self._calls.items() if other.client == call.client]
         if not delay_ns:  # a client's steps run in order anyway
             after = tuple(event for event in after if event not in [step.id for step in own])
-        node = self._role(call.node, self._now_s) if call.node in self._outline.nodes and not own else None
+        node = self._seat(call.node) if call.node in self._outline.nodes and not own else None
         key = f"k{self._keys.index(call.key) + 1}"
         step = Step(delay_ns, self._clients[call.client], call.do, key, call.value, id=name, after=after, node=node)
         if call.do != "acquire" and call.grant is not None:
             step = replace(step, grant=self._acquire_of(call).id)
         self._calls[call] = self._with_needs(step, call)
         self.steps.append(self._calls[call])
+
+    def _seat(self, node: str) -> str:
+        """Return how a step names its node. A new leader gets no role if another role's node may win instead."""
+        is_new = node not in self._role_of and node == self._outline.leader_at(self._now_s)
+        is_contested = roles.LEADER in self.roles.values() and len(self.roles) > 1
+        is_hit_later = any(node in fault.targets for fault in self._outline.faults)
+        return roles.LEADER if is_new and is_contested and not is_hit_later else self._role(node, self._now_s)
 
     def _acquire_of(self, use: Call) -> Step:
         return next(step for call, step in self._calls.items() if call.is_grant and call.grant == use.grant)

@@ -7,6 +7,7 @@ from itertools import cycle
 import pytest
 from rich.console import Console
 
+from checker.story import rounds
 from fencepost.commands.shrink import shrink
 from fencepost.exits import Finished
 from fencepost.fuzzing.simulated.simulated_run import simulate
@@ -130,11 +131,12 @@ checks: [{check}]""")
     return load(folder / "s.yaml")
 
 
-@pytest.mark.parametrize("nodes", [("n1",), ("n2", "n1", "n3")])
+@pytest.mark.parametrize(
+    "crash", [POWER, replace(POWER, spec=FaultSpec("kill", ("n2", "n1", "n3"))), fault("partition", "n1", 1.05, 5)]
+)
 @pytest.mark.parametrize("wrong", [TWO_GRANTS[1], Call(9, 9.1, 4, "n1", "release", "a", (), 1)])
-def test_a_race_with_a_crash_becomes_a_partition_that_a_correct_service_passes(tmp_path, nodes, wrong):
-    crash = replace(POWER, spec=FaultSpec("kill", nodes))
-    (outline,) = replace(OUTLINE, calls=(TWO_GRANTS[0], wrong), faults=(crash,)).with_leader_cut_off_first()
+def test_a_race_with_a_crash_becomes_a_partition_that_a_correct_service_passes(tmp_path, crash, wrong):
+    (outline,) = replace(OUTLINE, calls=(TWO_GRANTS[0], wrong), faults=(crash, PAUSE)).with_leader_cut_off_first()
     story = override(retold(outline, scenario(tmp_path, "grant-before-commit", "", "linearizable"), 1, releases=True))
     assert [simulate(replace(story, mutant=mutant)).results.exit_code for mutant in (story.mutant, None)] == [1, 0]
 
@@ -145,6 +147,14 @@ def test_each_form_of_story_passes_on_a_correct_service(tmp_path, faults, form):
     outline = replace(OUTLINE, faults=faults, **form).without(())
     story = retold(outline, replace(scenario(tmp_path, "no-noop", ""), mutant=None), 1, releases=True)
     assert simulate(override(story)).results.exit_code == 0
+
+
+def test_a_story_happens_whichever_follower_wins(tmp_path):
+    outline = replace(
+        OUTLINE, calls=(replace(TWO_GRANTS[0], node="n3"), TWO_GRANTS[1]), faults=(fault("kill", "n1", 2, 10),)
+    )
+    story = override(retold(outline, replace(scenario(tmp_path, "no-noop", ""), mutant=None), 6, releases=True))
+    assert [round.happened for round in rounds(simulate(story).events)] == [True] * 6
 
 
 def failing_run(plan, store):
