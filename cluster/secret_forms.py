@@ -148,6 +148,8 @@ def in_output(text: str) -> Iterator[str]:
     """Yield the clear secrets in a log or a report, which may also quote code and sentences about passwords."""
     yield from _in_logins(text)
     for name, value, quoted in _pairs(text):
+        if not quoted and _PLACEHOLDER.fullmatch(value.rstrip("}],")):  # as in `auth: {password: $PASSWORD}`
+            continue
         prose_or_code = not quoted and re.fullmatch(r"[A-Za-z_.]+[,.:;)]*|[\w.]+[(\[].*", value)
         # An option or an environment variable is followed by its value, whatever that looks like.
         literal = not prose_or_code or (f"{name}={value}" in text and (name.isupper() or name.startswith("-")))
