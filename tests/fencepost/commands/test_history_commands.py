@@ -410,3 +410,9 @@ def test_what_cannot_read_a_recording_says_so(fencepost, command: list[str], nam
     (tmp_path / "watch-a.rec").touch()
     done = fencepost(*command, tmp_path / name)
     assert (done.returncode, " recording" in done.stderr, "fencepost export" in done.stderr) == (254, True, False)
+
+
+def test_the_default_check_of_a_file_names_the_claims_that_judge_availability(fencepost, recorded):
+    (claims,) = re.findall(r"--claims (available\S*)", fencepost("check", recorded["good"]).stdout)
+    selected = fencepost("check", recorded["good"], "--claims", claims)
+    assert (selected.returncode, "--claims" in selected.stdout) == (0, False)
