@@ -3,8 +3,9 @@
 1. A wait that ran out (`checker.claims.waits`) is a violation. While a node is out, service is owed only if the lock
    promises to survive that. A step that was refused has waited only since its key was certainly free.
 2. Under a load of fresh keys, which are certainly free, the calls show an outage even if nothing waited for its end.
-   Under any load, so do exceptions on such keys, or on grants that are in force. Each fault may break a connection
-   again, so the recovery bound starts again after it.
+   Under any load, so do exceptions on such keys, or on grants that are in force, and renewals or releases that
+   time out. Each fault may break a connection again, so the recovery bound starts again after it. Another client's
+   fault may block the server, as a paused transaction does, but only until the caller is granted one of its keys.
 3. An exit is a matter for the claim `crashes`, and excuses only its own node. If the others are a majority, they get
    the time of a failover.
 4. CPU starvation makes an outage a doubt. A server that keeps serving is no reason for another's silence, and without
@@ -32,7 +33,7 @@ from checker.error_reasons import Reason
 from checker.explain.finding_messages import FindingBuilder
 from checker.faults.disturbed_time import DisturbedTime
 from checker.faults.exemptions import STARVATION, doubted
-from checker.faults.fault_scope import FOREVER, nanoseconds
+from checker.faults.fault_scope import FOREVER, Impact, nanoseconds
 from checker.history import OPEN, Event, History, Operation
 from checker.intervals import between
 from checker.operations import LOST, refused
@@ -43,6 +44,7 @@ from checker.verdict import ClaimResult, Finding, Verdict
 #: The kind of these findings, as `data["kind"]`, and the field of `data` that is set by rule 5.
 OUTAGE, PERSISTS = "outage", "persists"
 _FAILED = {"renew": "renew a lock", "release": "release a lock", LOST: "check whether a lock is held"}
+_TIMEOUTS = (Reason.TIMEOUT, Reason.NO_ANSWER, Reason.UNENDING)
 
 
 class _Outage(NamedTuple):
@@ -108,7 +110,7 @@ class Outages:
             if attempts[0].key not in explained:
                 findings += self._of_step(attempts)
         if not findings:
-            findings = sorted(self._of_exceptions(), key=_is_doubt)[:1]
+            findings = sorted(self._of_errors(), key=_is_doubt)[:1]
         verdict = Verdict.worst([result.verdict, *(finding.verdict for finding in findings)])
         return replace(result, verdict=verdict, findings=tuple(sorted(findings, key=_is_doubt)))
 
@@ -251,14 +253,14 @@ class Outages:
     def _is_overdue(self, outage: _Outage) -> bool:
         return outage.asked_ns >= self._bound_ns and self._owes_service(outage.last.node, outage.last.last_time)
 
-    def _between_faults(self, failures: Sequence[Operation]) -> Iterator[_Outage]:
+    def _between_faults(self, failures: Sequence[Operation], grants: Sequence[Operation] = ()) -> Iterator[_Outage]:
         """Yield the failures of each period without a fault, or the failover after an exit."""
         start = failures[0].invoke.time
         end = max(call.last_time for call in failures)
         if end - start < self._bound_ns:
             return
         longer_ns = max(0, nanoseconds(self._options.progress_s_max) - self._bound_ns)
-        faults = [(fault.start, fault.delivered) for fault in self._impacts.all]
+        faults = [(fault.start, self._felt_until(fault, grants)) for fault in self._impacts.all]
         faults += [(exited, exited + longer_ns) for exited in self._exited.values()]
         for disturbed, delivered in (*sorted(fault for fault in faults if fault[0] < end), (end, end)):
             begun = between(failures, start, disturbed, lambda call: call.invoke.time)
@@ -266,6 +268,14 @@ class Outages:
             if len(calls) >= FAILURES_MIN:
                 yield _Outage(calls, start)
             start = max(start, delivered)
+
+    def _felt_until(self, fault: Impact, grants: Sequence[Operation]) -> int:
+        """Return the time (ns) until which a fault explains the failures of the client that got these grants."""
+        if fault.clients:
+            for grant in between(grants, fault.start, fault.heals, lambda call: call.invoke.time):
+                if grant.index > fault.injected_at and self._impacts.client(grant) not in fault.clients:
+                    return min(grant.last_time, fault.delivered)
+        return fault.delivered
 
     def _of_outages(self, who: str, outages: Collection[_Outage], **data: Any) -> Finding:
         first = min(outages, key=lambda outage: outage.start)
@@ -277,38 +287,50 @@ class Outages:
         finding = self._finding(headline, sorted(first.calls, key=lambda call: call.last_time), seconds=seconds, **data)
         return self._judged(finding, [(outage.last.node, outage.start, outage.last.last_time) for outage in outages])
 
-    # Exceptions
+    # Exceptions and timeouts
 
-    def _of_exceptions(self) -> Iterator[Finding]:
-        """Yield a finding for each client whose calls kept raising after a fault or election."""
+    def _of_errors(self) -> Iterator[Finding]:
+        """Yield a finding for each client whose calls kept timing out, or raising after a fault or election."""
         troubles = [fault.start for fault in self._impacts.all] + [at for at, _ in self._time.exemptions.elections]
-        for failures in self._raising_series() if troubles else ():
-            if failures[0].last_time < min(troubles):  # the claim `errors` reports what no fault preceded
-                continue
-            keys = (self._history.by_key[key] for key in {call.key for call in failures})
-            proper = {index for calls in keys for index, _ in proper_calls(calls, self._time.exemptions)}
-            owed = [call for call in failures if call.index in proper]
-            for outage in filter(self._is_overdue, self._between_faults(owed) if owed else ()):
-                last, client = outage.last, self._impacts.client(outage.last)
+        for failures in self._failing_series():
+            if failures[0].last_time < min(troubles, default=FOREVER) and not any(map(_is_unanswered, failures)):
+                continue  # the claim `errors` reports the exceptions that no fault preceded
+            client = self._impacts.client(failures[0])
+            keys = {call.key: self._history.by_key[call.key] for call in failures}
+            grants = [grant for grant in self._grants if grant.key in keys and self._impacts.client(grant) == client]
+            proper = {index for calls in keys.values() for index, _ in proper_calls(calls, self._time.exemptions)}
+            # An exception is a fair answer once the lease has ended. Silence is not.
+            owed = [call for call in failures if call.index in proper or _is_unanswered(call)]
+            for outage in filter(self._is_overdue, self._between_faults(owed, grants) if owed else ()):
+                last = outage.last
                 seconds = (last.last_time - outage.start) / NANOSECONDS
                 headline = (
-                    f"client {client} failed to {_task(last.f)} for {seconds:.1f} s, although no fault was active;"
+                    f"client {client} failed to {_task(last.f)} for {seconds:.1f} s, although no fault affected it;"
                     f" the limit is {self._options.recovery_s_max:g} s"
                 )
                 finding = self._finding(headline, outage.calls, seconds=seconds, call=last.f, clients=[client])
                 yield self._judged(finding, [(last.node, outage.start, last.last_time)])
 
-    def _raising_series(self) -> Iterator[list[Operation]]:
-        """Yield each client's calls of one kind that raised in a row, for as long as the bound."""
+    def _failing_series(self) -> Iterator[list[Operation]]:
+        """Yield each client's calls of one kind that raised or timed out in a row, for as long as the bound."""
         series: defaultdict[Hashable, list[Operation]] = defaultdict(list)
         for call in self._history.operations:
             if call.f in _FAILED or self._is_telling(call):
                 series[self._impacts.client(call), call.f].append(call)
         for own in series.values():
-            for raised, group in groupby(own, lambda call: call.outcome == "info" and call.reason is Reason.RAISED):
+            for failed, group in groupby(own, _is_error):
                 calls = list(group)
-                if raised and calls[-1].last_time - calls[0].invoke.time >= self._bound_ns:
+                if failed and calls[-1].last_time - calls[0].invoke.time >= self._bound_ns:
                     yield calls
+
+
+def _is_unanswered(call: Operation) -> bool:
+    """Return whether the call is a renewal or release that timed out. Unlike an acquire, it has nothing to wait for."""
+    return call.f in ("renew", "release") and call.outcome == "info" and call.reason in _TIMEOUTS
+
+
+def _is_error(call: Operation) -> bool:
+    return call.outcome == "info" and (call.reason is Reason.RAISED or _is_unanswered(call))
 
 
 def _task(call: str) -> str:

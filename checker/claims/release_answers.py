@@ -77,6 +77,9 @@ def _disturbed(grant: Operation, calls: Sequence[Operation], answer: Operation, 
     confirmations = (call for call in calls if confirms_hold(call) or (call.f, call.outcome) == ("renew", "ok"))
     confirmed = max((call.invoke.time for call in confirmations if call.end < answer.index), default=0)
     since_grant = FaultWindows(impacts).during(answer, max(grant.invoke.time, confirmed - exemptions.recovery_ns))
+    shift_ns = exemptions.tolerated.slight_shifts_ns(since_grant)
+    if shift_ns and answer.last_time + shift_ns + EARLY_NS >= grant.invoke.time + (grant.lease_ns or 0):
+        return True
     if since_grant and exemptions.promises.lease == "ends" and exemptions.tolerated.is_bystander(answer, since_grant):
         # The service may stall until it has noticed the fault, and a library may then give up or retry.
         earlier = (call for call in calls if call.index <= answer.index)

@@ -308,6 +308,7 @@ class Exemptions:
     def _expires_by(self, last: Operation, since: int, life_ns: int, restarts: Postponements) -> int:
         if last.outcome == "info":
             since = self.impacts.delivered_by(last, since)
+        life_ns += self.tolerated.slight_shifts_ns(self.impacts.affecting(last, since, since))
         return min(FOREVER, restarts.postpone(since, life_ns) + life_ns)
 
     @cached_property

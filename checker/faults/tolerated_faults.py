@@ -7,7 +7,8 @@ A call's client must be served in spite of faults if all of these hold:
 2. They spare the client and its own server. Behind a balancer, that server is not known.
 3. They leave no doubt about who is out. A one-way or partial cut stops some correct services for as long as it lasts.
 
-A shifted wall clock takes out no server of a lock that declares `clock: monotonic`.
+A shifted wall clock takes out no server of a lock that declares `clock: monotonic`. Otherwise a slight shift of a
+follower takes out at most that follower. A larger one may keep ending sessions and leases for as long as it lasts.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from checker.bounds import FAILOVER_NS_MAX, SETTLE_NS
+from checker.bounds import DETECTION_NS, FAILOVER_NS_MAX, SETTLE_NS
 from checker.faults.affected_clients import CLIENT
 from checker.faults.fault_scope import Impact, Impacts
 from checker.faults.traits import Topology, traits
@@ -42,6 +43,14 @@ class ToleratedFaults:
     def is_ignored_clock(self, fault: Impact) -> bool:
         """Return whether the fault shifts a server's clock that the lock's leases do not follow."""
         return fault.wall_clock and self.promises.clock == "monotonic"
+
+    def is_slight_shift(self, fault: Impact) -> bool:
+        """Return whether the fault shifts only followers' wall clocks, by less than any failure detector notices."""
+        return fault.wall_clock and fault.lag < DETECTION_NS and self._spares_leaders(fault)
+
+    def slight_shifts_ns(self, faults: Sequence[Impact]) -> int:
+        """Return by how much (ns) the slight shifts among the faults can move the end of a lease."""
+        return sum(fault.lag for fault in faults if self.is_slight_shift(fault) and not self.is_ignored_clock(fault))
 
     def must_serve(self, call: Operation, faults: Sequence[Impact]) -> bool:
         """Return whether the lock promises to serve the call's client while all these faults are active."""
@@ -80,24 +89,28 @@ class ToleratedFaults:
     def transitions(self, fault: Impact, end: int) -> list[tuple[int, int]]:
         """Return the periods (ns) until `end` in which the fault can lose or restart leases.
 
-        A minority that is down does so only as it leaves and as it returns.
+        A minority that is down does so only as it leaves and as it returns, and so does a slightly shifted clock.
         """
         silent = traits(fault.kind).topology is Topology.DOWN and not self.impacts.no_majority_without(fault.nodes)
+        steady = silent or self.is_slight_shift(fault)
         settled = self.failed_over_by(fault) + self.recovery_ns
-        if silent and not fault.other_services and "minority" in self.promises.survives and settled < fault.heals:
+        if steady and not fault.other_services and "minority" in self.promises.survives and settled < fault.heals:
             return [(fault.start, settled), (fault.heals, end)]
         return [(fault.start, end)]
+
+    def _spares_leaders(self, fault: Impact) -> bool:
+        leaders = self.impacts.leaders(fault.start, fault.end)
+        return (self.independent or bool(leaders)) and not leaders & fault.nodes
 
     def _is_clean(self, fault: Impact) -> bool:
         """Return whether the fault takes its servers out entirely, or only slows them, and touches no others."""
         if fault.clients is not None or not fault.nodes or fault.other_services:
             return False
         topology = traits(fault.kind).topology
-        if topology is Topology.DOWN:
+        if topology is Topology.DOWN or self.is_slight_shift(fault):
             return True
         if topology is not Topology.CUT:  # no server takes over from a leader that its peers still hear
-            leaders = self.impacts.leaders(fault.start, fault.end)
-            return fault.kind in _OF_FOLLOWERS and (self.independent or bool(leaders)) and not leaders & fault.nodes
+            return fault.kind in _OF_FOLLOWERS and self._spares_leaders(fault)
         if any(name.startswith(CLIENT) for link in fault.cuts for name in link):
             return False
         crossing = {link for link in fault.cuts if len(fault.nodes.intersection(link)) == 1}

@@ -43,7 +43,7 @@ def elected(at, node):
 
 
 def jump(node, seconds, start, end, *, breaks=False, **detail):
-    lines = fault("clock", node, start, end, **{"clock": "wall", "jump": seconds * 10**9, **detail})
+    lines = fault("clock", node, start, end, **{"clock": "wall", "jump": round(seconds * 10**9), **detail})
     return [(at, line[:-1] + ', "breaks": ["clock_error"]}' if breaks else line) for at, line in lines]
 
 
@@ -54,6 +54,7 @@ OPEN_CALLS = {
     "a pause before the call": (fault("pause", "n1", 3, 5.5), True),
     "a long pause of a follower": (fault("pause", "n3", 5, 124), True),
     "many pauses of a follower": (PAUSES, True),
+    "a slight shift of a follower": (jump("n3", 0.1, 5, 124), True),
     "a kill of the leader": (fault("kill", "n2", 5, 9), True),
     "a lost reply": (fault("drop-reply", "client-1", 5, 5.1), True),
     "a long pause of its own node": (fault("pause", "n1", 5, 100), False),
@@ -119,6 +120,23 @@ def test_releases_within_their_leases_must_work_without_a_minority(held_s, viola
 def test_a_new_leader_must_end_an_inherited_lease_before_the_old_one_returns(refused_until, violated):
     lines = [LEADER, *acquire(4, 3), *fault("kill", "n2", 5, 200), elected(9, "n3")]
     assert is_violated("available", lines + attempts(6, refused_until, "fail held")) is violated
+
+
+@pytest.mark.parametrize("clock", ["wall", None])
+@pytest.mark.parametrize("failing", ["acquire", "refusal", "release"])
+@pytest.mark.parametrize(
+    ("node", "seconds", "violated"),
+    [("n3", 0.1, True), ("n3", -0.1, True), ("n3", 60, False), ("n2", 0.1, False), ("n1", 0.1, False)],
+)
+def test_a_slight_shift_of_an_unused_follower_explains_one_recovery(node, seconds, violated, failing, clock):
+    def failures(end):
+        if failing == "release":
+            return [line for at in range(6, end, 4) for line in acquire(at, 1, lease_s=2) + release(at + 1, 1, RAISES)]
+        return attempts(6, end, RAISES if failing == "acquire" else "fail held")
+
+    lines = [LEADER, *USED, *acquire(3, 4, lease_s=2), *jump(node, seconds, 5, 101)]
+    assert is_violated("available", lines + failures(100), clock=clock) is violated
+    assert not is_violated("available", lines + failures(30), clock=clock)
 
 
 def test_a_failover_that_no_probe_sees_does_not_take_for_ever():
@@ -288,3 +306,14 @@ def test_an_outage_counts_although_no_key_is_asked_for_twice(answer, healed_s, u
         process = 1 + 5 * at
         lines.append((at, f'{process} acquire k{at} lease_ms=3000 node="n1"\n{process} {answer}'))
     assert is_violated("available", lines) is violated
+
+
+@pytest.mark.parametrize(("timeouts", "violated"), [(20, False), (40, True)])
+def test_both_engines_judge_renewals_that_keep_timing_out(timeouts, violated, tmp_path):
+    lines = [*acquire(1, 1, "ok 1", lease_s=99), (50, 'nemesis ready {"seconds": 0}')]
+    for turn in range(timeouts):
+        lines.append((2 + turn, f"{1 + 5 * turn} renew a 1\n{1 + 5 * turn} info timeout"))
+    path = tmp_path / "history.jsonl"
+    path.write_bytes(msgspec.json.Encoder().encode_lines(events(lines)))
+    for engine in (Engine.PYTHON, Engine.COLUMNS):
+        assert bool(checker.check_file(path, ["recovery"], Options(), engine).violated) is violated

@@ -11,8 +11,8 @@ CLIENTS = 6
 NODE_2, EVERYONE = (1, 4), range(CLIENTS)
 
 
-def fault(start_s, end_s, kind="kill"):
-    said = {"fault": f"f{start_s}", "targets": ["n2"], "evidence": "seen"}
+def fault(start_s, end_s, kind="kill", target="n2"):
+    said = {"fault": f"f{start_s}", "targets": [target], "evidence": "seen"}
     actions = (start_s, "inject"), (start_s, "injected"), (end_s, "heal"), (end_s, "healed")
     return [(time_s, nemesis(kind, action=action, **said)) for time_s, action in actions]
 
@@ -159,12 +159,12 @@ def test_a_wait_that_the_walk_gave_up_is_a_violation_if_the_service_had_to_serve
     assert recovery(*history, promises=Promises(survives=())).verdict is otherwise
 
 
-def holder_calls(name, until_s, *, after_s=0.1):
-    """Return a grant of 500 ms in each second, and a call on it, which raises from 1 s to `until_s`."""
+def holder_calls(name, until_s, *, after_s=0.1, error="raised OSError"):
+    """Return a grant of 500 ms in each second, and a call on it, which fails from 1 s to `until_s`."""
     for time_s in range(80):
         client = min(max(0, time_s - 1), until_s) * CLIENTS  # an unknown outcome ends a process
         answer = "fail held" if name == "lost" else "ok"
-        result = "info raised OSError" if 1 <= time_s <= until_s else answer
+        result = f"info {error}" if 1 <= time_s <= until_s else answer
         yield time_s + 0.1, f'{client} acquire s{time_s} lease_ms=500 node="n1"\n{client} ok'
         yield time_s + 0.1 + after_s, f'{client} {name} s{time_s} node="n1"\n{client} {result}'
 
@@ -180,6 +180,29 @@ def test_a_holders_calls_must_work_again_although_nothing_waits_for_them(name):
     assert judged(fault(1, 20, "pause"), holder_calls(name, 40)).verdict is Verdict.VALID
     expired = holder_calls(name, 40, after_s=0.8)
     assert judged(fault(1, 3, "pause"), expired).verdict is Verdict.VALID
+
+
+@pytest.mark.parametrize("name", ["renew", "release"])
+@pytest.mark.parametrize(
+    ("faults", "until_s", "verdict"),
+    [([], 40, "invalid"), (fault(1, 3), 40, "invalid"), ([], 25, "valid"), (fault(1, 20), 40, "valid")],
+)
+def test_a_holders_calls_must_not_keep_timing_out(name, faults, until_s, verdict):
+    assert recovery(faults, holder_calls(name, until_s, error="timeout"), across_keys=False).verdict == verdict
+
+
+@pytest.mark.parametrize("name", ["renew", "release"])
+@pytest.mark.parametrize(("paused", "until_s", "verdict"), [(2, 40, "invalid"), (2, 25, "valid"), (0, 40, "valid")])
+def test_another_clients_pause_explains_nothing_after_a_grant(name, paused, until_s, verdict):
+    pause = fault(1, 70, "client-pause", f"client-{paused}")
+    assert recovery(pause, holder_calls(name, until_s), across_keys=False).verdict == verdict
+
+
+def test_a_paused_client_may_block_the_renewals_of_an_earlier_grant():
+    lines = [(0.5, "0 acquire a lease_ms=99000\n0 ok")]
+    lines += [(2 + turn, f"{turn * CLIENTS} renew a\n{turn * CLIENTS} info timeout") for turn in range(60)]
+    assert recovery(lines).verdict is Verdict.INVALID
+    assert recovery(fault(1, 70, "client-pause", "client-2"), lines).verdict is Verdict.VALID
 
 
 def test_a_failed_probe_names_its_node_in_the_first_line():
