@@ -117,8 +117,8 @@ class FaultTable:
         self.rows: defaultdict[str, Row] = defaultdict(Row)
         self.has_cluster = False
         self.has_library = False
-        #: The reduced run of a test's bug, by each run that showed the bug.
-        self._stories: dict[Path, RunFolder] = {}
+        #: The reduced runs of a test's bugs, by each run that showed them.
+        self._stories: defaultdict[Path, list[RunFolder]] = defaultdict(list)
         for run in runs:
             self.has_library |= bool(run.section("library"))
             if (test := lock_test.read(run.path)) is None:
@@ -159,10 +159,12 @@ class FaultTable:
         self.has_cluster |= (
             scenario.deployment is None and scenario.system in systems.names() and is_clustered(scenario)
         )
-        stories = {name: failure.folder for failure in test.parts for name in failure.cases if failure.folder}
-        for case in test.runs:
-            if case.folder is not None and case.name in stories:
-                self._stories[run.path / case.folder] = RunFolder(run.path / stories[case.name])
+        for bug in test.failures:
+            # Only a bug's first symptom is reduced, so it stands for the others of its case.
+            stories = {name: part.folder for part in reversed(bug.parts) for name in part.cases if part.folder}
+            for case in test.runs:
+                if case.folder is not None and case.name in stories:
+                    self._stories[run.path / case.folder].append(RunFolder(run.path / stories[case.name]))
         for case in test.cases:
             if case.folder is not None:
                 self._add_run(RunFolder(run.path / case.folder), case.guarantees, counts=test.search is None)
@@ -202,7 +204,8 @@ class FaultTable:
             self.rows[row_of(fault.kind)].count(fault.kind, 1, on_leader)
         for claim, checked in results_of(document(run.results)).claims.items():
             state = _state_of(checked) if states is None else states.get(claim, State.NOT_EXERCISED)
-            blamed = _blamed(self._stories.get(run.path, run), state, checked, faults)
+            stories = self._stories.get(run.path, [run])
+            blamed = {name for story in stories for name in _blamed(story, state, checked, faults)}
             for name in blamed:
                 self.rows[name].mark(claim, state, shared=len(blamed) > 1)
             if state is State.NOT_PROMISED and checked.verdict is Verdict.VALID:

@@ -60,6 +60,17 @@ def test_the_story_of_a_tests_bug_clears_the_other_faults_of_its_case(tmp_path):
     assert (rows["node kills"].cells, rows["node pauses"].cells) == ({}, {"one holder": FAILED})
 
 
+@pytest.mark.parametrize(("same_bug", "cells"), [(True, {}), (False, {"one holder": SHARED})])
+def test_a_story_speaks_for_the_other_symptoms_of_its_bug_only(tmp_path, same_bug, cells):
+    stored(tmp_path / "case", {"client-kill": 1, "kill": 3})
+    stored(tmp_path / "story", {"kill": 3}, "reproduces: {needs: [kill]}")
+    case = CaseResult("both", "", "", State.BROKEN, guarantees={"mutual-exclusion": State.BROKEN}, folder="case")
+    other, reduced = (Failure("mutual-exclusion", None, "", "", ("both",), folder) for folder in ("case", "story"))
+    failures = [msgspec.structs.replace(reduced, also=(other,))] if same_bug else [other, reduced]
+    rows = table_of(LockTestResult("lock", "", "", 1, 1, "", {}, failures, [], [], {}, [case]), tmp_path).rows
+    assert rows["client kills"].cells == cells
+
+
 @pytest.mark.parametrize(("kept", "shown"), [(State.HELD, "passed"), (State.BROKEN, "undecided*")])
 def test_a_search_counts_the_faults_of_the_periods_that_it_deleted(tmp_path, kept, shown):
     search = SearchFigures(0, 9, 1, 900, 41, 0, 0, 0, {"kill": 40, "crash-loop": 1}, {})
