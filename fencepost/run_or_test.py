@@ -26,12 +26,13 @@ def run(
     *,
     find_line: bool = True,
     file_bugs: FileBugs | None = None,
+    with_bugs: bool = True,
     **run_options: Any,
 ) -> Outcome:
     """Run the scenario, or all its cases if it has a `test` field, and return the outcome. Raises UserError."""
     if scenario.test is None:
         return runner.run(scenario, store, console, find_line=find_line, **run_options)
-    _, outcome = locktest.run(scenario, store, console, file_bugs=file_bugs)
+    _, outcome = locktest.run(scenario, store, console, file_bugs=file_bugs, with_bugs=with_bugs)
     return outcome
 
 

@@ -71,11 +71,12 @@ def run(
     verbose: bool = False,
     dask: DaskPool | None = None,
     file_bugs: FileBugs | None = None,
+    with_bugs: bool = True,
 ) -> tuple[LockTestResult, Outcome]:
     """Run the cases of a scenario with a `test` field, `jobs` at a time, and print the result. Raises UserError.
 
     With `exit_first`, the test ends at the first confirmed failure that is not tolerated. With `dask`, its workers run
-    the cluster cases. A suite passes `file_bugs`, and then prints the bugs itself.
+    the cluster cases. A suite passes `file_bugs`. Without `with_bugs`, the caller prints the confirmed bugs.
     """
     subject = subject_of(scenario)
     if dask is not None and userns_fork.is_needed(subject.base):  # a user namespace has no route to the scheduler
@@ -117,7 +118,7 @@ def run(
                 done, outcome = test.unwritten(scenario, unwritable(folder.path, problem))
             if (files := code_copy.left_out(folder, "secrets", "others")) is not None:
                 console.print(tables.row("not stored", files), soft_wrap=True)
-            terminal.show(done, console, verbose=verbose, with_bugs=file_bugs is None)
+            terminal.show(done, console, verbose=verbose, with_bugs=with_bugs)
         return done, outcome
 
     return userns_fork.run(work) if userns_fork.is_needed(subject.base) else work()

@@ -108,13 +108,15 @@ def _not_run(plan: Plan, *, interrupted: bool) -> Iterator[Entry]:
 
 
 def _run_aloud(store: Path, console: Console, filing: EarlyFiling | None, planned: SuiteEntry) -> Outcome:
-    """Run an entry with its output. Bugs that are filed are left to the suite's summary, which prints each once."""
+    """Run an entry with its output. Bugs are left to the summary of the suite or audit, which prints each once."""
     scenario = planned.load()
-    outcome = run_or_test.run(scenario, store, console, file_bugs=filing, summary=False)
+    # An audit files nothing, and its summary may leave out expected bugs.
+    is_summarized = filing is not None or not scenario.expect.invalid
+    outcome = run_or_test.run(scenario, store, console, file_bugs=filing, with_bugs=not is_summarized, summary=False)
     if scenario.test is None:
-        is_filed = filing is not None and outcome.status is Status.VIOLATION and outcome.failure is None
+        is_brief = is_summarized and outcome.status is Status.VIOLATION and outcome.failure is None
         brief = tables.row("violated", ", ".join(outcome.results.violated if outcome.results else ()))
-        console.print(brief if is_filed else tables.outcome_table(outcome), soft_wrap=True)
+        console.print(brief if is_brief else tables.outcome_table(outcome), soft_wrap=True)
     return outcome
 
 

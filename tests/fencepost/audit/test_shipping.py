@@ -3,6 +3,7 @@
 import json
 import shutil
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -27,6 +28,8 @@ BASIC = """nemesis:
   - {fault: partition, shape: one, target: leader, at: 4s, for: 500ms}
 """
 BUG = "mutant: every-node-grants\n"
+PID_FILES = Path(__file__).parents[1] / "locktest/subtle_locks/pid_files.py"
+FAILING_TEST = f"library: {PID_FILES}:CleansUpAtExitAsync\ntest: {{only: [sequence.0acq-1acq-1end]}}\n"
 LOCKD = systems.create("lockd").source_folder
 
 
@@ -132,3 +135,13 @@ def test_an_image_is_recognized_by_its_registry_digest_but_not_by_its_tag(good):
     rebuilt = Subject("image", "lock:1", sha256="other")
     assert subject_check.mismatch(rebuilt, stated, good)
     assert subject_check.mismatch(replace(rebuilt, repo_digests=("lock@sha256:published",)), stated, good) is None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("scenario", [LOAD + BUG, FAILING_TEST], ids=["run", "test"])
+def test_a_bug_is_printed_once(tmp_path, scenario):
+    (tmp_path / "load.yaml").write_text(scenario)
+    done = fencepost("audit", tmp_path / "load.yaml", "--subject", LOCKD, "--out", tmp_path / "audit")
+    progress, _, summary = done.stdout.partition("\nsuite ")
+    assert (done.returncode, summary.count("When: ")) == (1, 1), done.stdout
+    assert not [words for words in ("When: ", "\nverdict ") if words in progress]
