@@ -149,7 +149,7 @@ def suite(
     )
     progress.print(f"seed        {journal.seed}", markup=False, highlight=False)
     reports.withdraw(create=True)
-    replays = FindingReplays(where, folder, progress)
+    replays = FindingReplays(where, folder, progress, only_safety=SAFETY in conditions)
     filing = EarlyFiling(where, journal.name, replays.by_finding)
     for _ in replays.run(planned, _shard(shard), None if budget_s is None else budget_s - journal.spent_s()):
         filing.file(replays.entries)

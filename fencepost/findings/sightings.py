@@ -43,6 +43,8 @@ COMMIT_DIGITS = 12
 BASIC_CHECKS = "basic-checks"
 #: In the `run` section of a replay's results: the ID of the finding that it replays.
 REPLAY = "replay_of"
+#: In the same section: the other claims that the replay violated often enough to be filed.
+CONFIRMED = "confirmed"
 #: In the same section: the directory of the story that a violation was reduced to, by its bug ID.
 STORIES = "stories"
 #: Runs with these statuses are evidence of whether a bug still exists.
@@ -133,7 +135,9 @@ class Sighting:
             shown = [_marked(violation, library_run) for violation in shown]
         if self.is_replay:
             entries = bug_entry.read(self.run.path)
-            return [_diagnosed(violation, entries) for violation in shown if proves_itself(violation.signature.claim)]
+            proven = filter(proves_itself, (violation.signature.claim for violation in shown))
+            claims = {*proven, *self.entry.run.get(CONFIRMED, ())}
+            return [_diagnosed(violation, entries) for violation in shown if violation.signature.claim in claims]
         if (case := self._reproduced()) is None or all(one.signature.claim != case.claim for one in shown):
             return list(self._with_diagnoses(shown, History.of(events))) if events else shown
         return [_as_in_the_test(one, case) for one in shown]

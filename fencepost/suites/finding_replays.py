@@ -2,7 +2,7 @@
 
 A test that passes says little about a bug: its case may not have run, or another node may have led. A replay knows
 whether the bug's situation occurred, and how many clean runs are enough. So only a replay makes a finding fixed, and
-the replay of a fixed finding stays as its regression test. One without a result never fails the suite.
+the replay of a fixed finding stays as its regression test. One that violates nothing never fails the suite.
 """
 
 from __future__ import annotations
@@ -17,21 +17,20 @@ from pathlib import Path
 from rich.console import Console
 
 from checker.faults.known_limits import LIMITS
-from checker.severity import proves_itself
 from fencepost import replays, run_or_test
 from fencepost import scenario as scenarios
 from fencepost.exits import Exit, UserError
 from fencepost.findings import storage
 from fencepost.findings.finding import Finding
 from fencepost.findings.replayed import Replayed
-from fencepost.findings.sightings import REPLAY, Sighting
+from fencepost.findings.sightings import CONFIRMED, REPLAY, Sighting
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import tables
 from fencepost.runs.results.outcome import Outcome, Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
-from fencepost.suites import lock_test_failures
+from fencepost.suites import lock_test_failures, other_symptoms
 from fencepost.suites.entry_runner import entry_of
 
 logger = logging.getLogger(__name__)
@@ -53,6 +52,7 @@ class FindingReplays:
     findings: Path
     store: Path
     console: Console
+    only_safety: bool = False
     by_finding: dict[str, Replayed] = field(default_factory=dict)
     entries: list[Entry] = field(default_factory=list)
     interrupted: bool = False
@@ -91,26 +91,42 @@ class FindingReplays:
             return Replayed(reason=_NO_TIME)
         once = finding.gone or _allows_for_chance(story)
         story = replace(story, reproduces=replays.wanted(story, finding.entry))
-        replay = run_or_test.replay(on_code_of(story, own[place]), self.store, until=until, once=once)
+        story = on_code_of(story, own[place])
+        unfixed = (known for known in storage.load(self.findings) if not known.gone)
+        of_lock = [known for known in unfixed if known.signature.library == finding.signature.library]
+        explained = {claim for known in of_lock for claim in known.claims}
+        replay = run_or_test.replay(story, self.store, until=until, once=once)
+        if other_symptoms.unconfirmed(replay, explained) and not replay.seen:
+            replay = _repeated(replay, story, self.store, until)
         self.console.print(tables.row("replay", f"{finding.id}  {replay.describe()}"), soft_wrap=True)
         self.interrupted = replay.signal is not None or replay.stopped == (Exit.UNKNOWN, "interrupted")
 
         def as_entry(outcome: Outcome) -> Entry:
             entry = entry_of(file, outcome, time.monotonic() - began_s)
-            results = {**(entry.results or {}), "run": {**entry.run, REPLAY: finding.id}}
+            run = {**entry.run, REPLAY: finding.id, CONFIRMED: sorted(other_symptoms.confirmed(replay))}
+            results = {**(entry.results or {}), "run": run}
             return replace(entry, name=own[place].name, results=results, variant=f"replay of {finding.id}")
 
-        if other := next(filter(_may_be_news, replay.trials), None):
+        for other in other_symptoms.to_file(replay):
             parts = lock_test_failures.split(as_entry(other.outcome), self.store)
             self.entries += [part for part in parts if part.status is Status.VIOLATION]
+        for claim, trial in other_symptoms.unconfirmed(replay, explained).items():
+            self._doubt(as_entry(trial.outcome), claim)
         last = Sighting(-1, as_entry(replay.outcomes[-1]), replay.outcomes[-1].folder)
         if last.run.versions.exists() and finding.signature.library not in ("", last.lock[1]):
             return Replayed(reason="its replay ran on another lock")
         # Cases that replace the example's own can fail for any reason, so their failures are filed like a test's.
         reproduced = replay.seen > 0 and not replay.conclusion
-        others = (known for known in storage.load(self.findings) if known.id != finding.id and not known.gone)
-        is_passed = passed(replay, [known for known in others if known.signature.library == finding.signature.library])
+        is_passed = passed(replay, [known for known in of_lock if known.id != finding.id])
         return Replayed(last, reproduced, is_passed, "" if is_passed else _reason(replay))
+
+    def _doubt(self, entry: Entry, claim: str) -> None:
+        """Report a symptom that was seen once. If it could fail the suite, that is left without a verdict."""
+        message = f"violated {claim} in one run, which a slow machine may explain: {entry.folder}"
+        if self.only_safety:
+            self.console.print(tables.row("warning", f"the {entry.variant} {message}"), soft_wrap=True)
+        else:
+            self.entries.append(Entry(entry.file, entry.name, Status.UNKNOWN, message, variant=entry.variant))
 
 
 def on_code_of(story: Scenario, current: Scenario) -> Scenario:
@@ -144,11 +160,17 @@ def _reason(replay: replays.Replay) -> str:
     return f"its replay is {replay.describe()}"
 
 
-def _may_be_news(trial: replays.Trial) -> bool:
-    """Return whether a run proves another bug, or is a test, which may have found several."""
-    if trial.outcome.scenario.test is not None:
-        return trial.outcome.exit is Exit.VIOLATED
-    return trial.shown is replays.Shown.OTHER_BUG and any(proves_itself(entry.claim) for entry in trial.others)
+def _repeated(replay: replays.Replay, story: Scenario, store: Path, until: float) -> replays.Replay:
+    """Return the replay with a further run, if one can start."""
+    if replay.signal or replay.stopped or time.monotonic() + _length_s(story) >= until:
+        return replay
+    try:
+        again = run_or_test.replay(story, store, until=until, once=True)
+    except UserError as problem:
+        return replace(replay, stopped=(Exit.HARNESS, str(problem)))
+    if again.conclusion:  # other cases ran in its place
+        return replay
+    return replace(replay, trials=(*replay.trials, *again.trials), stopped=again.stopped)
 
 
 def _turn(finding: Finding) -> tuple[str, bool]:

@@ -1,0 +1,66 @@
+"""An outage that only a finding's replay shows is filed if it recurs, and is never a silent pass."""
+
+from dataclasses import replace
+from unittest import mock
+
+import pytest
+from rich.console import Console
+
+from fencepost import run_or_test
+from fencepost.exits import Exit
+from fencepost.replays import Replay, Shown, Trial
+from fencepost.report.bug_entry import BugEntry
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.outcome import Outcome
+from fencepost.scenario.suite_file import SuiteEntry
+from fencepost.stored_results import results_of
+from fencepost.suites.finding_replays import FindingReplays
+from tests.fencepost.suites.calm import CALM
+from tests.fencepost.suites.made_up_runs import ASKED, Story, night
+
+
+def trial(scenario, store, is_down):
+    story = Story()
+    for second in range(2, 60) if is_down else ():
+        story.call(second * 1000, 5, 1, "acquire", ASKED, "fail", key="free")
+    entry = story.run(store, claims=("mutual-exclusion", "available"))
+    outcome = Outcome(scenario, RunFolder(entry.folder), results_of(entry.results))
+    others = tuple(BugEntry(claim, "") for claim in outcome.results.violated)
+    return Trial(outcome, Shown.OTHER_BUG if others else Shown.NOTHING, others=others)
+
+
+@pytest.fixture
+def replaying(tmp_path):
+    """Run a night with a known safety bug. Each item of `outages` says which runs of one replay have an outage."""
+    (finding,) = night(tmp_path, Story().overlap(1).run(tmp_path))[1].new
+    file = tmp_path / "findings" / finding.id / "repro.yaml"
+    file.write_text(f"{CALM}name: load\n")
+
+    def run(outages, place="local", only_safety=False):
+        left = list(outages)
+
+        def replay(story, store, **_):
+            return Replay(None, trials=tuple(trial(replace(story, place=place), store, down) for down in left.pop(0)))
+
+        replays = FindingReplays(tmp_path / "findings", tmp_path, Console(quiet=True), only_safety)
+        with mock.patch.object(run_or_test, "replay", replay):
+            assert finding.id in [replayed.id for replayed in replays.run([SuiteEntry(file)], (1, 1), None)]
+        assert not left
+        entries = Story().run(tmp_path), *replays.entries
+        summary, found = night(tmp_path, *entries, only_new=True, only_safety=only_safety, replays=replays.by_finding)
+        return summary.exit, [new.signature.claim for new in found.new]
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("outages", "place"), [([[True, True]], "local"), ([[True], [True]], "local"), ([[True]], "sim")]
+)
+def test_an_outage_that_recurs_is_new_and_then_known(replaying, outages, place):
+    assert replaying(outages, place) == (Exit.VIOLATED, ["available"])
+    assert replaying([[True]], place) == (Exit.VALID, [])
+
+
+@pytest.mark.parametrize(("only_safety", "code"), [(False, Exit.UNKNOWN), (True, Exit.VALID)])
+def test_one_outage_is_no_finding_and_passes_only_if_outages_do(replaying, only_safety, code):
+    assert replaying([[True], [False]], only_safety=only_safety) == (code, [])
