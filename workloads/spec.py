@@ -65,7 +65,7 @@ class Step:
     expect: tuple[str, ...] = ()
     #: If not 0, the call is repeated for this long, and must have an expected result by then.
     within_ns: int = 0
-    #: Whether it is an outage if this acquire is retried in vain for the recovery bound.
+    #: Whether it is an outage if this acquire keeps failing for the recovery bound.
     must_serve: bool = False
     #: Its place in the list, which `script_thread_mapping` fills in.
     position: int = field(default=0, compare=False, repr=False)

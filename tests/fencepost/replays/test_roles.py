@@ -1,4 +1,4 @@
-"""A replay meets the report's situation, whoever wins the election."""
+"""A replay meets the report's situation, whichever node wins the election."""
 
 import itertools
 from dataclasses import replace
