@@ -10,9 +10,10 @@ from checker.claims import asserted, availability, fencing, leases, linearizable
 from checker.error_reasons import HELD
 from checker.history import OPEN, Operation
 from checker.lock.grant_intervals import calls_by_grant
+from checker.operations import UNCONFIRMED
 from checker.verdict import Fault
 from fencepost.diagnosis.clusters import clock_shifts
-from fencepost.diagnosis.clusters.cluster import Cluster
+from fencepost.diagnosis.clusters.cluster import Cluster, restarts
 
 #: The claims whose violation can mean that a grant vanished.
 _OF_GRANTS = (mutual_exclusion.CLAIM, release_answers.CLAIM, linearizable.CLAIM, leases.CLAIM, fencing.CLAIM)
@@ -74,7 +75,35 @@ class Incident:
             return False
         per_key = promises is not None and promises.tokens == "per-key"
         calls = self.cluster.history.by_key[write.key] if per_key else self.cluster.history.operations
-        return any(is_grant(call) and call.token == write.token and write.end < call.end <= wrong.end for call in calls)
+        again = (call for call in calls if is_grant(call) and write.end < call.end <= wrong.end)
+        if not any(call.token == write.token for call in again):
+            return False
+        return not (self._was_inherited(write, wrong) or self._successor_refused(write))
+
+    def _successor_refused(self, write: Operation) -> bool:
+        """Return whether a new leader refused a lock that only the write can have taken."""
+        cluster = self.cluster
+        takers = [call for call in cluster.history.by_key[write.key] if call.f == "acquire" and call.outcome != "fail"]
+        old = cluster.server(write) if cluster.timeline.leaders else None
+        return old is not None and any(
+            cluster.server(refusal) not in (None, old)
+            and [call for call in takers if call.index < refusal.end] == [write]
+            for refusal in filter(is_refusal, self._meanwhile)
+        )
+
+    def _was_inherited(self, write: Operation, wrong: Operation) -> bool:
+        """Return whether the leader after a crash honoured the write's grant, or a later one: no rollback."""
+        cluster = self.cluster
+        faults = cluster.between(write.end, wrong.index)
+        if not faults or not all(map(restarts, faults)):  # a deposed leader that lives on may have answered
+            return False
+        if cluster.leader_at(faults[0].start) not in faults[0].targets:
+            return False
+        crashed = cluster.in_effect_from(faults[0])
+        uses = calls_by_grant(cluster.history.by_key[write.key], ("release", "renew"))
+        later = (call for grant, own in uses.items() if write.index <= grant < faults[0].start for call in own)
+        answers = (call.completion for call in later if call.outcome == "ok" and crashed < call.index < wrong.index)
+        return any(answer is not None and UNCONFIRMED not in (answer.value or {}) for answer in answers)
 
     @cached_property
     def was_held(self) -> bool:

@@ -28,6 +28,8 @@ from workloads.step_results import ANSWERED, GRANTED
 
 #: Shorter pauses are the harness's own latency, and longer ones are rounded up to a multiple of this.
 GRAIN_S = 0.5
+#: Such a pause takes no noticeable part of this lease.
+LONG_LEASE_MS = 10_000
 #: The load that replaces a script, and how long any load runs before the first fault.
 LOAD_CLIENTS_PER_NODE, LOAD_RATE, LOAD_LEASE_MS, LEAD_IN_S = 4, 500.0, 30_000, 1.0
 
@@ -214,6 +216,9 @@ class _Story:
         if not is_last:
             return replace(step, retry_ns=retry_ns, needs=(GRANTED,) if call.is_cited else ())
         until = (ANSWER,) if retry_ns and not self._expired_lease_ns(call) else ()
+        if until and not outline.paced and dict(call.value).get("lease_ms", 0) >= LONG_LEASE_MS:
+            # One answer decides, and many services end leases only at their next periodic sweep.
+            step = replace(step, at_ns=_rounded_ns(GRAIN_S))
         return replace(step, retry_ns=retry_ns, until=until, needs=(ANSWERED,))
 
     def _is_disturbed(self, call: Call) -> bool:

@@ -31,4 +31,7 @@ class RoundCheck:
 
     def is_violated(self) -> bool:
         rules = judging.rules_of(self._scenario, self._system.tokens_span_keys, adapters.promises(self._scenario))
-        return bool(self._events and checker.check(self._events, rules.claims, rules.options).violated)
+        # Another bug must not cost a replay the rounds that its own bug needs.
+        wanted = self._scenario.reproduces.checks if self._scenario.reproduces else ()
+        claims = [claim for claim in rules.claims if claim in wanted] or rules.claims
+        return bool(self._events and checker.check(self._events, claims, rules.options).violated)

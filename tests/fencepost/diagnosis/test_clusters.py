@@ -243,3 +243,16 @@ def test_a_counter_is_not_blamed_for_grants_that_a_node_had_missed():
     faults = fault("kill", "n3", 1, 4), fault("kill", "n1 n2 n3", 5, 6)
     found = diagnosed(leader(0, "n1"), used, *faults, grant(9, 3, 1), claim="fencing")
     assert (found.name, found.cause) == ("token went back", "")
+
+
+@pytest.mark.parametrize(("answer", "name"), [("ok", "token went back"), ("fail not-held", "lost grant")])
+def test_a_repeated_token_is_no_lost_grant_if_the_new_leader_honoured_the_first(answer, name):
+    crash = grant(5, 1, 1), fault("kill", "n1", 5.04, 7), leader(6, "n3")
+    found = diagnosed(leader(0, "n1"), *crash, call(8, 1, "release 1", answer), grant(9, 3, 1), claim="fencing")
+    assert found.name == name
+
+
+def test_a_repeated_token_is_no_lost_grant_if_the_new_leader_refused_a_rival():
+    failover = grant(5, 1, 1), fault("pause", "n1", 5.04, 8), leader(6, "n3"), call(7, 2, "acquire", "fail held")
+    found = diagnosed(leader(0, "n1"), *failover, call(8.5, 1, "release 1", "ok"), grant(9, 3, 1), claim="fencing")
+    assert found.name == "token went back"

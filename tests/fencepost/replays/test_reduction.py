@@ -19,6 +19,7 @@ from fencepost.replays.reduction.retelling import retold
 from fencepost.report import bug_entry
 from fencepost.runs import runner
 from fencepost.scenario import load, override
+from fencepost.scenario.reproduces import Reproduces
 from nemesis.spec import FaultSpec
 
 LEASE = (("lease_ms", 30_000), ("wait_ms", 0))
@@ -209,3 +210,12 @@ def test_shrink_reduces_a_report_by_role_without_its_run(tmp_path):
         shrink(plan.path, out=tmp_path / "small.yaml", folder=tmp_path / "store")
     story = load(tmp_path / "small.yaml")
     assert (finished.value.code, story.nemesis, story.reproduces.seen) == (0, (), 3)
+
+
+def test_another_bug_does_not_end_the_rounds_of_a_replay(tmp_path):
+    (outline,) = OUTLINE.with_leader_cut_off_first()
+    story = retold(
+        outline, scenario(tmp_path, "grant-before-commit", "", "mutual-exclusion, progress"), 2, releases=True
+    )
+    runs = (simulate(replace(story, reproduces=Reproduces((check,)))) for check in ("mutual-exclusion", "progress"))
+    assert [len(rounds(run.events)) for run in runs] == [1, 2]
