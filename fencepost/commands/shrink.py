@@ -36,6 +36,8 @@ from fencepost.shrinking import shrink as shrinking
 from fencepost.shrinking.real_nodes import SHRINKING, Trials
 
 app = typer.Typer()
+#: The share of the time for finding a story. The rest is for removing parts of the original, if there is none.
+STORY_SHARE = 0.8
 
 
 @app.command(epilog=EPILOG)
@@ -114,8 +116,8 @@ class _Job:
     console: Console
     started: float = field(default_factory=time.monotonic)
 
-    def until(self, plan: Scenario) -> float:
-        return self.started + seconds("--for", self.limit or ("2m" if plan.place == "sim" else "30m"))
+    def until(self, plan: Scenario, share: float = 1) -> float:
+        return self.started + share * seconds("--for", self.limit or ("2m" if plan.place == "sim" else "30m"))
 
     def say(self, line: str) -> None:
         self.print(f"{time.monotonic() - self.started:6.1f} s  {line}")
@@ -145,18 +147,21 @@ def _smallest(plan: Scenario, job: _Job, jobs: int | None, *, may_simulate: bool
     if on_cluster and example is None and (plan.test is not None or is_story(plan) or not simulates):
         job.say("replaying the original until it fails")
         example = shrink_to_story.new_example(plan, job.claim, job.store, job.until(plan))
-    story = example and shrink_to_story.story_of(plan, example, job.store, job.until(plan), job.say)
+    until = job.until(plan, STORY_SHARE if plan.test is None else 1)
+    story = example and shrink_to_story.story_of(plan, example, job.store, until, job.say)
     if story:
         run = story.outcome.folder
         rate = f"{story.finding.claim} is violated in {story.rate}"
         return _Small(story.scenario, checker.read(run.history).events, story.finding, story.size, rate, folder=run)
-    if plan.test is not None or (example and time.monotonic() >= job.until(plan)):
+    if plan.test is not None:
         raise shrinking.NothingToShrinkError("no short story failed reliably in time; the original still replays")
     if example:
         job.say("no short story failed reliably; removing parts of the original instead")
     try:
         return _by_parts(replace(plan, place="sim") if simulates else plan, job, jobs)
     except shrinking.NothingToShrinkError:
+        if example and simulates:  # real nodes have shown it
+            return _by_parts(plan, job, jobs)
         if example or not (on_cluster and replays.wanted(plan)):
             raise
     # A report that names its nodes misses its bug if the simulation elects another leader.
