@@ -28,6 +28,8 @@ def add(store, scenario, number, *, verdict="valid", version="lockd 1.0", kind="
     run = store / scenario / f"2026-12-{number:02}T00-00-00Z"
     run.mkdir(parents=True)
     events = two_holders().events() if verdict == "invalid" else two_holders().events()[:3]
+    if kind == "overlap":  # after a partition it would be a lost grant too, and one diagnosis is one finding
+        events = [msgspec.structs.replace(event, value=None) if event.f == "partition" else event for event in events]
     (run / "history.jsonl").write_bytes(b"".join(msgspec.json.encode(event) + b"\n" for event in events))
     (run / "scenario.yaml").write_text("time_limit: 20s\n")
     (run / "repro.yaml").write_text("name: again\n")
