@@ -40,7 +40,7 @@ Input = tuple[Callable[..., object], tuple[Any, ...]]
 #: A batch for the disk, and the messages that wait for it.
 Write = tuple[Batch | None, list[tuple[str, Any]]]
 
-#: The time from process start until the node listens.
+#: The usual range of the time from process start until the node listens.
 BOOT_NS = (20 * MS, 150 * MS)
 
 #: The average CPU time per input.
@@ -110,6 +110,7 @@ class SimNode:
         self._term = 0
         self._leader: str | None = None
         self.draw_boot = draws
+        self.boot_ns = BOOT_NS
 
     # ---- processes
 
@@ -124,7 +125,7 @@ class SimNode:
             return
         self.life += 1
         self._booting = True
-        low, high = BOOT_NS
+        low, high = self.boot_ns
         self._loop.after(low + self.draw_boot.randrange(high - low), self._boot, self.life)
 
     def _boot(self, life: int) -> None:
@@ -165,9 +166,12 @@ class SimNode:
         if self._paused is None:
             self._flush(self.core, now)
 
-    def kill(self) -> None:
+    def kill(self, *, keeps_cache: bool = False) -> None:
+        """End the process. Unsynced writes may be lost, as in a power cut, unless the machine keeps its page cache."""
         if self.state is ProcessState.DEAD:
             return
+        if keeps_cache:
+            self._disk.sync()
         self._lost_bytes = self._disk.unsynced_bytes
         self._disk.crash(keep_nothing=self._mode in FORGETFUL)
         self._die("killed")

@@ -39,7 +39,7 @@ from cluster.places.sim.election_quorum_check import Elections
 from cluster.places.sim.lock_table_check import differences
 from cluster.places.sim.loop import VirtualLoop
 from cluster.places.sim.network import MS, PLAIN, US, Connection, Duplication, Gateway, Latency, SimLink, connect
-from cluster.places.sim.node import SimNode
+from cluster.places.sim.node import BOOT_NS, SimNode
 from cluster.places.sim.random_streams import SplitMix64, stream
 from cluster.places.simulation_options import DEFAULT_OPTIONS
 from cluster.systems.base import Address, NodeStatus, System, TakesSnapshots
@@ -54,11 +54,12 @@ STOP_POLL_S = 0.01
 
 @dataclass(frozen=True, slots=True)
 class RunConditions:
-    """The network latency, fsync latency and snapshot interval of a run, drawn once from its seed."""
+    """The network latency, fsync latency, snapshot interval and boot time of a run."""
 
     latency: Latency
     fsync: Latency
     snapshot_every: int
+    boot_ns: tuple[int, int] = BOOT_NS
 
     @classmethod
     def of(cls, seed: int) -> RunConditions:
@@ -110,6 +111,7 @@ class SimPlace:
         self._differences: tuple[str, ...] = ()
         self._reached: Coverage | None = None
         self.oddities = DEFAULT_OPTIONS
+        self.conditions = RunConditions.of(seed)
         self._elections = Elections()
 
     @staticmethod
@@ -124,7 +126,7 @@ class SimPlace:
             raise PlaceError("the place sim needs an event loop in virtual time")
         self._loop = loop
         loop.connector = self._connect
-        conditions, odd = RunConditions.of(self._seed), self.oddities
+        conditions, odd = self.conditions, self.oddities
         wished = self.system.snapshot_every if isinstance(self.system, TakesSnapshots) else None
         members = Members.of_voters({node: f"{node}:{CLIENT_PORT}" for node in self.nodes})
         for node in self.nodes:
@@ -133,6 +135,7 @@ class SimPlace:
                 wished or conditions.snapshot_every, self._elections, odd,
             )  # fmt: skip
             self._nodes[node].reached = self._reached
+            self._nodes[node].boot_ns = conditions.boot_ns
         for source in self.nodes:
             for target in self.nodes:
                 if source != target:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cluster import places
 from cluster.registry import UnknownNameError
 from fencepost.scenario import fault_plan
 from fencepost.scenario.model import Scenario
@@ -16,13 +15,12 @@ def problems(scenario: Scenario) -> Iterator[Problem]:
     for count, (field, spec) in enumerate(walks.items()):
         try:
             usable = fault_plan.walkable(scenario)
-            simulated = places.loop_factory(scenario.place) is not None
         except UnknownNameError:  # reported elsewhere
             return
         if count or spec.every_ns is not None:
             yield Problem(f"{field}.pace", "a second or repeated fault with this pace", "one, with `at` and `for`")
-        if simulated or scenario.nodes < 2:
-            yield Problem(f"{field}.pace", "cluster", "timer, or two or more real nodes")
+        if scenario.nodes < 2:
+            yield Problem(f"{field}.pace", "cluster", "timer, or two or more nodes")
         unusable = [kind for kind in spec.named_kinds if kind not in usable]
         if unusable or not spec.named_kinds:
             yield Problem(f"{field}.kinds", ", ".join(unusable) or "none", f"some of {', '.join(usable)}")
