@@ -13,6 +13,9 @@ Rules.
 5. A fault without evidence of its effect is undone immediately and recorded as `skipped`, with the reason.
 6. The restart of a killed client is not a step: it runs the user's code, which may be waiting for another fault to
    heal. Only a fault that names that client waits for it. In the final healing, clients restart last.
+7. A timed fault ends as planned, but stays for at least half its duration once it has taken effect. On a busy machine
+   its injection, or the wait for its turn, can use up all of it. A simulation keeps to its plan, so that stored seeds
+   give the same histories.
 """
 
 from __future__ import annotations
@@ -103,7 +106,9 @@ class Nemesis:
         injectors: Iterable[FaultInjector] = (),
         clock_bound: ClockBound = EXACT,
         signals: Signals | None = None,
+        simulated: bool = False,
     ) -> None:
+        self._simulated = simulated
         self._signals = signals or Signals()
         self._injectors = {injector.kind: injector for injector in [*built_in(place, clock_bound), *injectors]}
         self._place = place
@@ -262,13 +267,19 @@ class Nemesis:
                 await self._last(planned, fault)
         elif fault is not None:
             # A fault that waited for its trigger keeps its full duration.
-            await self._sleep_until(planned.end_ns + late_ns)
+            await self._sleep_until(max(planned.end_ns + late_ns, self._earliest_end_ns(planned)))
         elif planned.id in self._active:
             fault = self._active[planned.id].fault  # skipped, and not undone
         else:
             return
         on_over()
         await self.heal(fault)
+
+    def _earliest_end_ns(self, planned: PlannedFault) -> int:
+        """Return the time of the plan until which a fault that has just taken effect must stay, by rule 7."""
+        if self._simulated:
+            return 0
+        return min(self._clock() - self._started_ns + planned.spec.for_ns // 2, self._time_limit_ns)
 
     def _turn(self, injector: FaultInjector) -> contextlib.AbstractAsyncContextManager[object]:
         """Return the lock that serialises injections and healings; a no-op if the injector needs no serialisation."""

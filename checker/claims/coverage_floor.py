@@ -11,11 +11,13 @@ after scripted steps, because a script may be about acquires that fail. A script
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import takewhile
 
 from checker import run_warnings, story
 from checker.claims.coverage import FAULT_KINDS, FLOOR_KEYS
 from checker.error_reasons import Reason
 from checker.events import NEMESIS, Event
+from checker.faults.traits import Effect, traits
 from checker.operations import OPEN, Operation
 from checker.options import ANY_FAULT, Options, Plan
 from checker.timeline import Timeline
@@ -32,7 +34,7 @@ def measure(
 ) -> dict[str, int]:
     """Return a count for each of `FLOOR_KEYS`. `events` must include the nemesis's."""
     plan = options.plan or Plan()
-    final = OPEN if plan.scripted else _final_phase(events)
+    final = OPEN if plan.scripted else _phase(events, "final")
     expires = options.promises is None or options.promises.lease == "ends"
     found = dict.fromkeys(FLOOR_KEYS, 0)
     for operations in by_key:
@@ -42,7 +44,7 @@ def measure(
             one.f == "release" and (one.outcome == "ok" or one.reason is Reason.STEPPED_DOWN) for one in operations
         )
         found["contended"] += _contended(workload, plan.clients, expires=expires)
-    found["fault_kinds"] = len(_effective_kinds(timeline))
+    found["fault_kinds"] = len(_effective_kinds(events, timeline))
     return found
 
 
@@ -98,13 +100,13 @@ def _ends_while_held(operations: Sequence[Operation], events: Sequence[Event]) -
 
     A complete run is recognised by its final phase.
     """
-    return {one.f for one in operations} == {"acquire"} and _final_phase(events) == OPEN
+    return {one.f for one in operations} == {"acquire"} and _phase(events, "final") == OPEN
 
 
-def _final_phase(events: Sequence[Event]) -> int:
-    """Return the index of the event that starts the final phase, or OPEN (beyond every index) if there is none."""
+def _phase(events: Sequence[Event], name: str) -> int:
+    """Return the index of the event that starts a phase, or OPEN (beyond every index) if there is none."""
     phases = (event for event in reversed(events) if event.process == NEMESIS and event.f == "phase")
-    return next((event.index for event in phases if (event.value or {}).get("name") == "final"), OPEN)
+    return next((event.index for event in phases if (event.value or {}).get("name") == name), OPEN)
 
 
 def _contended(operations: Sequence[Operation], clients: int | None, *, expires: bool) -> int:
@@ -133,8 +135,15 @@ def _most_frequent_error(operations: Sequence[Operation], f: str) -> str:
     return errors[0][0] if errors else f"the workload never called {f}"
 
 
-def _effective_kinds(timeline: Timeline) -> set[str]:
-    return {fault.kind for fault in timeline.faults if fault.took_effect}
+def _effective_kinds(events: Sequence[Event], timeline: Timeline) -> set[str]:
+    """Return the kinds of fault that took effect. A clock moves as its injection ends, which may be after the load."""
+    recovery = _phase(events, "recovery")
+    after_load = takewhile(lambda event: event.index > recovery, reversed(events))
+    actions = (event.value or {} for event in after_load if event.process == NEMESIS)
+    late = [action.get("fault") for action in actions if action.get("action") == "injected"]
+    shifts = (fault for fault in timeline.faults if traits(fault.kind).effect is Effect.SHIFTS_CLOCK)
+    missed = {fault.id for fault in shifts if fault.id in late}
+    return {fault.kind for fault in timeline.faults if fault.took_effect and fault.id not in missed}
 
 
 def _missing_faults(
@@ -143,7 +152,7 @@ def _missing_faults(
     """Yield each planned kind of fault that never took effect and why, unless an explicit minimum waives it."""
     if "fault_kinds" in minimums or minimums.get("faults") == 0:
         return
-    effective = _effective_kinds(timeline)
+    effective = _effective_kinds(events, timeline)
     waived = {kind for name, kinds in FAULT_KINDS.items() if minimums.get(name) == 0 for kind in kinds}
     skips = run_warnings.skipped_faults(events)
     waived |= {kind for _, kind, reason in skips if plan.scripted and reason.endswith(run_warnings.ALREADY_LEADS)}

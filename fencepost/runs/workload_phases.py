@@ -132,6 +132,7 @@ class RecordedPhases:
             ],
             signals=signals,
             clock_bound=_clock_bound(scenario),
+            simulated=not real,
         )
         self._director: Director | None = None
         if directed:

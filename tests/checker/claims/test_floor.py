@@ -16,6 +16,7 @@ RAISES = "".join(f"{n} acquire a\n{n} info raised {name}Error: port {n}\n" for n
 FINAL = 'nemesis phase {"name": "final"}\n'
 PAUSED = 'nemesis pause {"fault": "f1", "action": "injected", "evidence": "state T"}\n'
 SKIPPED = 'nemesis kill {"fault": "f2", "action": "skipped", "reason": "no leader"}\n'
+SHIFTED, RECOVERY = PAUSED.replace("pause", "clock"), FINAL.replace("final", "recovery")
 TWO = Plan(clients=2)
 FAULTS = Plan(clients=2, faults=("pause", "kill"))
 NO_CONTENTION = "no two clients competed"
@@ -50,6 +51,8 @@ NO_CONTENTION = "no two clients competed"
         (CONTENDED + PAUSED + SKIPPED, FAULTS, {"kills": 0}, None),
         (CONTENDED + PAUSED, FAULTS, {"fault_kinds": 1}, None),
         (CONTENDED, FAULTS, {"faults": 0}, None),
+        (SHIFTED + CONTENDED + RECOVERY, Plan(faults=("clock",)), {}, None),
+        (CONTENDED + RECOVERY + SHIFTED, Plan(faults=("clock",)), {}, "no clock fault took effect"),
         (CONTENDED + SKIPPED, Plan(faults=("random",)), {}, "no random fault took effect: no leader"),
         (CONTENDED + SKIPPED + PAUSED, Plan(faults=("random",)), {}, None),
     ],

@@ -1,0 +1,60 @@
+"""A timed fault is not healed as soon as it takes effect, however long that took."""
+
+import asyncio
+from unittest import mock
+
+import pytest
+
+from cluster.places.sim.loop import VirtualLoop
+from nemesis.injector import Fault
+from nemesis.nemesis import Nemesis
+from nemesis.schedule import plan
+from tests.nemesis.arena import MS, fault
+
+LIMIT_MS = 10_000
+
+
+class SlowInjector:
+    def __init__(self, kind, takes_ms):
+        self.kind, self.takes_ms = kind, takes_ms
+
+    async def prepare(self, planned):
+        return Fault(planned.id, self.kind, ("n1",), {}, planned.spec, self.kind)
+
+    async def apply(self, _):
+        await asyncio.sleep(self.takes_ms / 1000)
+
+    async def undo(self, _): ...
+
+    async def confirm(self, _): ...
+
+
+@pytest.mark.parametrize(
+    ("takes_ms", "simulated", "ends_ms"),
+    [
+        (100, False, [2000, 1500]),
+        (1990, False, [2990, 2490]),
+        (5000, False, [6000, 5500]),
+        (9800, False, [LIMIT_MS, LIMIT_MS]),
+        (1990, True, [2000, 1990]),
+    ],
+)
+def test_a_slow_fault_and_the_one_that_waits_for_it_keep_half_their_time(takes_ms, simulated, ends_ms):
+    loop, times_ms = VirtualLoop(), {}
+
+    def record(_process, _type, kind, *, value):
+        times_ms[kind, value["action"]] = round(loop.now / MS)
+
+    specs = fault("clock", ("n1",), lasts=2000), fault("pause", ("n1",), at=500, lasts=1000)
+    nemesis = Nemesis(
+        mock.MagicMock(nodes=("n1",)),
+        plan(specs, 1, LIMIT_MS * MS),
+        record=record,
+        ledger=mock.Mock(),
+        clock=lambda: loop.now,
+        time_limit_ns=LIMIT_MS * MS,
+        injectors=[SlowInjector("clock", takes_ms), SlowInjector("pause", 0)],
+        simulated=simulated,
+    )
+    loop.run_until_complete(nemesis.run())
+    assert [times_ms[spec.fault, "heal"] for spec in specs] == ends_ms
