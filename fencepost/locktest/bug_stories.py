@@ -7,7 +7,6 @@ that found it stays in its own directory.
 from __future__ import annotations
 
 import dataclasses
-import logging
 import time
 from collections.abc import Callable, Collection
 from functools import partial
@@ -29,8 +28,6 @@ from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.results.stored_run import StoredRun
 
-logger = logging.getLogger(__name__)
-
 #: The share of its remaining time that a test gives up for stories, once it has found a bug that needs one.
 SHARE = 0.4
 
@@ -41,6 +38,7 @@ class BugStories:
         self._is_replay = search is not None and search.until is not None
         self._folder = folder
         self._stories: dict[str | None, Reduced | None] = {}
+        self._errors: dict[str | None, str | None] = {}
 
     def wanted(self, result: LockTestResult, log: RunLog, known: Collection[str]) -> list[tuple[Failure, Outcome]]:
         """Return the failures that need a story, one for each entry, with their runs. Those in `known` have one."""
@@ -68,10 +66,9 @@ class BugStories:
             base = dataclasses.replace(run.scenario, name=name)
             reduction = Reduction(base, finding, min(until, time.monotonic() + BUDGET_S), lambda line: say(f"  {line}"))
             target = partial(self._folder.cases.joinpath, name)
-            try:
+            with reduction.guarded():
                 self._stories[failure.id] = reduction.of(run.folder, self._folder.path, target)
-            except Exception:  # the bug stands without its story
-                logger.exception("%s could not be reduced", failure.id)
+            self._errors[failure.id] = reduction.error
             interrupts.first = interrupts.first or reduction.signal
 
     def write_reports(self, result: LockTestResult) -> None:
@@ -94,7 +91,7 @@ class BugStories:
             return failure
         if (story := self._stories[failure.id]) is None:
             hint = f"no short one failed reliably in time; `fencepost shrink {failure.id}` tries for longer"
-            return replace(failure, rows=(*failure.rows, ("Story", hint)))
+            return replace(failure, rows=(*failure.rows, ("Story", self._errors.get(failure.id) or hint)))
         return _shown_by(failure, story, self._folder.path)
 
 

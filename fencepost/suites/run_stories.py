@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
@@ -22,8 +21,6 @@ from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.store import layout
 from fencepost.stored_results import finding_of
-
-logger = logging.getLogger(__name__)
 
 
 class _Bug(NamedTuple):
@@ -78,18 +75,20 @@ class RunStories:
         until = min(until, time.monotonic() + stored.BUDGET_S)
         violation = finding_of(bug.violation.evidence, signature.claim)
         reduction = stored.Reduction(base, violation, until, lambda line: self.say(f"  {line}"))
-        story = None
+        example = None
         try:
-            story = reduction.of(bug.run, bug.run.path, lambda: layout.create(self.store, base.name, link=False).path)
-            if story is not None and story.finding.claim != signature.claim:
-                story.lend_to(bug.run)
-                story = None
+            with reduction.guarded():
+                story = reduction.of(
+                    bug.run, bug.run.path, lambda: layout.create(self.store, base.name, link=False).path
+                )
+                if story is not None and story.finding.claim != signature.claim:
+                    story.lend_to(bug.run)
+                elif story is not None:
+                    example = str(story.outcome.folder.path)
         except KeyboardInterrupt:
             self.interrupted = True
-        except Exception:  # the bug stands without its story
-            logger.exception("%s could not be reduced", signature.id)
         self.interrupted |= reduction.signal is not None
-        return None if story is None else str(story.outcome.folder.path)
+        return example
 
 
 def needs_story(scenario: Scenario) -> bool:

@@ -7,7 +7,7 @@ import logging
 import shutil
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -96,7 +96,8 @@ def violation(results: checker.Results | None, claim: str, cited: tuple[int, ...
 class Reduction:
     """The reduction of one violation, on the cluster of `scenario`. It ends by `until`, on `time.monotonic`.
 
-    `signal` names the signal that ended it, if any. It keeps what it had found by then.
+    `signal` names the signal that ended it, if any. It keeps what it had found by then. `error` describes the
+    exception that ended it within `guarded`.
     """
 
     def __init__(self, scenario: Scenario, finding: Finding, until: float, say: Callable[[str], object]) -> None:
@@ -107,10 +108,21 @@ class Reduction:
         self._say = say
         self._durations_s: list[float] = []
         self.signal: str | None = None
+        self.error: str | None = None
 
     @property
     def runs(self) -> int:
         return len(self._durations_s)
+
+    @contextlib.contextmanager
+    def guarded(self) -> Iterator[None]:
+        """Report an exception instead of raising it: the bug stands without its story."""
+        try:
+            yield
+        except Exception as problem:
+            logger.exception("%s could not be written", self._base.name)
+            self.error = f"the reduction failed in Fencepost ({type(problem).__name__}: {problem})"
+            self._say(self.error)
 
     def of(self, original: RunFolder, scratch: Path, target: Callable[[], Path]) -> Reduced | None:
         """Return the story of the run `original`, which stays as it is, and move a run of it to `target()`.

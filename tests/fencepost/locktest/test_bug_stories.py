@@ -1,0 +1,133 @@
+"""Which bugs of a test or a suite are reduced, and what becomes of them if that succeeds, finds nothing, or fails."""
+
+import dataclasses
+import math
+from datetime import UTC, datetime
+from types import SimpleNamespace
+from unittest import mock
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from fencepost.findings import storage
+from fencepost.locktest.bug_stories import BugStories
+from fencepost.locktest.results.result import Failure
+from fencepost.replays.reduction import stored
+from fencepost.replays.reduction.stored import Reduced, Reduction
+from fencepost.report import bug_entry
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.outcome import Outcome
+from fencepost.scenario import read
+from fencepost.scenario.reproduces import Reproduces
+from fencepost.stored_results import results_of
+from fencepost.suites.run_stories import RunStories
+from tests.fencepost.suites.made_up_runs import Story
+
+SCENARIO = """
+name: load
+place: local
+nodes: 3
+time_limit: 5s
+workload: {kind: mutex, clients: 3, keys: 1, rate: 10/s, lease: 2s, hold: 10ms}
+"""
+CLAIM = "mutual-exclusion"
+
+
+class Result(msgspec.Struct):
+    failures: list[Failure]
+
+    @property
+    def parts(self):
+        return [part for failure in self.failures for part in failure.parts]
+
+
+def outcome(store, story, name):
+    entry = story.run(store, name=name)
+    folder = RunFolder(entry.folder)
+    folder.repro.write_text(SCENARIO.replace("load", name, 1))
+    bug_entry.write(folder.path, [bug_entry.BugEntry(CLAIM, "", when=name)])
+    return Outcome(read(folder.repro), folder, results_of(entry.results))
+
+
+class FailedTest:
+    """A test with two bugs in one run."""
+
+    def __init__(self, folder, search=None, **scenario):
+        self.run = outcome(folder, Story().overlap(1), "original")
+        self.run = dataclasses.replace(self.run, scenario=dataclasses.replace(self.run.scenario, **scenario))
+        self.place = self.run.folder.path.relative_to(folder).as_posix()
+        self.result = Result([Failure(CLAIM, None, "original", "", (), self.place, id=id) for id in "ab"])
+        self.stories = BugStories(SimpleNamespace(spec=SimpleNamespace(search=search)), RunFolder(folder))
+        self.interrupts, self.said = SimpleNamespace(first=None), []
+
+    def wanted(self, known=()):
+        attempt = SimpleNamespace(outcome=self.run, relative_to=lambda _: self.place)
+        return self.stories.wanted(self.result, SimpleNamespace(runs=[SimpleNamespace(attempt=attempt)]), known)
+
+    def reduced(self, effect, until=math.inf):
+        with mock.patch.object(Reduction, "of", autospec=True, side_effect=effect) as self.reductions:
+            self.stories.find(self.wanted(), until, self.interrupts, self.said.append)
+        return self.stories.applied_to(self.result)
+
+
+def story_of(store, history, claim):
+    run = outcome(store, history, "story")
+    scenario = dataclasses.replace(run.scenario, reproduces=Reproduces((claim,)))
+    return Reduced(scenario, run, stored.violation(run.results, claim), "2 calls", "3 of 3 runs")
+
+
+def test_only_a_new_bug_of_a_cluster_needs_a_story(tmp_path):
+    test = FailedTest(tmp_path)
+    assert [failure.id for failure, _ in test.wanted(known=["a"])] == ["b"]
+    first, second = test.result.failures
+    for tolerated, wanted in ((None, "a"), ("accepted", "b")):
+        test.result = Result([replace(first, tolerated=tolerated, also=(second,))])
+        assert [failure.id for failure, _ in test.wanted()] == [wanted]
+    assert FailedTest(tmp_path, nodes=1).wanted() == []
+    assert FailedTest(tmp_path, search=SimpleNamespace(until="a bug")).wanted() == []
+
+
+def test_a_story_becomes_the_example_of_its_bug_only(tmp_path):
+    test, story = FailedTest(tmp_path), story_of(tmp_path, Story().overlap(2), CLAIM)
+    told, untold = test.reduced([story, None]).failures
+    assert (told.id, told.title, tmp_path / told.folder) == ("a", "story", story.outcome.folder.path)
+    assert replace(untold, rows=()) == test.result.failures[1]
+    assert "shrink b" in dict(untold.rows)["Story"]
+
+
+def test_a_story_that_violates_another_check_becomes_only_the_replay(tmp_path):
+    test = FailedTest(tmp_path)
+    result = test.reduced([story_of(tmp_path, Story().stale_token(2), "fencing"), None])
+    test.stories.write_reports(result)
+    assert (result.failures[0].folder, read(test.run.folder.repro).name) == (test.place, "story")
+
+
+def test_no_reduction_starts_after_a_signal_or_the_deadline(tmp_path):
+    test = FailedTest(tmp_path)
+    test.reduced([], until=0)
+    assert test.reductions.call_count == 0
+    test.reduced(lambda reduction, *_: setattr(reduction, "signal", "SIGINT"))
+    assert (test.reductions.call_count, test.interrupts.first) == (1, "SIGINT")
+
+
+def test_an_exception_is_shown_with_its_bug_and_spares_the_next(tmp_path):
+    test = FailedTest(tmp_path)
+    failed, told = test.reduced([KeyError("n7"), story_of(tmp_path, Story().overlap(2), CLAIM)]).failures
+    assert (failed.folder, told.title) == (test.place, "story")
+    assert "KeyError: 'n7'" in dict(failed.rows)["Story"]
+    assert "KeyError: 'n7'" in "".join(test.said)
+
+
+@pytest.mark.parametrize("problem", [KeyError("n7"), KeyboardInterrupt()])
+def test_a_suite_shows_an_exception_and_keeps_the_run(tmp_path, problem):
+    entry, said = Story().overlap(1).run(tmp_path), []
+    entry.file.write_text(SCENARIO)
+    stories = RunStories(tmp_path, said.append)
+    planned = SimpleNamespace(load=lambda: read(entry.file))
+    filed = storage.update(tmp_path / "findings", [entry], datetime.now(UTC).strftime(storage.TIME_FORMAT))
+    stories.note(planned, entry, filed, tmp_path / "findings")
+    with mock.patch.object(Reduction, "of", side_effect=problem):
+        assert list(stories.added_to([entry], math.inf)) == [entry]
+    is_error = isinstance(problem, KeyError)
+    assert ("KeyError: 'n7'" in "".join(said), stories.interrupted) == (is_error, not is_error)
