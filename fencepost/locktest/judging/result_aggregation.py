@@ -7,7 +7,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from checker.claims.catalog import EXCLUSION
+from checker.claims.catalog import EXCLUSION, OF_NODES
 from checker.faults.known_limits import LIMITS, declaration
 from checker.severity import is_safety, worst_first
 from cluster.libraries.adapter_metadata import CLOCKS, SECOND_RELEASE
@@ -173,13 +173,17 @@ def _check(check: BasicCheck, log: RunLog) -> CaseResult:
 
 
 def _table(subject: LockUnderTest, cases: Sequence[CaseResult], missing: dict[str, str]) -> dict[str, dict[str, State]]:
+    # No scenario needs to list these: a history's events imply them.
+    implied = {claim for case in cases for claim in OF_NODES if claim in case.guarantees}
+    checks = {*subject.base.checks, *implied}
+
     def cell(row: str, claim: str) -> State:
-        if claim not in subject.base.checks:
+        if claim not in checks:
             return State.NOT_PROMISED
         state = State.worst(case.guarantees[claim] for case in cases if case.fault == row and claim in case.guarantees)
         return State.NOT_EXERCISED if state is State.HELD and row in missing else state
 
-    claims = sorted({*subject.base.checks, *subject.adapter.unpromised} - {SECOND_RELEASE, CLOCKS}, key=worst_first)
+    claims = sorted({*checks, *subject.adapter.unpromised} - {SECOND_RELEASE, CLOCKS}, key=worst_first)
     rows = [baseline_cases.NO_FAULT, *(fault.row for fault in request_cases.FAULTS), *standard_cases.ROWS]
     rows += [*server_cases.ROWS, *(case.fault for case in cases if case.fault != BASICS)]
     if subject.spec.search is not None:

@@ -304,3 +304,18 @@ def test_a_test_whose_time_ended_before_its_evidence_does_not_pass(tmp_path, cut
     else:
         test_state.log.add_basics([CheckResult("a waiter", "is never served", CheckStatus.WRONG)])
     assert test_state.summarize(lock, tmp_path, "redis", 1, [], Tolerance()).exit_code in (2, 3)
+
+
+@pytest.mark.parametrize(
+    ("event", "columns"),
+    [
+        ("", {}),
+        ('nemesis logs-read {"lines": 3}', {"logs": "held"}),
+        ('nemesis logged {"node": "n1", "text": "BUG", "message": "BUG"}', {"logs": "broken"}),
+        ('nemesis exit {"node": "n1", "says": "n1 exited with code 1"}', {"crashes": "broken"}),
+    ],
+)
+def test_a_check_that_only_the_history_implies_has_a_column(tmp_path, event, columns):
+    result = library_result(tmp_path, {"holder-killed": f"{FINE}\n{event}"}, ("holder-killed",))
+    row = result.guarantees["client killed"]
+    assert {claim: row[claim] for claim in ("logs", "crashes") if claim in result.claims} == columns
