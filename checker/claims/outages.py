@@ -280,10 +280,9 @@ class Outages:
     def _of_outages(self, who: str, outages: Collection[_Outage], **data: Any) -> Finding:
         first = min(outages, key=lambda outage: outage.start)
         seconds = (first.last.last_time - first.start) / NANOSECONDS
-        headline = (
-            f"{who} granted no lock for {seconds:.1f} s, although no fault was active;"
-            f" the limit is {self._options.recovery_s_max:g} s"
-        )
+        follows_fault = any(fault.start <= first.start for fault in self._impacts.all)
+        when = "after a fault had ended" if follows_fault else "without a fault"
+        headline = f"{who} granted no lock for {seconds:.1f} s {when}; the limit is {self._options.recovery_s_max:g} s"
         finding = self._finding(headline, sorted(first.calls, key=lambda call: call.last_time), seconds=seconds, **data)
         return self._judged(finding, [(outage.last.node, outage.start, outage.last.last_time) for outage in outages])
 

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from checker import Finding, History
 from checker.history import Event
+from checker.severity import is_safety
 from checker.timeline import Timeline
 from checker.verdict import name_fault
 from cluster.wire.log import Record
@@ -53,9 +54,21 @@ class LibraryRun:
         return Blame(finding, self._history, self._wire, self._clients, on_files=on_files)
 
 
-def entry_of(finding: Finding, told: Explanation, blame: Blame | None) -> BugEntry:
+def _when(finding: Finding, told: Explanation, events: Sequence[Event]) -> str:
+    """Return the faults during a violation. An outage counts only from a fault's end, so it gets the last one."""
     faults = [name_fault(fault.kind, fault.targets, fault.cuts) for fault in finding.faults if fault.took_effect]
-    when = "; ".join(dict.fromkeys(faults)) or "no fault was active"
+    if faults:
+        return "; ".join(dict.fromkeys(faults))
+    start = min(told.cited, default=finding.data.get("index", 0))
+    earlier = [fault for fault in Timeline.of(events).faults if fault.took_effect and fault.start < start]
+    if is_safety(finding.claim) or not earlier:
+        return "no fault was active"
+    last = max(earlier, key=lambda fault: fault.end or start)
+    return f"after the {name_fault(last.kind, last.targets, last.cuts)}"
+
+
+def entry_of(finding: Finding, told: Explanation, blame: Blame | None, events: Sequence[Event] = ()) -> BugEntry:
+    when = _when(finding, told, events)
     entry = BugEntry(told.claim, vocabulary.plain(told.headline), when=when, diagram=told.requests)
     if blame is None or (mistake := mistakes.recognize(blame)) is None:
         return replace(entry, hint=finding.data.get("advice", ""))

@@ -95,7 +95,7 @@ def entry_of(
     else:
         on_files = folder.section("system").get("name") == "files"
         blame = run_entries.LibraryRun(events, stored.wire).blame_of_script(finding, on_files=on_files)
-    entry = run_entries.entry_of(finding, told, blame)
+    entry = run_entries.entry_of(finding, told, blame, events)
     if blame is not None and root is not None:
         entry = run_entries.of_script(entry, blame, Traces(folder), root)
         if entry.where and not entry.cause:

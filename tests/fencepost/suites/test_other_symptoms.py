@@ -64,3 +64,12 @@ def test_an_outage_that_recurs_is_new_and_then_known(replaying, outages, place):
 @pytest.mark.parametrize(("only_safety", "code"), [(False, Exit.UNKNOWN), (True, Exit.VALID)])
 def test_one_outage_is_no_finding_and_passes_only_if_outages_do(replaying, only_safety, code):
     assert replaying([[True], [False]], only_safety=only_safety) == (code, [])
+
+
+@pytest.mark.parametrize(("kill_s", "is_named"), [(2, True), (80, False)])
+def test_a_filed_outage_names_the_fault_that_it_followed(tmp_path, kill_s, is_named):
+    story = Story().fault("pause", 0.5, 1).fault("kill", kill_s, kill_s + 1)
+    for second in range(10, 70):
+        story.call(second * 1000, 5, 1, "acquire", ASKED, "fail", key="free")
+    (finding,) = night(tmp_path, story.run(tmp_path, claims=("available",)))[1].new
+    assert ("kill of n1" in finding.shown.when, "pause" in finding.shown.when) == (is_named, not is_named)
