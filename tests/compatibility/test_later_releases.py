@@ -78,7 +78,7 @@ def test_json_output_keeps_its_keys(release, project, command):
     assert not set(THEN[release]["json"][command]) - interface.keys(json.loads(done.stdout))
 
 
-@pytest.mark.parametrize("release", first_quick([*THEN][::-1], 4))
+@pytest.mark.parametrize("release", first_quick([*THEN][::-1], 1))
 @pytest.mark.parametrize("option", first_quick(["--fail-on=new", "--accepted=accepted.yaml"], 1))
 def test_a_stored_finding_is_still_known(project, option):
     before = set(project.glob("store/findings/*/repro.yaml"))

@@ -6,7 +6,7 @@ A new engine or command gets a column here. `test_availability` has further vari
 import json
 import shutil
 from copy import deepcopy
-from itertools import pairwise
+from itertools import cycle, pairwise
 from pathlib import Path
 
 import msgspec
@@ -46,14 +46,17 @@ PLANTED = {
     "one-crash": (CRASH, None, 1),
 }
 #: A command, and the recording that it gets. Nights search, and releases are tested.
-COLUMNS = [
-    ("test", "test"),
-    ("fuzz", "fuzz"),
-    ("suite", "fuzz"),
-    ("audit", "test"),
-    pytest.param("suite", "test", marks=pytest.mark.slow),
-    pytest.param("audit", "fuzz", marks=pytest.mark.slow),
-]
+USUAL_COLUMNS = [("fuzz", "fuzz"), ("suite", "fuzz"), ("audit", "test"), ("test", "test")]
+COLUMNS = [*USUAL_COLUMNS, ("suite", "test"), ("audit", "fuzz")]
+
+
+def cells(rows):
+    """Return every cell of these rows. `make test` gets a diagonal, which has each row and each command."""
+    return [
+        pytest.param(row, *column, marks=() if column == quick else pytest.mark.slow)
+        for row, quick in zip(rows, cycle(USUAL_COLUMNS))
+        for column in COLUMNS
+    ]
 
 
 @pytest.fixture(scope="session")
@@ -91,8 +94,7 @@ def noticed(history, scenario, folder):
     return {item.kind for item in (*items, *second_opinion.read_silences(path, patience_s=patience_s))}
 
 
-@pytest.mark.parametrize(("command", "engine"), COLUMNS)
-@pytest.mark.parametrize("row", table.ROWS)
+@pytest.mark.parametrize(("row", "command", "engine"), cells(table.ROWS))
 def test_a_recorded_lock(row, command, engine, source, tmp_path):
     code, claims, items = RECORDED[row]
     recording = table.load(row, engine)
@@ -109,7 +111,7 @@ def test_a_recorded_lock(row, command, engine, source, tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("row", "engine"), first_quick([(row, engine) for row in reversed(table.ROWS) for engine in ("test", "fuzz")], 1)
+    ("row", "engine"), first_quick([(row, engine) for row in reversed(table.ROWS) for engine in ("fuzz", "test")], 1)
 )
 def test_the_replay_of_a_recorded_lock(row, engine, source, tmp_path):
     """The column `repro`: each bug's file, or that of a case which passed, gets the same histories again."""
@@ -140,8 +142,7 @@ def has_faults(run):
     return run["sort"] == table.FAULTS or run["sort"].startswith("cluster.")
 
 
-@pytest.mark.parametrize(("command", "engine"), COLUMNS)
-@pytest.mark.parametrize("row", PLANTED)
+@pytest.mark.parametrize(("row", "command", "engine"), cells(PLANTED))
 def test_a_false_pass(row, command, engine, source, tmp_path):
     text, failure, code = PLANTED[row]
     runs = []
