@@ -10,7 +10,7 @@ TIMEOUT_S = 3
 
 
 class NotGrantedError(Exception):
-    """No grant reached the client. lockd promises to release a grant that its client has not acknowledged."""
+    """No grant reached the client. Its node releases an unacknowledged grant, but cannot once it has died."""
 
 
 class UnknownOutcomeError(Exception):
@@ -33,12 +33,13 @@ class Lockd:
         return self.client
 
     async def acquire(self, key: str, lease_s: float, wait_s: float) -> tuple[str, int] | None:
-        reply = await (await self.connected()).acquire(key, round(lease_s * 1000), round(wait_s * 1000))
+        client = await self.connected()
+        reply = await client.acquire(key, round(lease_s * 1000), round(wait_s * 1000))
         if reply.type == "fail" and reply.error in ("held", "timeout"):
             return None
-        if reply.token is None:
+        if reply.token is None and (reply.type == "fail" or client.connected):
             raise NotGrantedError(reply.error)
-        if reply.type != "ok":
+        if reply.type != "ok" or reply.token is None:
             raise UnknownOutcomeError(reply.error)
         return key, reply.token
 
