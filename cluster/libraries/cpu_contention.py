@@ -8,11 +8,13 @@ counts too, because it timestamps the answers, and because it is the only sign t
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import os
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
-from typing import NamedTuple
 
 from cluster.libraries import process_tree
+from cluster.libraries.polled_file import PolledFile
 from cluster.places.processes.cpu_quota import cpu_time_ns
 from cluster.ticks import TICK_S, each_tick
 
@@ -39,7 +41,10 @@ class RunQueueSamples:
         looks = self._looks
         while len(looks) > 1 and looks[1][0] <= now_s - WITHIN_S:
             looks.popleft()
-        grown = (total - then.get(thread, total) for _, then in looks for thread, total in waited_s.items())
+        earliest = dict(waited_s)  # totals only grow, so a thread's first sample is its smallest
+        for _, then in reversed(looks):
+            earliest.update(then)
+        grown = [total - earliest[thread] for thread, total in waited_s.items()]
         longest_s, busy_s = max(grown, default=0.0), 0.0
         if longest_s >= WAITED_S:
             # A wait is counted when it is over, so it may have begun before the first of these samples.
@@ -49,10 +54,47 @@ class RunQueueSamples:
         return busy_s
 
 
-class _Process(NamedTuple):
-    root: int
-    used_ns: int
-    schedstats: Mapping[int, str]
+class _Thread:
+    def __init__(self, pid: int, thread: str) -> None:
+        self.id = int(thread)
+        self.waited_s = 0.0
+        self.children = PolledFile(f"/proc/{pid}/task/{thread}/children")
+        self._schedstat = PolledFile(f"/proc/{pid}/task/{thread}/schedstat")
+        self._counters = b""
+
+    def sample(self) -> bool:
+        """Update `waited_s`, and return whether the thread has run since the last call. Raises OSError."""
+        counters = self._schedstat.read()
+        if counters == self._counters:
+            return False
+        self._counters = counters
+        self.waited_s = int(counters.split()[1]) / 1e9
+        return True
+
+
+class _Process:
+    def __init__(self, pid: int) -> None:
+        self.threads: dict[str, _Thread] = {}
+        self._pid = pid
+        self._used_ns = -1
+
+    def sample(self) -> list[int]:
+        """Update `threads`, and return the children that may be new. Raises OSError if the process has exited."""
+        before_ns, self._used_ns = self._used_ns, cpu_time_ns(self._pid)
+        if self._used_ns == before_ns:
+            return []
+        known, self.threads = self.threads, {}
+        children: list[int] = []
+        for name in os.listdir(f"/proc/{self._pid}/task"):
+            thread = known.get(name) or _Thread(self._pid, name)
+            try:
+                # A thread that ends leaves its children to the first one.
+                if (thread.sample() or thread.id == self._pid) and process_tree.LISTS_CHILDREN:
+                    children += map(int, thread.children.read().split())
+            except OSError:  # it has just ended
+                continue
+            self.threads[name] = thread
+        return children if process_tree.LISTS_CHILDREN else process_tree.children(self._pid)
 
 
 class TreeWaits:
@@ -63,35 +105,32 @@ class TreeWaits:
     """
 
     def __init__(self) -> None:
-        self._processes: dict[int, _Process] = {}
+        self._trees: dict[int, dict[int, _Process]] = {}
 
     def seconds(self, roots: Iterable[int]) -> dict[int, float]:
         """Return the total wait of each thread of these processes and their descendants."""
-        known, self._processes = self._processes, {}
-        for root in roots:
-            pids = [root, *(pid for pid, one in known.items() if one.root == root != pid)]
-            if pids[1:]:  # the root adopts their orphans without running
-                pids += process_tree.children(root, [root])
-            for pid in pids:
-                if pid not in self._processes:
-                    pids += self._read(pid, known.get(pid) or _Process(root, -1, {}))
-        threads = (one for process in self._processes.values() for one in process.schedstats.items())
-        return {thread: int(text.split()[1]) / 1e9 for thread, text in threads}
+        self._trees = {root: _sample_tree(root, self._trees.get(root, {})) for root in roots}
+        processes = (process for tree in self._trees.values() for process in tree.values())
+        return {thread.id: thread.waited_s for process in processes for thread in process.threads.values()}
 
-    def _read(self, pid: int, before: _Process) -> list[int]:
-        """Sample a process, unless it has exited. Return the children that may be new."""
-        try:
-            used_ns = cpu_time_ns(pid)
-        except OSError:
-            return []
-        if used_ns == before.used_ns:
-            self._processes[pid] = before
-            return []
-        schedstats = process_tree.thread_files(pid, "schedstat")
-        self._processes[pid] = _Process(before.root, used_ns, schedstats)
-        # A thread that ends leaves its children to the first one.
-        active = {pid, *(thread for thread, _ in schedstats.items() - before.schedstats.items())}
-        return process_tree.children(pid, active)
+    def close(self) -> None:
+        """Close the threads' files now. A cancelled task's variables may last until a garbage collection."""
+        self._trees = {}
+
+
+def _sample_tree(root: int, known: Mapping[int, _Process]) -> dict[int, _Process]:
+    """Sample the processes of a tree, and return those that have not exited, by PID."""
+    pids = [root, *known]
+    if known.keys() - {root}:  # the root adopts their orphans without running
+        pids += process_tree.children(root, [root])
+    alive = {}
+    for pid in pids:
+        if pid not in alive:
+            process = known.get(pid) or _Process(pid)
+            with contextlib.suppress(OSError):
+                pids += process.sample()
+                alive[pid] = process
+    return alive
 
 
 async def watch(roots: Callable[[], Iterable[int]], tell: Callable[[float], object]) -> None:
@@ -107,5 +146,5 @@ async def watch(roots: Callable[[], Iterable[int]], tell: Callable[[float], obje
             tell(busy_s)
 
     sample()
-    with each_tick(sample):
+    with contextlib.closing(trees), each_tick(sample):
         await asyncio.Event().wait()

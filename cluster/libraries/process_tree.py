@@ -15,7 +15,7 @@ _READ, _WAIT4 = {"x86_64": ("0", "61"), "aarch64": ("63", "260")}.get(platform.m
 #: The position of cminflt in /proc/PID/stat, counted from the state.
 _CHILD_PAGE_FAULTS = 8
 _SHELLS = ("sh", "dash", "bash", "zsh", "ksh", "busybox")
-_LISTS_CHILDREN = os.path.exists("/proc/thread-self/children")
+LISTS_CHILDREN = os.path.exists("/proc/thread-self/children")
 
 
 def members(root: int) -> list[int]:
@@ -85,7 +85,7 @@ def only_shells(pids: Iterable[int]) -> bool:
 
 def children(pid: int, threads: Iterable[int] = ()) -> list[int]:
     """Return the PIDs of a process's children; with `threads`, at least those of these threads."""
-    if _LISTS_CHILDREN:  # psutil would scan every process of the machine
+    if LISTS_CHILDREN:  # psutil would scan every process of the machine
         return [int(child) for listed in thread_files(pid, "children", threads).values() for child in listed.split()]
     with contextlib.suppress(psutil.Error):
         return [child.pid for child in psutil.Process(pid).children()]

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 from cluster.errors import PlaceError
 from cluster.libraries.cpu_contention import SAMPLE_INTERVAL_S, RunQueueSamples, TreeWaits
@@ -30,15 +30,18 @@ class NodeStarvation:
         if not isinstance(self._place, SupportsProcessIds):
             return
         self._listeners.append(listener)
+        trees = {node: TreeWaits() for node in self._place.nodes}
         try:
             async with self._sampling:  # when the run that samples ends, the next one takes over
-                await self._sample(self._place)
+                await self._sample(self._place, trees)
         finally:
             self._listeners.remove(listener)
+            for tree in trees.values():
+                tree.close()
 
-    async def _sample(self, place: SupportsProcessIds) -> None:
+    async def _sample(self, place: SupportsProcessIds, trees: Mapping[str, TreeWaits]) -> None:
         time = asyncio.get_running_loop().time
-        samples = {node: (RunQueueSamples(), TreeWaits()) for node in self._place.nodes}
+        samples = {node: (RunQueueSamples(), tree) for node, tree in trees.items()}
         while True:
             for node, (waits, tree) in samples.items():
                 pids = []

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.libraries import cpu_contention
+from cluster.libraries import cpu_contention, polled_file
 from cluster.libraries.runtime import subreaper
 from tests.patience import PATIENCE_S
 
@@ -79,3 +79,31 @@ def test_a_daemon_that_an_idle_client_has_adopted_is_sampled():
         sampled = trees.seconds([shell.pid])
         os.kill(daemon, 9)
     assert daemon in sampled
+
+
+def open_thread_files(pid: int) -> list[Path]:
+    files = (Path(os.path.realpath(link)) for link in Path("/proc/self/fd").iterdir())
+    return [file for file in files if file.is_relative_to(f"/proc/{pid}/task")]
+
+
+@pytest.mark.parametrize(("share", "keeps"), [(1, True), (0, False)])
+def test_files_stay_open_only_within_the_limit_and_while_their_process_lives(monkeypatch, share, keeps):
+    monkeypatch.setattr(polled_file, "DESCRIPTORS_SHARE_MAX", share)
+    trees = cpu_contention.TreeWaits()
+    with subprocess.Popen("cat", stdin=subprocess.PIPE) as child:
+        assert child.pid in trees.seconds([child.pid])
+        assert bool(open_thread_files(child.pid)) is keeps
+        trees.close()
+        assert not open_thread_files(child.pid)
+        trees.seconds([child.pid])
+    trees.seconds([child.pid])
+    assert not open_thread_files(child.pid)
+
+
+def test_a_file_that_stays_open_shows_the_kernels_current_line(monkeypatch):
+    monkeypatch.setattr(polled_file, "READ_BYTES", 3)
+    file = polled_file.PolledFile("/proc/thread-self/schedstat")
+    *_, slices_before = map(int, file.read().split())
+    subprocess.run("true", check=True)
+    _, _, slices = map(int, file.read().split())
+    assert slices > slices_before
