@@ -162,7 +162,8 @@ class Dispatcher:
             raise WorkloadError(f"the workload assigned an operation to thread {op.thread}, which is not free: {op}")
         process = self._processes[op.thread]
         event = self._write(op, "invoke", op.value)
-        self._free = tuple(thread for thread in self._free if thread != op.thread)
+        place = self._free.index(op.thread)
+        self._free = self._free[:place] + self._free[place + 1 :]
         self._open[op.thread] = op
         self.notify(now, event)
         return Invocation(op, process, self.node(op.thread), event.index)

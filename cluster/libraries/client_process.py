@@ -63,8 +63,10 @@ class ClientGoneError(Exception):
 class _OpenCall:
     #: Resolves to None if the connection fails.
     answer: asyncio.Future[Message | None]
-    limit: asyncio.Timeout | None = None
-    remaining_s: float = 0.0
+    limit_s: float
+    remaining_s: float
+    #: None while the process is paused.
+    timer: asyncio.TimerHandle | None = None
     reading_s: float = 0.0
 
 
@@ -198,21 +200,27 @@ class ClientProcess:
             os.write(self._input, data)
 
     async def _answer(self, serial: int, limit_s: float) -> Message:
-        call = self._calls[serial] = _OpenCall(asyncio.get_running_loop().create_future())
+        call = self._calls[serial] = _OpenCall(asyncio.get_running_loop().create_future(), limit_s, limit_s)
+        if not self._paused:
+            self._start_timer(call)
         try:
-            async with asyncio.timeout(limit_s) as call.limit:
-                if self._paused:
-                    self._suspend_limits()
-                if self._failure is None and (answer := await call.answer) is not None:
-                    return answer
-        except TimeoutError:
-            hint = "; it is reading its input: was the answer flushed?" if call.reading_s >= UNFLUSHED_S else ""
-            self._fail(ClientGoneError(f"{NO_ANSWER}{limit_s:g} s{hint}", Reason.NO_ANSWER))
+            if self._failure is None and (answer := await call.answer) is not None:
+                return answer
         finally:
+            if call.timer is not None:
+                call.timer.cancel()
             del self._calls[serial]
         self.doomed = True
         assert self._failure is not None
         raise self._failure
+
+    def _start_timer(self, call: _OpenCall) -> None:
+        call.timer = call.answer.get_loop().call_later(call.remaining_s, self._time_out, call)
+
+    def _time_out(self, call: _OpenCall) -> None:
+        if not call.answer.done():
+            hint = "; it is reading its input: was the answer flushed?" if call.reading_s >= UNFLUSHED_S else ""
+            self._fail(ClientGoneError(f"{NO_ANSWER}{call.limit_s:g} s{hint}", Reason.NO_ANSWER))
 
     def _read(self) -> None:
         try:
@@ -307,14 +315,15 @@ class ClientProcess:
         self._paused = False
         process_tree.send(reversed(self.pids()), signal.SIGCONT)
         for call in self._calls.values():
-            if call.limit is not None and call.limit.when() is None:
-                call.limit.reschedule(asyncio.get_running_loop().time() + call.remaining_s)
+            if call.timer is None:
+                self._start_timer(call)
 
     def _suspend_limits(self) -> None:
         for call in self._calls.values():
-            if call.limit is not None and not call.limit.expired() and (when := call.limit.when()) is not None:
-                call.remaining_s = when - asyncio.get_running_loop().time()
-                call.limit.reschedule(None)
+            if call.timer is not None:
+                call.remaining_s = call.timer.when() - asyncio.get_running_loop().time()
+                call.timer.cancel()
+                call.timer = None
 
     def state(self) -> ProcessState:
         """Return PAUSED only when no process of the tree is running."""

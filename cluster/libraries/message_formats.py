@@ -7,10 +7,13 @@ at any time.
 
 from __future__ import annotations
 
+import contextlib
 import json
 import re
 from collections.abc import Callable, Collection, Iterator
 from typing import Protocol
+
+import msgspec
 
 from checker.events import escape_surrogates
 from checker.operations import UNLIMITED
@@ -52,6 +55,10 @@ class JsonProtocol:
         self._buffer = b""
 
     def encode(self, call: Message) -> bytes:
+        # msgspec is several times faster, but refuses a surrogate, and writes an infinite time as null.
+        with contextlib.suppress(TypeError, ValueError):
+            if b"null" not in (line := msgspec.json.encode(call)):
+                return line + b"\n"
         return json.dumps(call).encode() + b"\n"
 
     def decode(self, data: bytes, log: Callable[[bytes], object]) -> Iterator[Message]:
@@ -61,8 +68,11 @@ class JsonProtocol:
         return map(self._parse, lines)
 
     def _parse(self, line: bytes) -> Message:
-        message = _masked(json.loads(line.decode()))
-        return escape_surrogates(message) if b"\\ud" in line else message
+        try:
+            message = _masked(msgspec.json.decode(line))
+        except msgspec.DecodeError:  # as for a surrogate
+            message = escape_surrogates(_masked(json.loads(line.decode())))
+        return message
 
 
 class LineProtocol:

@@ -7,6 +7,7 @@ import atexit
 import gc
 import inspect
 import os
+import sys
 import time
 import traceback
 from types import SimpleNamespace
@@ -96,7 +97,8 @@ class Client:
         except BaseException as error:
             if call.get("cancelled") and isinstance(error, asyncio.CancelledError):
                 return {"unknown": "gave up" if call["call"].startswith("acquire") else "cancelled"}
-            traceback.print_exc()
+            # In one write, because each wakes the harness.
+            print(traceback.format_exc(), end="", file=sys.stderr)
             certain = self._instances[0].exceptions("certain") if self._instances else ()
             expected = self._instances[0].exceptions("expected") if self._instances else ()
             # An adapter that is older than this attribute may use its name for something else.
