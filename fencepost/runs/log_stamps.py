@@ -15,11 +15,14 @@ from pathlib import Path
 from cluster.concurrency import DeadlineError, all_of, within
 from cluster.errors import PlaceError
 from cluster.places.base import Place, ReadsLogs, SupportsNodeInspection
+from cluster.places.processes.node_log import append_to
 from cluster.redaction import StreamRedactor
 from fencepost.report.node_logs import stamped
 from fencepost.run_folder import RunFolder
 
 INTERVAL_S = 0.05
+#: How early a timer may fire.
+TIMER_SLACK_S = 0.001
 #: A read from another host takes time, so it is followed by a pause ten times as long, up to this.
 PAUSE_S_MAX = 0.5
 #: How long the end of a run waits for the last lines. A host that is down must not delay it.
@@ -55,9 +58,11 @@ class _TimedLog:
 
 def _append(path: Path, data: bytes) -> None:
     with contextlib.suppress(OSError):  # a full disk loses only log lines
-        path.parent.mkdir(parents=True, exist_ok=True)
-        with path.open("ab") as file:
-            file.write(data)
+        try:
+            append_to(path, data)
+        except FileNotFoundError:
+            path.parent.mkdir(parents=True, exist_ok=True)
+            append_to(path, data)
 
 
 #: Receives a piece of a node's output, and whether that is older than the listener.
@@ -99,7 +104,9 @@ class _NodeFollower:
         while True:
             asked_s = time()
             await self.read()
-            await asyncio.sleep(max(INTERVAL_S, min(PAUSE_S_MAX, 10 * (time() - asked_s))))
+            # All nodes are read at the same moments, because waking the loop costs more than a read.
+            until_next_s = INTERVAL_S - (time() + TIMER_SLACK_S) % INTERVAL_S + TIMER_SLACK_S
+            await asyncio.sleep(max(until_next_s, min(PAUSE_S_MAX, 10 * (time() - asked_s))))
 
 
 class LogFollower:

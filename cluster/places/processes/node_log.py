@@ -24,6 +24,17 @@ _PANIC = re.compile(r'(?:\b(?:panic|fatal error): |\bpanicked at (?:\S+:\n)?|Exc
 PIPE_BYTES_MAX = 1024 * 1024
 
 
+def append_to(path: Path, data: bytes) -> int:
+    """Append to a file with half the system calls of a file object, and return its new size. Raises OSError."""
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o666)
+    try:
+        while data:
+            data = data[os.write(descriptor, data) :]
+        return os.lseek(descriptor, 0, os.SEEK_CUR)
+    finally:
+        os.close(descriptor)
+
+
 class _Lines:
     """Passes a stream on in whole lines, as a `StreamRedactor` does, but unmasked."""
 
@@ -102,9 +113,8 @@ class NodeLog:
     def _write(self, output: bytes) -> None:
         if output:
             with self._lock, contextlib.suppress(OSError):  # a full disk loses only log lines
-                with self.path.open("ab") as log:
-                    log.write(output)
-                self._removed += log_limits.cut(self.path)
+                if append_to(self.path, output) > log_limits.FILE_BYTES_MAX:
+                    self._removed += log_limits.cut(self.path)
 
     def tail(self) -> str:
         """Return the current process's last lines, formatted for an error message."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import gc
 import logging
 import pickle
 import socket
@@ -170,6 +171,7 @@ class _Cluster:
 
         On a cluster of its own, a safety violation or a crash skips the remaining rounds.
         """
+        gc.collect()  # the previous case's objects; `responsive` makes collections rare
         interrupts = Interrupts()
         self._recovery_s = scenario.recovery_ns / 1e9
         end_early = EarlyEnd(folder, interrupts, expected=self.service is None)
@@ -234,7 +236,7 @@ async def _serve(base: Scenario, channel: socket.socket) -> None:
 def _main(channel: socket.socket) -> None:
     if header := channel.recv(_HEADER_BYTES, socket.MSG_WAITALL):
         base, log = pickle.loads(channel.recv(int.from_bytes(header), socket.MSG_WAITALL))
-        with layout.logging_to(log):
+        with layout.logging_to(log), event_loop.responsive():
             if userns_fork.is_needed(base):
                 userns_fork.run(lambda: event_loop.run(_serve(base, channel)))
             else:

@@ -240,7 +240,8 @@ def shared_scenario(subject: LockUnderTest) -> Scenario:
 
 def _load_of(subject: LockUnderTest, jobs: int | None) -> Load:
     if subject.spec.search is not None:
-        load = Load(jobs, forks=subject.forks, clusters_min=jobs or 1)  # here `--jobs` is the number of clusters
+        # Here `--jobs` is the number of clusters.
+        load = Load(jobs, forks=subject.forks, clusters_min=jobs or 1, only_clusters=True)
     else:
         load = Load(jobs, forks=subject.forks, light=subject.base.deployment is None)
     if fixed_addresses.are_used(subject.base):

@@ -29,6 +29,8 @@ from fencepost.worker_pools import DaskPool
 
 #: The machine is busy while a timer of TICK_S takes twice as long, and for CALM_S after a process has waited for a CPU.
 TICK_S, CALM_S = 0.04, 1.5
+#: A cluster takes many seconds to start, so it can wait this long for its turn.
+CLUSTER_TICK_S = 0.5
 #: Every request passes through this process. While it needs more CPU, more cases would only wait for it, and their
 #: clients would take memory and caches from the others.
 OWN_CORES = 0.5
@@ -117,10 +119,17 @@ class Load:
 
     A `light` test is that of a library on a shipped server. Its cluster cases are few and short, and run beside request
     cases that would hide their load, so it has a cluster per core. `clusters_min` clusters run whatever they need.
+    With `only_clusters`, no request case waits for room, so the machine is measured less often.
     """
 
     def __init__(
-        self, jobs: int | None = None, *, forks: bool = True, light: bool = False, clusters_min: int = 1
+        self,
+        jobs: int | None = None,
+        *,
+        forks: bool = True,
+        light: bool = False,
+        clusters_min: int = 1,
+        only_clusters: bool = False,
     ) -> None:
         self._cores = cores = usable_cpus()
         usual = min(CASES_MAX, cores * (CASES_PER_CORE if forks else UNFORKED_CASES_PER_CORE))
@@ -136,7 +145,8 @@ class Load:
         self._calm = True
         self._starved_s = -math.inf
         self._rested = True
-        self._meter = IdleMeter(CASE_WINDOW_S)
+        self._tick_s = CLUSTER_TICK_S if only_clusters else TICK_S
+        self._meter = IdleMeter(CLUSTER_WINDOW_S if only_clusters else CASE_WINDOW_S)
         self._idle_cores = 0.0
         #: The free memory at the last measurement, less `CASE_BYTES` for each case that has begun since.
         self._spare_bytes = _free_bytes()
@@ -155,8 +165,8 @@ class Load:
         time = asyncio.get_running_loop().time
         before_s = time()
         used_s = process_time()
-        await asyncio.wait(tasks, timeout=TICK_S, return_when=asyncio.FIRST_COMPLETED)
-        self._calm = time() - before_s < 2 * TICK_S and time() - self._starved_s > CALM_S
+        await asyncio.wait(tasks, timeout=self._tick_s, return_when=asyncio.FIRST_COMPLETED)
+        self._calm = time() - before_s < self._tick_s + TICK_S and time() - self._starved_s > CALM_S
         self._rested = process_time() - used_s < (time() - before_s) * OWN_CORES
         self._now_s = time()
         if (idle := self._meter.read(self._now_s)) is not None:

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 import checker
-from cluster import redaction
+from cluster import places, redaction
 from cluster.errors import PlaceError
 from fencepost import report
 from fencepost.findings import example
@@ -70,8 +70,6 @@ class Place:
 
 @pytest.mark.parametrize("own", [True, False])
 def test_each_line_gets_the_time_at_which_it_was_complete(tmp_path, monkeypatch, own):
-    monkeypatch.setattr(log_stamps, "INTERVAL_S", 0)
-    monkeypatch.setattr(log_stamps, "PAUSE_S_MAX", 0)
     monkeypatch.setattr(redaction, "_spellings", ())
     redaction.register("correct-horse-battery")
     place, now = Place(), [0]
@@ -87,10 +85,10 @@ def test_each_line_gets_the_time_at_which_it_was_complete(tmp_path, monkeypatch,
                 (b"-battery\nend", False),
             ):
                 place.output, place.down, now[0] = place.output + output, down, now[0] + 1
-                for _ in range(8):
-                    await asyncio.sleep(0)
+                await asyncio.sleep(1.1 * log_stamps.INTERVAL_S)
 
-    asyncio.run(record())
+    with asyncio.Runner(loop_factory=places.loop_factory("sim")) as runner:
+        runner.run(record())
     lines = [line.split()[:2] for line in RunFolder(tmp_path).timed_log("a").read_text().splitlines()]
     assert lines == [["-", "earlier"]] * own + [["2.000", "one"], ["4.000", "two"], ["4.000", "end"]]
     assert "horse" not in RunFolder(tmp_path).timed_log("a").read_text()

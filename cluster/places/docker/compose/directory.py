@@ -51,4 +51,4 @@ def directory_of(nodes: Mapping[str, Address], hosts: list[Host], *, reachable: 
 
 def _listening(pid: int) -> Iterator[int]:
     """Yield the TCP ports that are open beyond loopback in the process's network. Few services declare them all."""
-    return (one.local.port for one in sockets.table(pid) if one.listens and not is_loopback(one.local.host))
+    return (address.port for address in sockets.listeners(pid) if not is_loopback(address.host))

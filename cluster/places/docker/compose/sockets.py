@@ -18,17 +18,28 @@ _LISTEN = "0A"
 class Socket(NamedTuple):
     local: Address
     remote: Address
-    listens: bool
     inode: str
 
 
 def table(pid: int) -> Iterator[Socket]:
     """Yield the sockets in the process's network namespace; none if it is not visible on this machine."""
+    return map(_socket, _rows(pid))
+
+
+def listeners(pid: int) -> Iterator[Address]:
+    """Yield the addresses of those that listen. A busy server has thousands of others, which are slow to parse."""
+    return (_socket(row).local for row in _rows(pid) if f" {_LISTEN} " in row)
+
+
+def _rows(pid: int) -> Iterator[str]:
     for name in ("tcp", "tcp6"):
         with contextlib.suppress(OSError):
-            for line in Path(f"/proc/{pid}/net/{name}").read_text().splitlines()[1:]:
-                fields = line.split()
-                yield Socket(_address(fields[1]), _address(fields[2]), fields[3] == _LISTEN, fields[9])
+            yield from Path(f"/proc/{pid}/net/{name}").read_text().splitlines()[1:]
+
+
+def _socket(row: str) -> Socket:
+    fields = row.split()
+    return Socket(_address(fields[1]), _address(fields[2]), fields[9])
 
 
 def _address(text: str) -> Address:
