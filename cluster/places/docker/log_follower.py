@@ -1,18 +1,34 @@
-"""Copies a container's output into the run directory while it runs, so that the image needs no shell."""
+"""Copies a container's output into the run directory while it runs, so that the image needs no shell.
+
+The engine sends a frame for each write, such as each line of a stack trace. The SDK reads them one by one, which takes
+the interpreter from the event loop several times a line. So the frames that have arrived are read and stored together.
+"""
 
 from __future__ import annotations
 
 import contextlib
+import itertools
+import select
+import struct
 import threading
-from collections.abc import Iterable
+import time
+from collections.abc import Iterable, Iterator
+from typing import Any
 
 from docker.models.containers import Container
+from docker.utils.socket import STDERR, read
 
 from cluster.places.processes.node_log import NodeLog
 from cluster.redaction import StreamRedactor
 
 #: The stream ends a moment after the container does.
 DRAIN_BUDGET_S = 5.0
+#: How long further output may gather after a read. The first line after a silence is not delayed.
+GATHER_S = 0.005
+READ_BYTES = 64 * 1024
+
+#: A frame's stream and length, as in the Engine API's "Attach to a container".
+_HEADER = struct.Struct(">B3xL")
 
 
 class LogFollower:
@@ -20,7 +36,10 @@ class LogFollower:
 
     def __init__(self, container: Container, log: NodeLog) -> None:
         log.path.parent.mkdir(parents=True, exist_ok=True)
-        stream = container.attach(stream=True, demux=True)
+        assert container.client is not None
+        has_terminal = container.client.api.inspect_container(str(container.id))["Config"]["Tty"]
+        pieces = _pieces(container.attach_socket())
+        stream = ((False, piece) for piece in pieces) if has_terminal else _unframed(pieces)
         self._thread = threading.Thread(target=_copy, args=(stream, log), name="container log", daemon=True)
         self._thread.start()
 
@@ -29,14 +48,42 @@ class LogFollower:
         self._thread.join(DRAIN_BUDGET_S)
 
 
-def _copy(stream: Iterable[tuple[bytes | None, bytes | None]], log: NodeLog) -> None:
+def _pieces(connection: Any) -> Iterator[bytes]:
+    """Yield what has arrived, until the connection ends."""
+    more = select.poll()
+    more.register(connection, select.POLLIN)
+    while (piece := read(connection, READ_BYTES)) != b"":
+        yield piece or b""  # None after an interrupted read
+        if not more.poll(0):
+            time.sleep(GATHER_S)
+
+
+def _unframed(pieces: Iterable[bytes]) -> Iterator[tuple[bool, bytes]]:
+    """Yield whether output is of standard error, and that output. Consecutive frames of one stream are joined."""
+    pending = bytearray()
+    for piece in pieces:
+        pending += piece
+        for stream, frames in itertools.groupby(_take_frames(pending), key=lambda frame: frame[0]):
+            yield stream == STDERR, b"".join(content for _, content in frames)
+
+
+def _take_frames(pending: bytearray) -> Iterator[tuple[int, bytearray]]:
+    """Remove the complete frames, and yield the stream and the content of each."""
+    while len(pending) >= _HEADER.size:
+        stream, length = _HEADER.unpack_from(pending)
+        end = _HEADER.size + length
+        if len(pending) < end:
+            return
+        yield stream, pending[_HEADER.size : end]
+        del pending[:end]
+
+
+def _copy(stream: Iterable[tuple[bool, bytes]], log: NodeLog) -> None:
     # Standard output and standard error each wait for the end of their line, or one would tear the other's lines.
     redactors = StreamRedactor(), StreamRedactor()
     with contextlib.suppress(OSError):
         log.path.touch()
-        for chunks in stream:
-            for redactor, chunk in zip(redactors, chunks, strict=True):
-                if chunk:
-                    log.append(redactor.feed(chunk))
+        for is_error, chunk in stream:
+            log.append(redactors[is_error].feed(chunk))
         for redactor in redactors:
             log.finish(redactor.finish())

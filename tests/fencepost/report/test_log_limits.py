@@ -1,13 +1,14 @@
 """A loud node fills neither the disk nor the report's time, and the lines that matter survive."""
 
 import random
+import socket
 import string
 from types import SimpleNamespace
 
 import pytest
 
 import checker
-from cluster.places.docker.log_follower import LogFollower
+from cluster.places.docker import log_follower
 from cluster.places.processes import log_limits
 from cluster.places.processes.node_log import NodeLog
 from fencepost.report import log_lines, node_logs, timed_log
@@ -64,10 +65,28 @@ async def test_a_reader_gets_each_line_once_while_the_file_is_cut(tmp_path, mask
     assert log.tail().splitlines()[1:] == ["  restarted"]
 
 
-def test_a_containers_flood_does_not_tear_the_lines_of_its_other_stream(tmp_path):
-    chunks = [(b"appen", None), (None, RARE), (b"ded\n", None)]
-    LogFollower(SimpleNamespace(attach=lambda **_: chunks), log := NodeLog(tmp_path / "node.log")).drain()
-    assert log.path.read_bytes() == RARE + b"appended\n"
+def followed(sent: bytes, path, *, terminal: bool) -> bytes:
+    """Return the log of a container for which the engine sends these bytes."""
+    ours, engine = socket.socketpair()
+    with engine:
+        engine.sendall(sent)
+    api = SimpleNamespace(inspect_container=lambda _: {"Config": {"Tty": terminal}})
+    container = SimpleNamespace(id="c", client=SimpleNamespace(api=api), attach_socket=lambda: ours)
+    with ours:
+        log_follower.LogFollower(container, NodeLog(path)).drain()
+    return path.read_bytes()
+
+
+@pytest.mark.parametrize("read_bytes", [1, 11, 4096])
+def test_a_containers_flood_does_not_tear_the_lines_of_its_other_stream(tmp_path, monkeypatch, read_bytes):
+    monkeypatch.setattr(log_follower, "READ_BYTES", read_bytes)
+    frames = [(1, b"ap"), (1, b"pen"), (2, RARE), (2, b""), (1, b"ded\n"), (2, b"unfinished")]
+    sent = b"".join(bytes([stream, 0, 0, 0]) + len(content).to_bytes(4) + content for stream, content in frames)
+    assert followed(sent, tmp_path / "node.log", terminal=False) == RARE + b"appended\nunfinished"
+
+
+def test_the_output_of_a_container_with_a_terminal_has_no_frames(tmp_path):
+    assert followed(RARE, tmp_path / "node.log", terminal=True) == RARE
 
 
 @pytest.mark.parametrize("judged", [True, False])
