@@ -148,6 +148,15 @@ def _simulated(search: Search, loop: VirtualLoop) -> Iterator[None]:
         yield
 
 
+async def _until_confirmed(searcher: Searcher) -> None:
+    """Search until the first bug. The searcher would go on to confirm its further symptoms."""
+    task = asyncio.create_task(searcher.run())
+    while not (task.done() or searcher.log.confirmed):
+        await asyncio.wait({task}, timeout=1)
+    if not task.cancel():
+        task.result()
+
+
 def simulate(search: Search) -> Result:
     subject = subject_of(replace(_scenario(), seed=search.seed))
     loop = VirtualLoop()
@@ -155,7 +164,7 @@ def simulate(search: Search) -> Result:
         state = LockTestState()
         state.agenda.deadline_s = search.limit_s
         searcher = Searcher(subject, Executor(subject, Path(folder)), state, 0)
-        event_loop.run(searcher.run(), lambda: loop)
+        event_loop.run(_until_confirmed(searcher), lambda: loop)
         seconds = loop.time()
         result = state.summarize(subject, Path(folder), "lockd", seconds, searcher.conclude(hurried=False), Tolerance())
     found_s = seconds if result.failures and seconds <= search.limit_s else None

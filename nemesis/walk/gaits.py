@@ -25,7 +25,7 @@ class Gait:
     #: Two more nodes go in turn.
     relay: float = 0.6
     #: Before that, the nodes that took over crash too.
-    regroup: float = 0.5
+    regroup: float = 0.2
     #: One of five or more nodes stays out for most of the walk.
     absent: float = 0.5
     #: The load drops while nodes return.
@@ -36,9 +36,9 @@ GAITS: Mapping[str, Gait] = {
     MIXED: Gait(),
     SINGLE: Gait(wide=0, relay=0, absent=0),
     ALL_NODES: Gait(wide=1, total=1, hasty=0, relay=0, absent=0),
-    LEADERS: Gait(leader=0.8, cut_short=0.25, relay=0, absent=0.25),
+    LEADERS: Gait(leader=0.8, cut_short=0.25, absent=0.25),
     # A period has time for only one or two relays, so every step is one.
-    RELAYS: Gait(leader=0.8, wide=0, cut_short=0, relay=1, regroup=0.85),
+    RELAYS: Gait(leader=0.8, wide=0, cut_short=0, relay=1, regroup=0.25),
     # Every election is over before the healing, so the walk is safe while a failover's duration is not known.
     FAILOVERS: Gait(leader=1, wide=0, cut_short=0, hasty=0, relay=0, absent=0),
 }

@@ -20,6 +20,8 @@ class ServiceWatch:
         self.exited: set[str] = set()
         #: The history position of the latest event.
         self.position = 0
+        #: How many acquires have ended.
+        self._acquires = 0
         self._clients = clients
         #: The history position of each client's latest acquire, and of each node's latest that was granted.
         self._asked: dict[int, int] = {}
@@ -43,7 +45,9 @@ class ServiceWatch:
     def _see_acquire(self, event: Event, client: int) -> None:
         if event.type == "invoke":
             self._asked[client] = event.index
-        elif event.type == "ok":
+            return
+        self._acquires += 1
+        if event.type == "ok":
             node = self.seats[client % len(self.seats)]
             self._granted[node] = max(self._granted[node], self._asked[client])
             self._served[client] = self._asked[client]
@@ -56,6 +60,15 @@ class ServiceWatch:
     def unserved_clients(self, since: int) -> list[int]:
         """Return the clients that have asked for a lock after this history position, and were granted none."""
         return sorted(client for client, asked in self._asked.items() if asked > since >= self._served.get(client, -1))
+
+    async def await_acquires(self, count: int, within_s: float) -> None:
+        """Wait until so many more acquires have ended, or the time is up."""
+        target = self._acquires + count
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(within_s):
+                while self._acquires < target:
+                    self._changed.clear()
+                    await self._changed.wait()
 
     async def any_serves(self, without: Collection[str], within_s: float) -> bool:
         """Return whether one of the other nodes grants a lock in time that is requested from now on."""

@@ -3,12 +3,14 @@
 Faults on a timer either leave a fast service idle, or keep a slow one from ever serving, and a fault that meets no
 request shows nothing. So each step waits for what the clients see:
 
-1. A fault lasts until the other nodes have granted a lock. Some end sooner, in the middle of the election.
+1. A fault lasts until the other nodes have granted a lock, and have answered for recent keys. Some end sooner, at a
+   random moment of the election. Such moments scale with the failovers and recoveries that the walk has seen.
 2. The next follows once every node grants locks again. Some come sooner, while a node is catching up.
 3. In a *relay*, the next node goes as the last one returns. After X, Y and Z in turn, only X has the latest writes, so
-   the node that was hit first must lead and update Y. Whatever its fault did to it then reaches the clients. If Y is
-   the leader, X also returns to an election that it must not win.
-4. Before some relays, the nodes that took over crash too, and must serve again without the first one.
+   the node that was hit first must lead and update Y. Whatever its fault did to it then reaches the clients. From then
+   on, every turn of a three-node cluster hits the leader, even without a probe. So one failover interrupts writes,
+   returns a deposed leader to an election that it must not win, and makes a node that has just recovered answer.
+4. Before some turns, the nodes that took over crash too, and must serve again without the one that is out.
 5. With five nodes or more, one may stay out for many steps.
 6. The load is highest just before a fault. While nodes return it mostly drops, in a *lull*: they start sooner, need no
    snapshot that would erase their damage, and leave CPU to other clusters.
@@ -43,6 +45,8 @@ from nemesis.walk.service_watch import ServiceWatch
 PAUSE_S = 0.5
 #: How long to wait for service where a correct cluster may have none, unless this one has needed longer for a failover.
 BRIEF_S = 4.0
+#: The most acquires that a new leader gets to answer before that pause.
+ANSWERS_MAX = 40
 #: Partitions that leave some route between all nodes.
 PARTIAL_SHAPES = ("one-way", "bridge", "majorities-ring")
 
@@ -95,7 +99,9 @@ class Walk:
         #: The nodes that steps may hit, starting with the one that has gone longest without a fault.
         self._queue = list(terrain.nodes)
         self._draws.shuffle(self._queue)
-        self._brief_s = BRIEF_S
+        #: When the current steps end, on the event loop's clock, and the longest that a failover has taken.
+        self._end_s = 0.0
+        self._failover_s = BRIEF_S / 2
         #: The longest that healed nodes have taken to serve again.
         self._rejoin_s = BRIEF_S
         #: The kinds that have not been drawn yet, and the nodes of which one must be lost to measure a failover.
@@ -107,6 +113,10 @@ class Walk:
         self._silent_until_s = 0.0
         self._background: asyncio.Task[None] | None = None
         self._tasks = asyncio.TaskGroup()
+
+    @property
+    def _brief_s(self) -> float:
+        return max(BRIEF_S, 1.5 * self._failover_s)
 
     async def run(self) -> bool:
         """Walk for the fault's duration, and then wait until every node serves again. Return whether all do."""
@@ -145,6 +155,7 @@ class Walk:
 
     async def _steps(self, end_s: float) -> bool:
         """Take steps until `end_s` on the event loop's clock. Return False if the service did not come back."""
+        self._end_s = end_s
         settled = True
         while asyncio.get_running_loop().time() < end_s or self._may_lead:
             await self._pause()
@@ -152,6 +163,7 @@ class Walk:
             # Never twice in a row, or the service might not serve at all.
             if settled and self._chance(self._gait.hasty):
                 settled = False
+                await self._watch.all_serve(self._out(), self._draws.uniform(0, self._rejoin_s / 2))
             elif await self._recovered():
                 settled = True
             else:
@@ -159,7 +171,7 @@ class Walk:
         return True
 
     async def _step(self, *, settled: bool) -> None:
-        await self._start_background()
+        await self._start_background(self._out())
         node = self._victim()
         kind = self._kind(Part.OUTAGE) if self._may_lead else self._kind(Part.OUTAGE, Part.HINDRANCE)
         self._may_lead = set() if node == self._watch.leader else self._may_lead - {node}
@@ -173,10 +185,7 @@ class Walk:
         if fault is None:
             return
         served = await self._outlast(fault, settled=settled)
-        relays = served and self._is_clean_outage(fault) and self._chance(self._gait.relay)
-        if relays and self._chance(self._gait.regroup):
-            relays = await self._crash_others(fault)
-        if relays:
+        if served and self._is_clean_outage(fault) and self._chance(self._gait.relay):
             await self._relay(fault)
         else:
             await self._heal(fault)
@@ -187,17 +196,24 @@ class Walk:
         left = [node for node in self._terrain.nodes if node not in out]
         cut_short = MOVES[fault.kind].part is Part.OUTAGE and self._chance(self._gait.cut_short)
         if len(left) < majority(len(self._terrain.nodes)) or cut_short:
-            await self._pause(self._draws.choice((0, 1, 4)))
+            # A restart itself lasts into the election, and a brief one leaves time for more.
+            await self._pause(self._draws.choice((0, PAUSE_S)) if _is_crash(fault.kind) else self._failover_s)
             return False
         must_serve = (settled or self._terrain.fixed_quorum) and self._is_clean_outage(fault)
         time = asyncio.get_running_loop().time
         began_s = time()
         served = await (self._fails_over(fault) if must_serve else self._others_serve(fault, self._brief_s))
         if served and must_serve:
-            self._brief_s = max(self._brief_s, 1.5 * (time() - began_s))
-        # Mostly the node misses a few writes. Sometimes it misses so many that it needs a snapshot, or leases end.
-        await self._pause(self._draws.choice((1, 1, 1, 8)) if self._is_clean_outage(fault) else 8)
+            self._failover_s = max(self._failover_s, time() - began_s)
+        await (self._let_answer() if self._is_clean_outage(fault) else self._pause(BRIEF_S))
         return served
+
+    async def _let_answer(self) -> None:
+        """Let the nodes that serve answer for recent keys, while the one that is out falls behind."""
+        self._on_lull(False)
+        await self._watch.await_acquires(self._draws.randint(0, ANSWERS_MAX), BRIEF_S)
+        # Mostly it misses a few writes. Sometimes it misses so many that it needs a snapshot, or leases end.
+        await self._pause(BRIEF_S if self._chance(0.15) else PAUSE_S)
 
     async def _fails_over(self, fault: Fault) -> bool:
         """Return whether the nodes outside the fault serve, as they must."""
@@ -215,7 +231,7 @@ class Walk:
 
     async def _crash_others(self, fault: Fault) -> bool:
         """Crash and restart one or all of the nodes that the fault has spared. Return whether they serve again."""
-        crashes = [kind for kind in self._spec.named_kinds if MOVES[kind].several]
+        crashes = [kind for kind in self._spec.named_kinds if _is_crash(kind)]
         if not crashes:
             return True
         others = tuple(node for node in self._queue if node not in fault.targets)
@@ -231,24 +247,43 @@ class Walk:
         else:  # they may rightly never serve, so their silence must stay within bounds
             patience_s = min(self._terrain.failover_s / 2, self._brief_s + self._rejoin_s)
             served = await self._others_serve(fault, patience_s)
-        await self._pause()
+        if served and len(self._queue) - 1 > majority(len(self._terrain.nodes)):  # that did not need the returning node
+            await self._watch.all_serve(self._out(fault), self._rejoin_s)
+        await self._let_answer()
         return served
 
     async def _relay(self, first: Fault) -> None:
-        """Take two more nodes away in turn, and heal all three."""
-        previous: Fault | None = first
-        leader = self._watch.leader
-        if leader not in first.targets and self._chance(self._gait.leader):
-            self._queue.sort(key=lambda node: node != leader)
-        for _ in range(2):
-            spec = moves.draw(self._kind(Part.OUTAGE) or first.kind, (self._queue[0],), self._draws)
-            # Before the healing, or this node could still update the one that returns.
-            fault = await self._inject(spec)
-            await self._heal(previous)
-            previous = fault
-            if fault is None or not await self._regrouped(fault):
+        """Take further nodes away in turn, until the first has had to lead or for longer, and heal them all."""
+        time = asyncio.get_running_loop().time
+        fault: Fault | None = first
+        served = True
+        turns = 2
+        while fault is not None and (turns > 0 or (time() < self._end_s and self._chance(self._gait.relay))):
+            if served and self._chance(self._gait.regroup) and not await self._crash_others(fault):
                 break
+            fault = await self._hand_over(fault)
+            turns -= 1
+            # Never twice in a row, or the service might not serve at all.
+            if served and time() < self._end_s and self._chance(self._gait.hasty):
+                served = False
+                turns = 2
+                # The lull goes on, so that a new leader's log may stay shorter than the deposed one's.
+                await self._watch.any_serves(self._out(fault), self._draws.uniform(0, 2 * self._failover_s))
+            elif fault is not None and not (served := await self._regrouped(fault)):
+                break
+        await self._heal(fault)
+
+    async def _hand_over(self, previous: Fault) -> Fault | None:
+        """Take the next node of a relay away, let the previous one return, and return the new fault."""
+        await self._start_background(self._out(previous))
+        leader = self._watch.leader
+        if leader not in previous.targets and self._chance(self._gait.leader):
+            self._queue.sort(key=lambda node: node != leader)
+        spec = moves.draw(self._kind(Part.OUTAGE) or previous.kind, (self._queue[0],), self._draws)
+        # Before the healing, or this node could still update the one that returns.
+        fault = await self._inject(spec)
         await self._heal(previous)
+        return fault
 
     def _victim(self) -> str:
         other = self._draws.choice([node for node in self._queue if node in self._may_lead] or self._queue)
@@ -281,13 +316,17 @@ class Walk:
             return moves.draw(kind, (node,), self._draws)
         return moves.draw(kind, (node,), self._draws, name=self._draws.choice(self._terrain.commands))
 
-    async def _start_background(self) -> None:
+    async def _start_background(self, out: set[str]) -> None:
         """Let a background fault take effect before the step's own fault can take its node away."""
         kind = self._kind(Part.BACKGROUND)
-        if kind is not None and (self._background is None or self._background.done()):
-            fault = await self._inject(moves.draw(kind, (self._victim(),), self._draws))
-            self._background = self._tasks.create_task(self._heal_after(fault, self._draws.uniform(1, BRIEF_S)))
-            await self._pause(2)
+        if kind is None or not (self._background is None or self._background.done()):
+            return
+        nodes = tuple(node for node in self._queue if node not in out)
+        if not MOVES[kind].several:
+            nodes = nodes[:1] if (victim := self._victim()) in out else (victim,)
+        fault = await self._inject(moves.draw(kind, nodes, self._draws))
+        self._background = self._tasks.create_task(self._heal_after(fault, self._draws.uniform(1, self._brief_s)))
+        await self._pause(2 * PAUSE_S)
 
     async def _last(self, spec: FaultSpec, seconds: float) -> None:
         await self._heal_after(await self._inject(spec), seconds)
@@ -310,7 +349,8 @@ class Walk:
     async def _heal(self, fault: Fault | None) -> None:
         if fault is not None:
             self._on_change()
-            if MOVES[fault.kind].part is Part.OUTAGE and self._chance(self._gait.lull):
+            is_slow = self._rejoin_s > BRIEF_S  # its nodes would take several times as long under load
+            if MOVES[fault.kind].part is Part.OUTAGE and (is_slow or self._chance(self._gait.lull)):
                 self._on_lull(True)
             await self._nemesis.heal(fault)
             # TCP doubles its pauses, so a connection may stay silent for as long again as it was cut.
@@ -357,7 +397,11 @@ class Walk:
     def _chance(self, share: float) -> bool:
         return self._draws.random() < share
 
-    async def _pause(self, factor: float = 1) -> None:
+    async def _pause(self, longest_s: float = PAUSE_S) -> None:
         """Wait at full load for the next action."""
         self._on_lull(False)
-        await asyncio.sleep(self._draws.uniform(0, factor * PAUSE_S))
+        await asyncio.sleep(self._draws.uniform(0, longest_s))
+
+
+def _is_crash(kind: str) -> bool:
+    return kind in (kinds.KILL, kinds.POWER_CUT)

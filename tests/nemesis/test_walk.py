@@ -94,8 +94,32 @@ def test_the_service_sets_the_pace():
 
 def test_faults_meet_the_full_load_and_most_nodes_return_in_a_lull():
     cluster = Cluster().walked(seconds=300)
-    assert not any(cluster.struck_in_lull)
+    assert all(out for in_lull, (_, out) in zip(cluster.struck_in_lull, cluster.strikes, strict=True) if in_lull)
+    assert sum(cluster.struck_in_lull) < len(cluster.strikes) / 4
     assert 0.5 < sum(cluster.healed_in_lull) / len(cluster.healed_in_lull) < 1
+
+
+def test_nodes_that_are_slow_to_return_always_get_a_lull():
+    assert all(Cluster(failover_s=10).walked(seconds=600).healed_in_lull)
+
+
+def test_a_relay_keeps_hitting_the_node_with_the_latest_writes_without_a_probe():
+    cluster = Cluster().walked(("partition",), seconds=60, steps="relays")
+    hit = [hit for hit, _ in cluster.strikes]
+    assert len(hit) > 15
+    assert all(len(first | second | third) == 3 for first, second, third in zip(hit, hit[1:], hit[2:], strict=False))
+    assert all(len(group) == 2 for group in cluster.groups[1:-1])
+
+
+def test_some_turns_of_a_relay_fall_into_an_election_but_the_service_keeps_returning():
+    cluster = Cluster(failover_s=10).walked(("partition",), seconds=900, steps="relays")
+    assert len(cluster.groups) - 2 < len(cluster.strikes)
+    assert cluster.silence_s < 2.2 * cluster.failover_s
+
+
+def test_slow_links_include_those_between_the_nodes_that_hold_the_election():
+    specs = Cluster().walked(("kill", "delay")).specs
+    assert min(len(spec.target) for spec in specs if spec.fault == "delay") >= 2
 
 
 def test_a_rare_kind_takes_few_steps_from_a_frequent_one():

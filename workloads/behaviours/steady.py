@@ -3,10 +3,14 @@
 With a fixed set of keys, each call of unknown outcome may block one for a lease, until nearly all acquires are refused.
 So here a key is dropped at its first error. The clients have two roles:
 
-- *Writers* take a fresh key in each turn, and release it after their next acquire. A grant that was made just before
-  or after a fault is the likeliest to be lost, so they keep such a one for `hold`, and renew it.
+- *Writers* take a fresh key in each turn, and release it after their next grant. A failover is likeliest to lose the
+  last grants before it, and a returning node the first ones after it. So the writers keep those on both sides of each
+  silence of their node, for `hold` or until newer ones need the room, and renew them.
 - *Rivals*, the first third of the clients, contend for `keys` keys. They also challenge the kept locks, and return to
-  keys that were released. In the end every kept lock is challenged through every node.
+  keys that were released. After a silence another node may lead, so they ask for some of both at once. In the end
+  every kept lock is challenged through every node.
+
+If a rival wins a kept lock, which may have expired, its writer releases late. That must not free it for a third client.
 
 With `overrun`, writers abandon that share of their kept locks, one each at most, so that a later run can demand them.
 They also leave that share of their failed releases at that, as most applications do, instead of repeating them.
@@ -31,6 +35,7 @@ from typing import Any
 
 from checker.error_reasons import GAVE_UP
 from checker.history import Event
+from workloads.behaviours.node_activity import NodeActivity
 from workloads.generators.client_state_machine import NS_PER_MS, OBSERVATIONS, names
 from workloads.generators.generator import Answer, Context, Generator, Op, Wait
 from workloads.spec import WorkloadSpec
@@ -41,21 +46,23 @@ KIND = "steady"
 FAULTS_CHANGE, ROLL_CALL, FAULTS_OVER = "faults.change", "faults.roll-call", "faults.over"
 #: Signals: nodes are returning, so no fault is near; the next may come at any moment.
 LULL, SURGE = "faults.lull", "faults.surge"
-#: The most calls a second during a lull.
-LULL_RATE = 100
+#: A lull has this share of the calls that the service answers at full load, within these calls a second.
+LULL_SHARE, LULL_RATE_MIN, LULL_RATE = 0.2, 20, 100
 
 #: Without this rest after an error, the clients of a dead node would take the CPU from the others.
 BACKOFF_MS = 100, 700
 #: How late an idle client may notice that a release or a renewal is due.
 IDLE_NS = 100 * NS_PER_MS
-#: A call that has been open for this long may stay so until its timeout.
-STUCK_NS = 500 * NS_PER_MS
 #: The locks that one writer keeps. Each may take a connection from a small pool.
 KEPT_MAX = 3
-#: The share of the grants that are kept although no fault was near.
+#: How many of a node's grants are kept on each side of a silence, and how many keys it is then asked for.
+KEPT_PER_SILENCE, ASKED_PER_SILENCE = 2, 12
+#: The share of the other grants that are kept.
 KEPT_SHARE = 0.005
 #: The longest hold of a contended key.
 CONTENDED_NS = 40 * NS_PER_MS
+#: How long a rival holds a kept lock that it has won: enough for the late release and another challenge.
+SUPERSEDING_NS = 1000 * NS_PER_MS
 #: How long the last challenges may take. Those of a blocking lock end only with the release.
 CHALLENGES_NS = 2000 * NS_PER_MS
 #: How many released keys are remembered.
@@ -66,13 +73,15 @@ RELEASES_MAX = 3
 
 @dataclass(slots=True, eq=False)
 class _Hold:
+    client: _Client
     key: str
     grant: dict[str, Any]
-    #: The number of changes of the faults before it was requested.
-    changes: int
+    granted_ns: int
     release_ns: int
     renew_ns: int | None = None
     releases: int = 0
+    #: Whether a rival has been granted its key.
+    is_superseded: bool = False
 
 
 @dataclass(slots=True)
@@ -81,39 +90,31 @@ class _Client:
     #: When it made its last acquire, and how many mean intervals it waits for the next.
     turn_ns: int = 0
     intervals: float = 0
-    #: When it may make its next call of any kind.
+    #: When it may make its next call of any kind, and until when it was found to have none to make.
     rested_ns: int = 0
+    idle_ns: int = 0
     holds: list[_Hold] = field(default_factory=list)
     #: A writer's last grant, which it has not yet decided to keep or to release.
     latest: _Hold | None = None
-    #: The number of changes of the faults before its last acquire, and before the last grant that it let go.
-    changes: int = 0
-    seen_changes: int = 0
-    challenges: list[str] = field(default_factory=list)
+    #: The keys of the calls that have failed since it last got an answer.
+    failed: set[str | None] = field(default_factory=set)
     calling: bool = False
     #: The key and the wait of its latest call.
     key: str | None = None
     wait_ms: int | None = None
     calls: int = 0
-    node: str | None = None
+    node: _Node | None = None
     has_abandoned: bool = False
     #: Whether it has yet to be granted a lock in the roll call, and whether it has tried.
     awaited: bool = False
     answering: bool = False
 
 
-@dataclass(slots=True)
-class _Node:
-    clients: set[int] = field(default_factory=set)
-    #: When each open call began, by client, and when the last one succeeded.
-    calls_ns: dict[int, int] = field(default_factory=dict)
-    served_ns: int = 0
-
-    def is_crowded(self, now: int) -> bool:
-        """Return whether its idle clients must stay in reserve."""
-        recent = sum(now - began < STUCK_NS for began in self.calls_ns.values())
-        serving = now - self.served_ns < STUCK_NS
-        return recent >= (len(self.clients) / 2 if serving else 1)
+@dataclass(slots=True, eq=False)
+class _Node(NodeActivity):
+    #: How many of its next grants are kept, and the keys that its rivals ask for next.
+    to_keep: int = 1
+    questions: list[str] = field(default_factory=list)
 
 
 class Steady:
@@ -123,13 +124,12 @@ class Steady:
         self._end_ns = time_limit_ns
         self._limit_ns = time_limit_ns
         self._ending = False
-        self._changes = 0
         self._rate = spec.rate
         # Runs with other seeds may have left locks on the same servers.
         tag = f"{self._draws.getrandbits(32):08x}"
         self._fresh = (f"{spec.prefix}s{tag}-{number}" for number in itertools.count(1))
         self._contended = [next(self._fresh) for _ in range(spec.keys)]
-        self._kept: deque[str] = deque()
+        self._kept: dict[str, _Hold] = {}
         self._released: deque[str] = deque(maxlen=RELEASED_MAX)
         #: The keys that a call of unknown outcome may have left taken.
         self._blocked: set[str | None] = set()
@@ -144,17 +144,21 @@ class Steady:
             self._wind_down(ctx.time)
         if self._ending and self._is_done(ctx.time):
             return None, self
-        wake_ns = ctx.time + IDLE_NS
-        crowded = {name for name, node in self._nodes.items() if node.is_crowded(ctx.time)}
+        now = ctx.time
+        wake_ns = now + IDLE_NS
+        crowded = [node for node in self._nodes.values() if node.is_crowded(now)]
         for thread in ctx.free:
-            if self._clients[thread].node in crowded and not self._clients[thread].awaited:
+            client = self._clients[thread]
+            if client.node in crowded and not client.awaited:
                 continue
-            step = self._next(thread, ctx.time)
-            if isinstance(step, Op):
-                self._clients[thread].calling = True
-                self._clients[thread].calls += 1
-                return step, self
-            wake_ns = min(wake_ns, step)
+            if client.idle_ns <= now:
+                step = self._next(thread, now)
+                if isinstance(step, Op):
+                    client.calling = True
+                    client.calls += 1
+                    return step, self
+                client.idle_ns = min(step, now + IDLE_NS)
+            wake_ns = min(wake_ns, client.idle_ns)
         return Wait(wake_ns), self
 
     def _next(self, thread: int, now: int) -> Op | int:
@@ -168,8 +172,8 @@ class Steady:
             return upkeep
         if client.is_rival and client.holds:
             return client.holds[0].release_ns
-        if client.challenges:
-            return self._acquire(thread, client.challenges.pop())
+        if client.is_rival and client.node is not None and client.node.questions:
+            return self._acquire(thread, client.node.questions.pop())
         if client.awaited:
             client.answering = True
             client.rested_ns = now + IDLE_NS
@@ -181,28 +185,34 @@ class Steady:
             return due_ns
         client.turn_ns = now
         client.intervals = self._draws.uniform(0, 2)
-        client.changes = self._changes
         return self._rival_turn(thread) if client.is_rival else self._acquire(thread, next(self._fresh))
 
     def _release_or_renewal(self, thread: int, now: int) -> Op | None:
-        for hold in self._clients[thread].holds:
-            if hold.release_ns <= now:
+        client = self._clients[thread]
+        for hold in client.holds:
+            if hold.release_ns <= now and not self._postpones_releases(client):
                 return Op(thread, "release", hold.key, hold.grant)
             if hold.renew_ns is not None and hold.renew_ns <= now:
                 return Op(thread, "renew", hold.key, {**hold.grant, "lease_ms": self._spec.lease_ms})
         return None
 
+    def _postpones_releases(self, client: _Client) -> bool:
+        """Return whether it is a writer in an outage. A new leader should begin with grants, whose loss shows."""
+        return bool(client.failed) and not (client.is_rival or self._ending) and len(client.holds) <= KEPT_MAX + 1
+
     def _rival_turn(self, thread: int) -> Op:
         choice = self._draws.random()
         if choice < 0.3 and self._kept:
-            self._kept.rotate()
-            return self._acquire(thread, self._kept[0])
+            return self._acquire(thread, self._draws.choice(list(self._kept)))
         if choice < 0.4 and self._released:
             return self._acquire(thread, self._released.popleft())
         wait_ms = self._draws.choice((0, self._spec.wait_ms))
         return self._acquire(thread, self._draws.choice(self._contended), wait_ms)
 
     def _acquire(self, thread: int, key: str, wait_ms: int = 0) -> Op:
+        # A key that kept failing during an outage, and is never tried again, would look as if it had not recovered.
+        if key in self._clients[thread].failed:
+            key = next(self._fresh)
         return Op(thread, "acquire", key, {"lease_ms": self._spec.lease_ms, "wait_ms": wait_ms})
 
     def update(self, ctx: Context, event: Event) -> Generator:
@@ -211,24 +221,42 @@ class Steady:
             self._signalled((event.value or {}).get("name"), ctx.time)
             return self
         client = self._clients[thread]
-        client.node = client.node or str(event.node)
-        node = self._nodes[client.node]
+        node = client.node = client.node or self._nodes[str(event.node)]
         if event.type == "invoke":
             client.key, client.wait_ms = event.key, (event.value or {}).get("wait_ms")
-            node.clients.add(thread)
-            node.calls_ns[thread] = event.time
-        else:
-            node.calls_ns.pop(thread, None)
-            if event.type == "ok":
-                node.served_ns = event.time
-            self._completed(client, event)
+            node.note_call(thread, event.time)
+            return self
+        node.calls_ns.pop(thread, None)
+        answered = event.type == "ok" or event.error in (*OBSERVATIONS, GAVE_UP)
+        if not answered:
+            self._failed(client, event)
+        elif event.error != GAVE_UP:  # a waiter may give up without having reached its node
+            client.failed.clear()
+            if node.note_answer(event.time) and not self._ending:
+                self._resumed(node, event.time)
+        self._completed(client, event, answered=answered)
         return self
 
+    def _resumed(self, node: _Node, now: int) -> None:
+        """Keep the grants on both sides of the node's silence, and ask it about earlier ones."""
+        latest = [client.latest for client in self._clients if client.node is node and client.latest is not None]
+        latest = sorted(latest, key=lambda hold: hold.granted_ns)[-KEPT_PER_SILENCE:]
+        recent = list(self._kept)[-2 * ASKED_PER_SILENCE :]
+        node.questions = self._draws.sample(recent, min(ASKED_PER_SILENCE, len(recent)))
+        node.to_keep = KEPT_PER_SILENCE
+        for hold in latest:
+            self._keep(hold, now)
+        node.questions += [hold.key for hold in latest if hold.key in self._kept]
+        if self._released:  # asked first: a token counter that has fallen back soon catches up with this key's token
+            node.questions.append(self._released.pop())
+
     def _signalled(self, signal: object, now: int) -> None:
-        if signal == FAULTS_CHANGE:
-            self._changes += 1
+        if signal == FAULTS_CHANGE and self._nodes:  # a clock jump or a transfer may cause no silence
+            node = self._draws.choice(list(self._nodes.values()))
+            node.to_keep = max(1, node.to_keep)
         elif signal == LULL:
-            self._rate = min(self._spec.rate, LULL_RATE)
+            answers_per_s = sum(node.answers_per_s for node in self._nodes.values())
+            self._rate = min(self._rate, LULL_RATE, max(LULL_RATE_MIN, LULL_SHARE * answers_per_s))
         elif signal == SURGE:
             self._rate = self._spec.rate
         elif signal in (ROLL_CALL, FAULTS_OVER):
@@ -236,13 +264,14 @@ class Steady:
             for client in self._clients:
                 client.awaited = signal == ROLL_CALL
 
-    def _completed(self, client: _Client, event: Event) -> None:
-        answered = event.type == "ok" or event.error in (*OBSERVATIONS, GAVE_UP)
-        if not answered:
-            self._blocked.add(event.key)
-            client.rested_ns = event.time + self._draws.randint(*BACKOFF_MS) * NS_PER_MS
-        if event.type == "info" and not answered and event.key in self._contended:
+    def _failed(self, client: _Client, event: Event) -> None:
+        self._blocked.add(event.key)
+        client.failed.add(event.key)
+        client.rested_ns = event.time + self._draws.randint(*BACKOFF_MS) * NS_PER_MS
+        if event.type == "info" and event.key in self._contended:
             self._contended[self._contended.index(event.key)] = next(self._fresh)
+
+    def _completed(self, client: _Client, event: Event, *, answered: bool) -> None:
         # The harness records a release, which was never called, for each lock of a client whose process has ended.
         called = client.calling
         client.calling = False
@@ -261,44 +290,60 @@ class Steady:
 
     def _release_ended(self, client: _Client, hold: _Hold, event: Event, *, final: bool) -> None:
         hold.releases += 1
-        if hold.key in self._kept:
-            self._kept.remove(hold.key)
+        self._kept.pop(hold.key, None)
+        if hold is client.latest:
+            client.latest = None
         if final or hold.releases >= RELEASES_MAX or self._gives_up(client):
             client.holds.remove(hold)
         if event.type == "ok" and not client.is_rival:
             self._released.append(hold.key)
+        if hold.is_superseded and client.node is not None:
+            client.node.questions.append(hold.key)
 
     def _gives_up(self, client: _Client) -> bool:
         return not client.is_rival and self._draws.random() < self._spec.overrun
 
     def _acquired(self, client: _Client, event: Event) -> None:
         now = event.time
-        if client.latest is not None and client.latest in client.holds:
-            self._keep_or_release(client, client.latest, now)
-        client.latest = None
         grant = names(event)
         if grant is None or event.key is None:
             return
         client.awaited = client.awaited and not client.answering
-        hold = _Hold(event.key, grant, client.changes, now + self._draws.randint(0, CONTENDED_NS))
+        hold = _Hold(client, event.key, grant, now, release_ns=now + self._draws.randint(0, CONTENDED_NS))
         client.holds.append(hold)
+        if (earlier := self._kept.pop(event.key, None)) is not None:
+            earlier.is_superseded = True
+            earlier.release_ns = now
+            hold.release_ns = now + SUPERSEDING_NS
         if not client.is_rival and not self._ending:
             hold.release_ns = now + self._draws.randint(*self._spec.hold_ms) * NS_PER_MS
             self._renewed(hold, event, answered=True)
-            client.latest = hold
+            self._written(hold, now)
 
-    def _keep_or_release(self, client: _Client, hold: _Hold, now: int) -> None:
-        near_fault = client.seen_changes != self._changes
-        client.seen_changes = hold.changes
-        # The fewer places are left, the less likely one is taken, so that later faults find some too.
-        share = 0.4 ** len(client.holds) if near_fault else KEPT_SHARE
-        if len(client.holds) > KEPT_MAX or self._draws.random() >= share:
-            hold.release_ns = now
-        elif self._spec.overrun and not client.has_abandoned and self._draws.random() < self._spec.overrun:
+    def _written(self, hold: _Hold, now: int) -> None:
+        """Let a writer's new grant replace its previous one."""
+        client = hold.client
+        if client.latest is not None:
+            client.latest.release_ns = now
+        client.latest = hold
+        if client.node is not None and client.node.to_keep:
+            client.node.to_keep -= 1
+            self._keep(hold, now)
+        elif len(client.holds) <= KEPT_MAX and self._draws.random() < KEPT_SHARE:
+            self._keep(hold, now)
+
+    def _keep(self, hold: _Hold, now: int) -> None:
+        """Keep or abandon a writer's latest grant. Its oldest lock makes room."""
+        client = hold.client
+        client.latest = None
+        if self._spec.overrun and not client.has_abandoned and self._draws.random() < self._spec.overrun:
             client.has_abandoned = True
             client.holds.remove(hold)
-        else:
-            self._kept.append(hold.key)
+            return
+        self._kept[hold.key] = hold
+        kept = [own for own in client.holds if own.key in self._kept]
+        for oldest in kept[:-KEPT_MAX]:
+            oldest.release_ns = now
 
     def _renewed(self, hold: _Hold, event: Event, *, answered: bool) -> None:
         if event.type == "ok" and "renew" in self._spec.asks:
@@ -311,19 +356,17 @@ class Steady:
         self._end_ns = now
         for client in self._clients:
             client.latest = None
-        for node in self._nodes:
-            rivals = [client for client in self._clients if client.is_rival and client.node == node]
-            keys = self._draws.sample(self._kept, len(self._kept))
-            for place, rival in enumerate(rivals):
-                rival.challenges = keys[place :: len(rivals)]
+        for node in self._nodes.values():
+            node.questions = self._draws.sample(list(self._kept), len(self._kept))
 
     def _is_done(self, now: int) -> bool:
         """Release the kept locks once the challenges are over, and return whether that has happened."""
-        challenging = any(one.is_rival and (one.challenges or one.calling) for one in self._clients)
+        challenging = any(one.calling or (one.node and one.node.questions) for one in self._clients if one.is_rival)
         if challenging and now < self._end_ns + CHALLENGES_NS:
             return False
+        for node in self._nodes.values():
+            node.questions.clear()
         for client in self._clients:
-            client.challenges.clear()
             for hold in client.holds:
                 hold.release_ns = now
         if now < self._limit_ns and any(map(self._is_in_roll_call, self._clients)):

@@ -20,6 +20,7 @@ from cluster.libraries.adapter_metadata import CLOCKS
 from cluster.places.base import DISK_FAULTS, SHAPING, Capability
 from cluster.systems.base import client_nodes
 from fencepost.locktest.cases.case_scenario import to_ns
+from fencepost.locktest.cases.server_cases import CLUSTER_NODES
 from fencepost.locktest.clusters.cases import Plan
 from fencepost.locktest.clusters.pace import GIVE_UP_S, RECOVERY_S
 from fencepost.locktest.clusters.power_rounds import power_spec
@@ -33,14 +34,15 @@ from nemesis.walk.moves import MOVES
 from workloads.behaviours import steady
 
 #: How long faults go on before the cluster is healed and its history is checked.
-PERIOD_S = 20
+PERIOD_S = 30
 #: The length of a period without faults, and the least that is worth starting.
 SHORTEST_S = 2
 #: The calls a second before abandoned keys are demanded. Starved servers would make a stuck lock a doubt.
 QUIET_RATE = 200
 #: The share of the kept locks that are abandoned instead, until each writer has abandoned one.
 ABANDONED_SHARE = 0.1
-CLIENTS_PER_NODE = 8
+#: Each client is a process. More of them would take the CPU from a large cluster, and show no more.
+CLIENTS, CLIENTS_PER_NODE_MIN = 24, 5
 #: Outlasts a period, so that a kept lock meets all its faults.
 LEASE_S = 60
 #: A cluster that can get these faults is slower, because its disks or links pass through Fencepost.
@@ -116,15 +118,18 @@ def draw(
     """Return a period with these kinds of fault, which may be none."""
     base = plan.base
     promises = plan.subject.promises
-    lease_ms = _lease_ms(plan, draws, bounds, brief=brief_lease)
+    lease_ms = _lease_ms(plan, draws, bounds, steps, brief=brief_lease)
     lasts = promises.lease != "ends" or "renew" in base.workload.asks
-    hold_ms = 1000 * LEASE_S if lasts else lease_ms * 3 // 4
+    # Some locks outlast a short lease, so that expiries and late releases meet the faults too.
+    outlasts = "alone" not in base.checks and lease_ms < 1000 * PERIOD_S
+    hold_ms = 1000 * LEASE_S if lasts else round(lease_ms * (2 if outlasts else 0.75))
     # A period with a brief lease has few faults, and its purpose is to abandon some keys.
     abandoned = 0.5 if brief_lease else ABANDONED_SHARE
+    seats = len(client_nodes(systems.create(base.system), plan.nodes))
     workload = replace(
         base.workload,
         kind=steady.KIND,
-        clients=CLIENTS_PER_NODE * len(client_nodes(systems.create(base.system), plan.nodes)),
+        clients=seats * max(CLIENTS_PER_NODE_MIN, CLIENTS // max(CLUSTER_NODES, seats)),
         keys=draws.choice((1, 2, 4)),
         rate=float(rate or draws.choice(themes.RATES)),
         lease_ms=lease_ms,
@@ -177,10 +182,12 @@ def alone(plan: Plan, seed: int) -> Scenario:
     return replace(period, seed=seed, nemesis=faults)
 
 
-def _lease_ms(plan: Plan, draws: random.Random, bounds: Bounds, *, brief: bool) -> int:
+def _lease_ms(plan: Plan, draws: random.Random, bounds: Bounds, steps: str, *, brief: bool) -> int:
     """Return a lease that no outage is likely to end, or sometimes a short one, so that leases expire during faults."""
     shortest_ms = plan.subject.spec.lease_ms
-    if brief or (not plan.subject.kept_alive and draws.random() < 0.25):
+    # A relay shows a lost lock only two failovers later.
+    may_expire = steps != kinds.RELAYS and not plan.subject.kept_alive
+    if brief or (may_expire and draws.random() < 0.25):
         return 2 * shortest_ms
     lease_s = max(LEASE_S, math.ceil(bounds.outage_s / RENEWED_WITH_LEFT))
     return max(shortest_ms, min(1000 * lease_s, LEASES_MS[-1]))

@@ -22,7 +22,7 @@ RATES = (5000, 5000, 200, 5000, 5000, 30)
 
 @dataclass(frozen=True, slots=True)
 class Theme:
-    """A period has two of the `main` kinds of fault, and often one of the `extras`. One kind takes nodes away.
+    """A period has three of the `main` kinds of fault, and often one of the `extras`. One kind takes nodes away.
 
     `steps` is its walk's gait. An `opening` gets one brief period before the theme's first, outside the theme's time.
     """
@@ -44,7 +44,7 @@ class Theme:
             order = {name: (name in tried, draws.expovariate(MOVES[name].weight)) for name in names if name in usable}
             return sorted(order, key=order.__getitem__)[:count]
 
-        chosen = some(self.main, 2)
+        chosen = some(self.main, 3)
         if not outages(chosen):  # a skewed clock or a slow link matters most during a failover
             chosen += some(outages(self.extras), 1)
         chosen += some([kind for kind in self.extras if kind not in chosen], draws.choice((0, 1, 1)))
@@ -55,17 +55,22 @@ class Theme:
 THEMES = (
     Theme("kills", kinds.SINGLE, (kinds.KILL,), (kinds.COMMAND, kinds.STOP, kinds.CRASH_LOOP, kinds.CLIENT_KILL)),
     Theme(
-        "leaders",
-        kinds.LEADERS,
-        (kinds.PAUSE, kinds.PARTITION),
-        (kinds.TRANSFER, kinds.MEMBERSHIP, kinds.CLIENT_PAUSE, kinds.DELAY),
-    ),
-    Theme("clocks", kinds.LEADERS, (kinds.CLOCK,), (kinds.KILL, kinds.PAUSE, kinds.TRANSFER)),
-    Theme(
         "relays",
         kinds.RELAYS,
         (kinds.KILL, kinds.PARTITION),  # a node returns with only what it has stored, or with all that it believed
-        (kinds.COMMAND, kinds.PAUSE, kinds.STARVE),
+        (kinds.COMMAND, kinds.PAUSE, kinds.STARVE, kinds.DELAY),
+    ),
+    Theme(
+        "leaders",
+        kinds.LEADERS,
+        (kinds.PAUSE, kinds.PARTITION, kinds.CLOCK),
+        (kinds.TRANSFER, kinds.MEMBERSHIP, kinds.CLIENT_PAUSE, kinds.DELAY),
+    ),
+    Theme(
+        "mixed",
+        kinds.MIXED,
+        (kinds.KILL, kinds.PARTITION),
+        (kinds.COMMAND, kinds.PAUSE, kinds.CLOCK, kinds.DELAY),
         opening=Theme("all nodes", kinds.ALL_NODES, (kinds.KILL,)),  # shows a lock that is kept only in memory
     ),
     Theme(
