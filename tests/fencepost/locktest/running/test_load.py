@@ -109,9 +109,9 @@ def searched(monkeypatch, cluster_cores, *, cores=2, other_cores=lambda _: 0, **
     monkeypatch.setattr(load, "_free_bytes", lambda: 64 << 30)
 
     async def search():
-        gate, forever = load.Load(**options), asyncio.create_task(asyncio.Event().wait())
+        gate, forever = load.Load(only_clusters=True, **options), asyncio.create_task(asyncio.Event().wait())
         for second in range(600):
-            await asyncio.sleep(1 - load.TICK_S)
+            await asyncio.sleep(1 - load.CLUSTER_TICK_S)
             idle_s[0] += max(0, cores - cluster_cores * len(started) - other_cores(second))
             await gate.wait([forever])
             if gate.has_room_for_search(len(started), 1 + sum(second - began < 5 for began in started)):
