@@ -34,8 +34,8 @@ def test_lost_grants_choke_neither_the_fresh_keys_nor_the_contended_ones():
     assert max(nodes.values()) == 3
 
 
-@pytest.mark.parametrize("rate", [30, 2000])
-def test_a_lull_caps_the_rate_and_the_full_rate_returns_at_once(rate):
+@pytest.mark.parametrize(("rate", "lull"), [(30, steady.LULL_RATE_MIN), (200, 40), (2000, steady.LULL_RATE)])
+def test_a_lull_has_a_share_of_the_achieved_rate_and_the_full_rate_returns_at_once(rate, lull):
     signals = [(2 * S, steady.LULL), (6 * S, steady.SURGE)]
 
     class Signalled(steady.Steady):
@@ -49,7 +49,7 @@ def test_a_lull_caps_the_rate_and_the_full_rate_returns_at_once(rate):
     def per_second(start_s, end_s):
         return sum(start_s <= one.time / S < end_s for one in invokes(history)) / (end_s - start_s)
 
-    assert per_second(2.5, 6) == pytest.approx(min(rate, steady.LULL_RATE), rel=0.4)
+    assert per_second(2.5, 6) == pytest.approx(lull, rel=0.4)
     assert per_second(6.1, 7) == pytest.approx(per_second(1, 2), rel=0.4)
 
 
@@ -84,3 +84,76 @@ def test_locks_that_are_lost_at_the_last_moment_get_a_second_holder():
 
     assert violated(forgets=True)
     assert not violated(forgets=False)
+
+
+class Failover(LockService):
+    """Is silent from 4 s to 5 s. Its calls then fail, or hang. `granted` has the time and key of each fresh grant."""
+
+    def __init__(self, *, hangs):
+        super().__init__(0)
+        self.hangs, self.granted = hangs, []
+
+    def __call__(self, call, now):
+        if 4 * S <= now < 5 * S:
+            return (5 * S - now if self.hangs else MS), Outcome("fail", error="no-leader")
+        latency, outcome = super().__call__(call, now)
+        if (call.op.f, outcome.type) == ("acquire", "ok") and call.op.thread >= SPEC.clients // 3:
+            self.granted.append((now, call.op.key))
+        return latency, outcome
+
+
+@pytest.mark.parametrize("hangs", [False, True])
+@pytest.mark.parametrize("side", ["before", "after"])
+def test_the_loss_of_the_one_grant_next_to_a_silence_shows_without_any_signal(side, hangs):
+    service = Failover(hangs=hangs)
+
+    def respond(call, now):
+        if now >= 8 * S and service.granted[0][0] < 4 * S:
+            before = [key for at, key in service.granted if at < 4 * S]
+            del service._held[before[-1] if side == "before" else service.granted[len(before)][1]]
+            service.granted = [(now, None)]
+        return service(call, now)
+
+    assert checker.check(checker.History.of(history_of(respond)), ["mutual-exclusion"]).violated
+
+
+def test_a_node_is_asked_for_its_last_grants_as_soon_as_it_answers_again_however_low_the_rate():
+    service = Failover(hangs=True)
+    history = history_of(service, replace(SPEC, rate=60))
+    last = [key for at, key in service.granted if at < 4 * S][-1]
+    assert any((one.key, one.error) == (last, "held") and one.time < 6 * S for one in history)
+
+
+def test_a_client_tries_no_key_twice_in_one_outage():
+    history = history_of(Failover(hangs=False), replace(SPEC, keys=1))
+    failures = Counter((one.process, one.key) for one in history if (one.f, one.error) == ("acquire", "no-leader"))
+    assert set(failures.values()) == {1}
+
+
+def test_many_silences_never_make_a_writer_hold_more_locks_than_a_small_pool_has_connections():
+    service = LockService(0)
+    history = history_of(
+        lambda call, now: (MS, Outcome("fail", error="no-leader")) if now % S < 400 * MS else service(call, now)
+    )
+    held, most = {}, 0
+    for one in history:
+        if (one.f, one.type) == ("acquire", "ok"):
+            held[one.key] = one.process
+            most = max(most, *Counter(held.values()).values())
+        elif one.f == "release":
+            held.pop(one.key, None)
+    assert steady.KEPT_MAX < most <= steady.KEPT_MAX + 2
+
+
+@pytest.mark.parametrize("checks_token", [False, True])
+def test_a_late_release_that_frees_the_next_holders_lock_gets_a_third_holder(checks_token):
+    service = LockService(0)
+
+    def respond(call, now):
+        answer = service(call, now)
+        if call.op.f == "release" and not checks_token:
+            service._held.pop(call.op.key, None)
+        return answer
+
+    history = history_of(respond, replace(SPEC, clients=18, lease_ms=3000))
+    assert bool(checker.check(checker.History.of(history), ["mutual-exclusion"]).violated) != checks_token
