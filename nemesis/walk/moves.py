@@ -59,7 +59,7 @@ def _clock(draws: random.Random) -> Options:
     return {"clock": "wall", "jump": draws.choice((-120, -5, 5, 120, 120)) * 10**9}
 
 
-#: A restart runs the most code that ordinary operation does not, and a change of leader the second most.
+#: A restart runs the most code that ordinary operation does not. A partition leaves a leader with conflicting writes.
 MOVES: Mapping[str, Move] = {
     kinds.KILL: Move(Part.OUTAGE, 12, _kill, several=True),
     kinds.POWER_CUT: Move(Part.OUTAGE, 8, _power_cut, several=True),
@@ -74,7 +74,7 @@ MOVES: Mapping[str, Move] = {
     kinds.DISK_ERROR: Move(Part.HINDRANCE, 0.5),
     kinds.RESET: Move(Part.HINDRANCE, 1, lambda _: {"interval": (20, 400)}),
     kinds.STALL: Move(Part.HINDRANCE, 1),
-    kinds.LARGE_PACKETS: Move(Part.HINDRANCE, 0.5),
+    kinds.LARGE_PACKETS: Move(Part.HINDRANCE, 0.5, lambda _: {"largest": 150}),  # a lock service's writes are small
     kinds.THROTTLE: Move(Part.HINDRANCE, 0.5, lambda draws: {"rate": draws.choice((2_000, 20_000))}),
     kinds.STARVE: Move(Part.HINDRANCE, 0.5, lambda _: {"cpu": 0.02}),
     kinds.CLIENT_PARTITION: Move(Part.HINDRANCE, 0.5),

@@ -47,6 +47,8 @@ PAUSE_S = 0.5
 BRIEF_S = 4.0
 #: The most acquires that a new leader gets to answer before that pause.
 ANSWERS_MAX = 40
+#: A slow disk takes no second fault, and a kill there would lose even the unsynced files of the node's set-up.
+WITH_SLOW_DISKS = (kinds.POWER_CUT, kinds.PARTITION, kinds.PAUSE)
 #: Partitions that leave some route between all nodes.
 PARTIAL_SHAPES = ("one-way", "bridge", "majorities-ring")
 
@@ -111,7 +113,9 @@ class Walk:
         #: When each active fault that drops packets began, and until when connections may stay silent after one.
         self._began_s: dict[str, float] = {}
         self._silent_until_s = 0.0
+        #: The tasks that heal the latest background fault, and the latest that has slowed the disks.
         self._background: asyncio.Task[None] | None = None
+        self._slow_disks: asyncio.Task[None] | None = None
         self._tasks = asyncio.TaskGroup()
 
     @property
@@ -255,21 +259,16 @@ class Walk:
     async def _relay(self, first: Fault) -> None:
         """Take further nodes away in turn, until the first has had to lead or for longer, and heal them all."""
         time = asyncio.get_running_loop().time
-        fault: Fault | None = first
-        served = True
+        fault = first
         turns = 2
-        while fault is not None and (turns > 0 or (time() < self._end_s and self._chance(self._gait.relay))):
-            if served and self._chance(self._gait.regroup) and not await self._crash_others(fault):
-                break
-            fault = await self._hand_over(fault)
+        while turns > 0 or (time() < self._end_s and self._chance(self._gait.relay)):
             turns -= 1
-            # Never twice in a row, or the service might not serve at all.
-            if served and time() < self._end_s and self._chance(self._gait.hasty):
-                served = False
-                turns = 2
-                # The lull goes on, so that a new leader's log may stay shorter than the deposed one's.
-                await self._watch.any_serves(self._out(fault), self._draws.uniform(0, 2 * self._failover_s))
-            elif fault is not None and not (served := await self._regrouped(fault)):
+            if self._chance(self._gait.regroup) and not await self._crash_others(fault):
+                break
+            if (following := await self._hand_over(fault)) is None:
+                return
+            fault = following
+            if not await self._regrouped(fault):
                 break
         await self._heal(fault)
 
@@ -326,6 +325,8 @@ class Walk:
             nodes = nodes[:1] if (victim := self._victim()) in out else (victim,)
         fault = await self._inject(moves.draw(kind, nodes, self._draws))
         self._background = self._tasks.create_task(self._heal_after(fault, self._draws.uniform(1, self._brief_s)))
+        if kind == kinds.DISK_SLOW:
+            self._slow_disks = self._background
         await self._pause(2 * PAUSE_S)
 
     async def _last(self, spec: FaultSpec, seconds: float) -> None:
@@ -336,6 +337,8 @@ class Walk:
         await self._heal(fault)
 
     async def _inject(self, spec: FaultSpec) -> Fault | None:
+        if self._slow_disks is not None and spec.fault not in WITH_SLOW_DISKS:
+            await self._slow_disks
         number = next(self._numbers)
         began_s = asyncio.get_running_loop().time()
         self._on_change()

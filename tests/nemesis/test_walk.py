@@ -94,8 +94,7 @@ def test_the_service_sets_the_pace():
 
 def test_faults_meet_the_full_load_and_most_nodes_return_in_a_lull():
     cluster = Cluster().walked(seconds=300)
-    assert all(out for in_lull, (_, out) in zip(cluster.struck_in_lull, cluster.strikes, strict=True) if in_lull)
-    assert sum(cluster.struck_in_lull) < len(cluster.strikes) / 4
+    assert not any(cluster.struck_in_lull)
     assert 0.5 < sum(cluster.healed_in_lull) / len(cluster.healed_in_lull) < 1
 
 
@@ -111,10 +110,9 @@ def test_a_relay_keeps_hitting_the_node_with_the_latest_writes_without_a_probe()
     assert all(len(group) == 2 for group in cluster.groups[1:-1])
 
 
-def test_some_turns_of_a_relay_fall_into_an_election_but_the_service_keeps_returning():
-    cluster = Cluster(failover_s=10).walked(("partition",), seconds=900, steps="relays")
-    assert len(cluster.groups) - 2 < len(cluster.strikes)
-    assert cluster.silence_s < 2.2 * cluster.failover_s
+def test_only_a_power_cut_ends_a_node_whose_disk_is_slow():
+    cluster = Cluster().walked(("kill", "power-cut", "disk-error", "disk-slow"), seconds=600, steps="single")
+    assert {spec.fault for spec, (_, slow) in zip(cluster.specs, cluster.strikes, strict=True) if slow} == {"power-cut"}
 
 
 def test_slow_links_include_those_between_the_nodes_that_hold_the_election():

@@ -67,9 +67,9 @@ THEMES = (
         (kinds.TRANSFER, kinds.MEMBERSHIP, kinds.CLIENT_PAUSE, kinds.DELAY),
     ),
     Theme(
-        "mixed",
-        kinds.MIXED,
-        (kinds.KILL, kinds.PARTITION),
+        "partitions",
+        kinds.RELAYS,
+        (kinds.PARTITION,),  # no node has to boot, so it has the most failovers
         (kinds.COMMAND, kinds.PAUSE, kinds.CLOCK, kinds.DELAY),
         opening=Theme("all nodes", kinds.ALL_NODES, (kinds.KILL,)),  # shows a lock that is kept only in memory
     ),

@@ -17,14 +17,10 @@ nemesis: [{fault: random, pace: cluster, kinds: [partition], steps: relays, at: 
 """
 
 
-def test_a_walk_runs_in_a_simulation_and_finds_a_grant_that_was_never_committed(tmp_path):
-    file = tmp_path / "walk.yaml"
-    file.write_text(WALK)
-    runs = (
-        typed.fencepost("run", file, "--store", tmp_path / "store", *options)
-        for options in ([], ["--mutant", "grant-before-commit"])
-    )
-    assert [run.returncode for run in runs] == [0, 1]
+@pytest.mark.parametrize(("mutant", "exit_code"), [("", 0), ("mutant: grant-before-commit", 1)])
+def test_a_walk_runs_in_a_simulation(mutant, exit_code, tmp_path):
+    (tmp_path / "walk.yaml").write_text(WALK + mutant)
+    assert typed.fencepost("run", tmp_path / "walk.yaml", "--store", tmp_path / "store").returncode == exit_code
 
 
 def test_the_halves_stay_as_they_were_before_any_tuning():
