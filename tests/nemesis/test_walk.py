@@ -128,7 +128,7 @@ def test_a_rare_kind_takes_few_steps_from_a_frequent_one():
 def test_the_seed_decides_the_faults():
     first, again, other = (Cluster().walked(seed=seed).specs for seed in (1, 1, 2))
     assert first == again != other
-    assert {len(spec.target) for spec in first} == {1, 2, 3}
+    assert {len(spec.target) for spec in Cluster().walked(seconds=600).specs} == {1, 2, 3}
 
 
 def test_each_majority_serves_in_turn_without_a_recovery_between_them():

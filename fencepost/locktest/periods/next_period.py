@@ -36,7 +36,7 @@ DEMAND_EVERY = 8
 #: The length of a period that measures a failover, has a short lease, or opens a theme.
 OPENING_S = 10
 #: A cluster gives way to one with faulty disks and links once their themes are this far behind.
-LAG_S = periods.PERIOD_S
+LAG_S = 2 * periods.PERIOD_S
 
 
 @dataclass(slots=True, eq=False)

@@ -64,13 +64,7 @@ THEMES = (
         "leaders",
         kinds.LEADERS,
         (kinds.PAUSE, kinds.PARTITION, kinds.CLOCK),
-        (kinds.TRANSFER, kinds.MEMBERSHIP, kinds.CLIENT_PAUSE, kinds.DELAY),
-    ),
-    Theme(
-        "partitions",
-        kinds.RELAYS,
-        (kinds.PARTITION,),  # no node has to boot, so it has the most failovers
-        (kinds.COMMAND, kinds.PAUSE, kinds.CLOCK, kinds.DELAY),
+        (kinds.TRANSFER, kinds.MEMBERSHIP, kinds.CLIENT_PAUSE, kinds.FLAPPING, kinds.DELAY),
         opening=Theme("all nodes", kinds.ALL_NODES, (kinds.KILL,)),  # shows a lock that is kept only in memory
     ),
     Theme(
@@ -85,7 +79,6 @@ THEMES = (
         (
             kinds.DELAY,
             kinds.LOSS,
-            kinds.FLAPPING,
             kinds.RESET,
             kinds.STALL,
             kinds.LARGE_PACKETS,
