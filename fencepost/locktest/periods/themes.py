@@ -59,13 +59,13 @@ THEMES = (
         kinds.RELAYS,
         (kinds.KILL, kinds.PARTITION),  # a node returns with only what it has stored, or with all that it believed
         (kinds.COMMAND, kinds.PAUSE, kinds.STARVE, kinds.DELAY),
+        opening=Theme("all nodes", kinds.ALL_NODES, (kinds.KILL,)),  # shows a lock that is kept only in memory
     ),
     Theme(
         "leaders",
         kinds.LEADERS,
         (kinds.PAUSE, kinds.PARTITION, kinds.CLOCK),
         (kinds.TRANSFER, kinds.MEMBERSHIP, kinds.CLIENT_PAUSE, kinds.FLAPPING, kinds.DELAY),
-        opening=Theme("all nodes", kinds.ALL_NODES, (kinds.KILL,)),  # shows a lock that is kept only in memory
     ),
     Theme(
         "disks",
