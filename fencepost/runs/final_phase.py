@@ -125,6 +125,8 @@ class FinalPhase:
         #: Whether each client's latest renewal, and its latest question, was answered.
         self._answered: dict[tuple[int, str], bool] = {}
         self._has_faults = bool(scenario.nemesis)
+        #: A search has seen every call work before its first fault, which may precede this run's first release.
+        self._is_searched = bool(earlier) or any(spec.is_walk for spec in scenario.nemesis)
         self._hits_cluster = scenario.nodes > 1 and any(
             traits(spec.fault).group != "clients" for spec in scenario.nemesis
         )
@@ -217,7 +219,8 @@ class FinalPhase:
     async def _check_service(self, clients: Interpreter, threads: Sequence[int]) -> Sequence[int]:
         """Record each call that does not work again for these clients, and return those for which all do."""
         # If no release ever worked, the coverage floor reports the adapter.
-        if not (threads and self._has_faults and "release" in self._worked):
+        is_due = self._is_searched or (self._has_faults and "release" in self._worked)
+        if not (threads and is_due):
             return threads
         check = ServiceCheck(threads, self._spec.asks, self._fresh_prefix, self._lease_ms, self._failing_s)
         await clients.run(check)

@@ -267,7 +267,8 @@ class Searcher:
             if (demand := self._chooser.demand(cluster, number)) is not None:
                 yield demand
                 if self._may_settle(demand.case):
-                    yield self._chooser.demand_again(self._state.log.of(demand.case.name)[0].attempt)
+                    again = self._chooser.demand_again(self._state.log.of(demand.case.name)[0].attempt)
+                    yield replace(again, shows_expiry=demand.shows_expiry)
 
     def _next_period(self, cluster: Cluster, number: int) -> Period | None:
         if cluster.is_trial:

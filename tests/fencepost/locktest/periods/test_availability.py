@@ -582,8 +582,9 @@ class OnceLosesLocksWhileStarved(Starves, Heartbeats):
         return 6 * (self.number == 1)
 
     def elected(self):
-        if (self.number, self.term) == (1, 2):
-            self.locks.clear()
+        if (self.number, self.term) == (1, 3):  # the loss of a younger lock would be proof
+            self.locks = {key: lock for key, lock in self.locks.items() if lock.token > self.first_tokens}
+        self.first_tokens = next(self.tokens)
 
 
 @pytest.mark.slow
