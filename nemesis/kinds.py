@@ -128,8 +128,8 @@ RANDOM = "random"
 #: The `pace` of a random fault that `nemesis.walk` runs.
 CLUSTER_PACE = "cluster"
 #: Its values of `steps`, which `nemesis.walk.gaits` defines.
-STEPS = "mixed", "single", "all", "leaders", "relays", "failovers"
-MIXED, SINGLE, ALL_NODES, LEADERS, RELAYS, FAILOVERS = STEPS
+STEPS = "mixed", "single", "all", "leaders", "relays", "failovers", "crashes"
+MIXED, SINGLE, ALL_NODES, LEADERS, RELAYS, FAILOVERS, CRASHES = STEPS
 
 DROPS = (DROP_REQUEST, DROP_REPLY)
 HOLDS = (HOLD_REQUEST, HOLD_REPLY)
@@ -502,8 +502,9 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
                 "steps": Parameter(
                     Form.CHOICE,
                     choices=STEPS,
-                    about="with `pace: cluster`: faults of `single` nodes, crashes of `all`, mostly of `leaders`, "
-                    "`relays` from node to node, whole `failovers` only, or by default all of these `mixed`",
+                    about="with `pace: cluster`: faults of `single` nodes, crashes of `all`, `crashes` of any number, "
+                    "mostly of `leaders`, `relays` from node to node, whole `failovers` only, or by default all of "
+                    "these `mixed`",
                 ),
             },
             about="The seed selects about half of the kinds that the place supports, and their severity. Link faults "

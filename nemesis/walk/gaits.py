@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from nemesis.kinds import ALL_NODES, FAILOVERS, LEADERS, MIXED, RELAYS, SINGLE
+from nemesis.kinds import ALL_NODES, CRASHES, FAILOVERS, LEADERS, MIXED, RELAYS, SINGLE
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +36,8 @@ GAITS: Mapping[str, Gait] = {
     MIXED: Gait(),
     SINGLE: Gait(wide=0, relay=0, absent=0),
     ALL_NODES: Gait(wide=1, total=1, hasty=0, relay=0, absent=0),
+    # Nodes restart in parallel, so a crash of several gives a bug in recovery several chances at once.
+    CRASHES: Gait(wide=0.5, total=0.8, relay=0, absent=0),
     LEADERS: Gait(leader=0.8, cut_short=0.25, absent=0.25),
     RELAYS: Gait(leader=0.8, wide=0, cut_short=0, relay=1),
     # Every election is over before the healing, so the walk is safe while a failover's duration is not known.

@@ -192,7 +192,7 @@ class Steady:
         for hold in client.holds:
             if hold.release_ns <= now and not self._postpones_releases(client):
                 return Op(thread, "release", hold.key, hold.grant)
-            if hold.renew_ns is not None and hold.renew_ns <= now:
+            if hold.renew_ns is not None and hold.renew_ns <= now < hold.release_ns:
                 return Op(thread, "renew", hold.key, {**hold.grant, "lease_ms": self._spec.lease_ms})
         return None
 

@@ -53,7 +53,7 @@ class Theme:
 
 #: In the order of their first turns, so that even a short search has kills, partitions and clock jumps.
 THEMES = (
-    Theme("kills", kinds.SINGLE, (kinds.KILL,), (kinds.COMMAND, kinds.STOP, kinds.CRASH_LOOP, kinds.CLIENT_KILL)),
+    Theme("kills", kinds.CRASHES, (kinds.KILL,), (kinds.COMMAND, kinds.STOP, kinds.CRASH_LOOP, kinds.CLIENT_KILL)),
     Theme(
         "relays",
         kinds.RELAYS,
