@@ -24,8 +24,8 @@ class Gait:
     hasty: float = 0.25
     #: Two more nodes go in turn, and after each of those another one.
     relay: float = 0.6
-    #: Before a turn, the nodes that took over crash too.
-    regroup: float = 0.25
+    #: In a turn, the remaining nodes restart.
+    regroup: float = 0.4
     #: One of five or more nodes stays out for most of the walk.
     absent: float = 0.5
     #: The load drops while nodes return.

@@ -10,7 +10,7 @@ request shows nothing. So each step waits for what the clients see:
    the node that was hit first must lead and update Y. Whatever its fault did to it then reaches the clients. From then
    on, every turn of a three-node cluster hits the leader, even without a probe. So one failover interrupts writes,
    returns a deposed leader to an election that it must not win, and makes a node that has just recovered answer.
-4. Before some turns, the nodes that took over crash too, and must serve again without the one that is out.
+4. In some turns, the remaining nodes restart, so that they meet the deposed leader with only what they have stored.
 5. With five nodes or more, one may stay out for many steps.
 6. The load is highest just before a fault. While nodes return it mostly drops, in a *lull*: they start sooner, need no
    snapshot that would erase their damage, and leave CPU to other clusters.
@@ -233,16 +233,15 @@ class Walk:
         if self._watch.exited <= out:  # otherwise an exit has cut the wait short
             self._on_give_up(event, wait.to_value())
 
-    async def _crash_others(self, fault: Fault) -> bool:
-        """Crash and restart one or all of the nodes that the fault has spared. Return whether they serve again."""
-        crashes = [kind for kind in self._spec.named_kinds if _is_crash(kind)]
-        if not crashes:
-            return True
-        others = tuple(node for node in self._queue if node not in fault.targets)
-        victims = others[:1] if self._chance(0.25) else others
-        await self._last(moves.draw(self._draws.choice(crashes), victims, self._draws), 0)
-        self._queue.sort(key=lambda node: node in fault.targets)  # the relay must not begin with a node that is out
-        return await self._regrouped(fault)
+    async def _crash_others(self, out: set[str]) -> None:
+        """Crash and restart one or all of the nodes that are not out."""
+        crashes = list(filter(_is_crash, self._spec.named_kinds))
+        others = tuple(node for node in self._queue if node not in out)
+        if crashes and others:
+            order = list(self._queue)
+            victims = others[:1] if self._chance(0.5) else others
+            await self._last(moves.draw(self._draws.choice(crashes), victims, self._draws), 0)
+            self._queue = order  # they still have the latest writes, so they go next
 
     async def _regrouped(self, fault: Fault) -> bool:
         """Return whether the nodes outside the fault serve, some of which have only just returned."""
@@ -263,8 +262,6 @@ class Walk:
         turns = 2
         while turns > 0 or (time() < self._end_s and self._chance(self._gait.relay)):
             turns -= 1
-            if self._chance(self._gait.regroup) and not await self._crash_others(fault):
-                break
             if (following := await self._hand_over(fault)) is None:
                 return
             fault = following
@@ -281,6 +278,8 @@ class Walk:
         spec = moves.draw(self._kind(Part.OUTAGE) or previous.kind, (self._queue[0],), self._draws)
         # Before the healing, or this node could still update the one that returns.
         fault = await self._inject(spec)
+        if self._chance(self._gait.regroup):
+            await self._crash_others(self._out(previous) | self._out(fault))
         await self._heal(previous)
         return fault
 

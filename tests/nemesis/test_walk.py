@@ -137,9 +137,9 @@ def test_each_majority_serves_in_turn_without_a_recovery_between_them():
     assert any(len({frozenset(group) for group in turn if len(group) == 2}) == 3 for turn in turns)
 
 
-def test_a_majority_restarts_while_the_third_node_stays_out():
+def test_the_only_node_with_the_latest_writes_restarts_before_the_first_one_returns():
     strikes = Cluster().walked(seconds=300).strikes
-    assert any((len(hit), len(out)) == (2, 1) for hit, out in strikes)
+    assert any((len(hit), len(out)) == (1, 2) for hit, out in strikes)
     assert all(hit.isdisjoint(out) for hit, out in strikes)
 
 
