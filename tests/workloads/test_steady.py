@@ -117,6 +117,23 @@ def test_the_loss_of_the_one_grant_next_to_a_silence_shows_without_any_signal(si
     assert checker.check(checker.History.of(history_of(respond)), ["mutual-exclusion"]).violated
 
 
+def test_a_loss_shows_although_a_refused_challenge_would_take_the_key_on_the_damaged_replica():
+    """The replica misses the grants of 300 ms after one failover, and leads only between two later ones."""
+    sound, damaged = LockService(0), LockService(0)
+
+    def respond(call, now):
+        if now > S and now % (2 * S) < 500 * MS:
+            return 500 * MS - now % (2 * S), Outcome("fail", error="no-leader")
+        answer, (latency, outcome) = sound(call, now), damaged(call, now)
+        damaged._tokens = sound._tokens = max(damaged._tokens, sound._tokens)
+        if 2 * S < now < 2800 * MS and (call.op.f, outcome.type) == ("acquire", "ok") and call.op.thread >= 8:
+            del damaged._held[call.op.key]
+        return (latency, outcome) if 6 * S < now < 8 * S else answer
+
+    history = history_of(respond, replace(SPEC, clients=24, rate=600))
+    assert checker.check(checker.History.of(history), ["mutual-exclusion"]).violated
+
+
 def test_a_node_is_asked_for_its_last_grants_as_soon_as_it_answers_again_however_low_the_rate():
     service = Failover(hangs=True)
     history = history_of(service, replace(SPEC, rate=60))

@@ -10,6 +10,9 @@ So here a key is dropped at its first error. The clients have two roles:
   keys that were released. After a silence another node may lead, so they ask for some of both at once. In the end
   every kept lock is challenged through every node.
 
+Many services replicate even a refused acquire. On a node that has lost the grant, that acquire takes the key, and every
+later challenge is refused there too. So some kept locks are *spared* for a silence or two, until such a node may lead.
+
 If a rival wins a kept lock, which may have expired, its writer releases late. That must not free it for a third client.
 
 With `overrun`, writers abandon that share of their kept locks, one each at most, so that a later run can demand them.
@@ -57,6 +60,8 @@ IDLE_NS = 100 * NS_PER_MS
 KEPT_MAX = 3
 #: How many of a node's grants are kept on each side of a silence, and how many keys it is then asked for.
 KEPT_PER_SILENCE, ASKED_PER_SILENCE = 2, 12
+#: The most silences of its node for which a lock is spared. In a relay, a node leads two failovers after its fault.
+SPARED_MAX = 2
 #: The share of the other grants that are kept.
 KEPT_SHARE = 0.005
 #: The longest hold of a contended key.
@@ -82,6 +87,8 @@ class _Hold:
     releases: int = 0
     #: Whether a rival has been granted its key.
     is_superseded: bool = False
+    #: How many more silences of its node precede its first challenge.
+    spared: int = 0
 
 
 @dataclass(slots=True)
@@ -200,10 +207,14 @@ class Steady:
         """Return whether it is a writer in an outage. A new leader should begin with grants, whose loss shows."""
         return bool(client.failed) and not (client.is_rival or self._ending) and len(client.holds) <= KEPT_MAX + 1
 
+    def _challenged(self) -> list[str]:
+        """Return the kept keys that are not spared, the oldest first."""
+        return [key for key, hold in self._kept.items() if not hold.spared]
+
     def _rival_turn(self, thread: int) -> Op:
         choice = self._draws.random()
-        if choice < 0.3 and self._kept:
-            return self._acquire(thread, self._draws.choice(list(self._kept)))
+        if choice < 0.3 and (keys := self._challenged()):
+            return self._acquire(thread, self._draws.choice(keys))
         if choice < 0.4 and self._released:
             return self._acquire(thread, self._released.popleft())
         wait_ms = self._draws.choice((0, self._spec.wait_ms))
@@ -241,8 +252,12 @@ class Steady:
         """Keep the grants on both sides of the node's silence, and ask it about earlier ones."""
         latest = [client.latest for client in self._clients if client.node is node and client.latest is not None]
         latest = sorted(latest, key=lambda hold: hold.granted_ns)[-KEPT_PER_SILENCE:]
-        recent = list(self._kept)[-2 * ASKED_PER_SILENCE :]
+        recent = self._challenged()[-2 * ASKED_PER_SILENCE :]
         node.questions = self._draws.sample(recent, min(ASKED_PER_SILENCE, len(recent)))
+        spared = [hold for hold in self._kept.values() if hold.spared and hold.client.node is node]
+        for hold in spared:
+            hold.spared -= 1
+        node.questions += [hold.key for hold in spared if not hold.spared]
         node.to_keep = KEPT_PER_SILENCE
         for hold in latest:
             self._keep(hold, now)
@@ -328,6 +343,7 @@ class Steady:
         client.latest = hold
         if client.node is not None and client.node.to_keep:
             client.node.to_keep -= 1
+            hold.spared = self._draws.randint(0, SPARED_MAX)
             self._keep(hold, now)
         elif len(client.holds) <= KEPT_MAX and self._draws.random() < KEPT_SHARE:
             self._keep(hold, now)
