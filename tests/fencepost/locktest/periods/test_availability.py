@@ -575,16 +575,23 @@ class NodeOnceSpins(Starves, NodeOnceMissesItsProbe):
 
 
 class OnceLosesLocksWhileStarved(Starves, Heartbeats):
-    starved = "n3"
+    """Loses the locks of the starved node's clients, once their leases may have ended. An earlier loss is proof."""
+
+    starved, keys = "n3", frozenset()
 
     @property
     def starved_s(self):
         return 6 * (self.number == 1)
 
     def elected(self):
-        if (self.number, self.term) == (1, 3):  # the loss of a younger lock would be proof
-            self.locks = {key: lock for key, lock in self.locks.items() if lock.token > self.first_tokens}
-        self.first_tokens = next(self.tokens)
+        if (self.number, self.term) == (1, 3):
+            self.locks = {key: lock for key, lock in self.locks.items() if key not in self.keys}
+
+    async def acquire(self, node, client, key, *more, **terms):
+        outcome = await super().acquire(node, client, key, *more, **terms)
+        if (outcome.type, node) == ("ok", self.starved):
+            self.keys |= {key}
+        return outcome
 
 
 @pytest.mark.slow
