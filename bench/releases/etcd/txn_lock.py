@@ -1,6 +1,7 @@
 """A key that is created if absent, on an etcd lease. Its revision is the fencing token."""
 
 import base64
+import contextlib
 import http.client
 import json
 import math
@@ -45,6 +46,7 @@ class TxnLock:
             )
             if answer.get("succeeded"):
                 return SimpleNamespace(key=key, lease=lease, token=int(answer["header"]["revision"]))
+            self.revoke(lease)
             if time.monotonic() >= end:
                 return None
             time.sleep(0.1)
@@ -52,7 +54,13 @@ class TxnLock:
     def release(self, lock):
         mine = {"key": lock.key, "target": "LEASE", "lease": lock.lease}
         answer = post(self.node, "kv/txn", compare=[mine], success=[{"request_delete_range": {"key": lock.key}}])
+        self.revoke(lock.lease)
         return bool(answer.get("succeeded"))
+
+    def revoke(self, lease):
+        """Every election restarts all leases, so unused ones would pile up and then expire together."""
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            post(self.node, "lease/revoke", timeout=1, ID=lease)
 
     def renew(self, lock):
         return int(post(self.node, "lease/keepalive", ID=lock.lease)["result"].get("TTL", 0)) > 0
