@@ -7,8 +7,8 @@ Two answers violate it:
 - `ok` from a release after the lease expired, while another client must have held the lock.
 
 A library may report a lock as lost out of caution, so that answer is exempt after a fault since the grant. That ends if
-the grant is confirmed a recovery bound later. Faults that touched nothing that the holder needs exempt no prompt answer
-about a fixed lease.
+the grant is confirmed a recovery bound later. A prompt answer about a fixed lease is not exempt if the faults touched
+nothing that the holder needs, or if the holder has been granted a lock since they last changed.
 
 A release is exempt only if a fault disturbed the call itself, and not if that fault merely delayed or lost a message: a
 library that retries must recognise that its first attempt succeeded. No answer is judged after another release that may
@@ -43,6 +43,7 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, te
     permits, session = exemptions.promises.permits, exemptions.promises.lease == "session"
     findings: list[Finding] = []
     violations = judged = disturbed = 0
+    served = _latest_grants(history)
     for operations in history.by_key.values():
         holders = Holders(operations, terms, permits=permits)
         for grant in holders.grants:
@@ -53,7 +54,7 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, te
             if session and answer.f == "release" and answer.outcome == "ok":
                 judged += terms.ends(grant) > (answer.invoke.time, answer.index)
                 continue
-            if _disturbed(grant, calls, answer, exemptions):
+            if _disturbed(grant, calls, answer, served.get(answer.index, grant), exemptions):
                 disturbed += 1
                 continue
             if any(_may_have_worked(one, answer) for one in calls):
@@ -72,24 +73,45 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, te
     return ClaimResult(Verdict.INVALID if violations else Verdict.VALID, tuple(findings), numbers, judged, exempted)
 
 
-def _disturbed(grant: Operation, calls: Sequence[Operation], answer: Operation, exemptions: Exemptions) -> bool:
+def _latest_grants(history: History) -> dict[int, Operation]:
+    """Return, by the position of each call, its client's latest grant of any key."""
+    by_process: dict[int, Operation] = {}
+    by_call = {}
+    for call in history.operations:
+        if call.f == "acquire" and call.outcome == "ok":
+            by_process[call.process] = call
+        elif call.process in by_process:
+            by_call[call.index] = by_process[call.process]
+    return by_call
+
+
+def _disturbed(
+    grant: Operation, calls: Sequence[Operation], answer: Operation, served: Operation, exemptions: Exemptions
+) -> bool:
+    tolerated = exemptions.tolerated
     impacts = exemptions.impacts
     confirmations = (call for call in calls if confirms_hold(call) or (call.f, call.outcome) == ("renew", "ok"))
     confirmed = max((call.invoke.time for call in confirmations if call.end < answer.index), default=0)
     since_grant = FaultWindows(impacts).during(answer, max(grant.invoke.time, confirmed - exemptions.recovery_ns))
-    shift_ns = exemptions.tolerated.slight_shifts_ns(since_grant)
+    shift_ns = tolerated.slight_shifts_ns(since_grant)
     if shift_ns and answer.last_time + shift_ns + EARLY_NS >= grant.invoke.time + (grant.lease_ns or 0):
         return True
-    if since_grant and exemptions.promises.lease == "ends" and exemptions.tolerated.is_bystander(answer, since_grant):
-        # The service may stall until it has noticed the fault, and a library may then give up or retry.
-        earlier = (call for call in calls if call.index <= answer.index)
-        if all(call.outcome != "info" and call.last_time - call.invoke.time < EARLY_NS for call in earlier):
-            return False
+    is_reliable = since_grant and exemptions.promises.lease == "ends" and _are_prompt(calls, answer)
+    if is_reliable and (
+        tolerated.is_bystander(answer, since_grant) or tolerated.has_adjusted(answer, served, since_grant)
+    ):
+        return False
     if answer.f != "release" or not since_grant or any(one.kind in CLOCKS for one in since_grant):
         return bool(since_grant)
     return bool(FaultWindows(impacts, _RETRIED | DELAYING_FAULTS).during(answer)) or FaultWindows(
         impacts, _RETRIED
     ).ends_during_fault(answer)
+
+
+def _are_prompt(calls: Sequence[Operation], last: Operation) -> bool:
+    """Return whether a grant's calls up to the `last` were too quick for a library to have given up or retried."""
+    earlier = (call for call in calls if call.index <= last.index)
+    return all(call.outcome != "info" and call.last_time - call.invoke.time < EARLY_NS for call in earlier)
 
 
 def _first_answer(own: Sequence[Operation]) -> Operation | None:

@@ -174,7 +174,9 @@ class Exemptions:
     def tolerated(self) -> ToleratedFaults:
         independent = self._fails_over is False and not self.timeline.leaders
         elections = indexed(self.elections)
-        return ToleratedFaults(self.promises, self.impacts, self.timeline, elections, independent, self.recovery_ns)
+        return ToleratedFaults(
+            self.promises, self.impacts, self.timeline, elections, independent, self.recovery_ns, self._operations
+        )
 
     @cached_property
     def shifts(self) -> IntervalIndex[Shift]:

@@ -15,12 +15,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import cached_property
 
 from checker.bounds import DETECTION_NS, FAILOVER_NS_MAX, SETTLE_NS
 from checker.faults.affected_clients import CLIENT
-from checker.faults.fault_scope import Impact, Impacts
+from checker.faults.fault_scope import CLOCKS, Impact, Impacts
 from checker.faults.traits import Topology, traits
-from checker.intervals import IntervalIndex
+from checker.intervals import IntervalIndex, between
 from checker.operations import Operation
 from checker.promises import Promises
 from checker.timeline import Timeline
@@ -39,6 +40,7 @@ class ToleratedFaults:
     elections: IntervalIndex[tuple[int, int]]
     independent: bool
     recovery_ns: int
+    operations: Sequence[Operation]
 
     def is_ignored_clock(self, fault: Impact) -> bool:
         """Return whether the fault shifts a server's clock that the lock's leases do not follow."""
@@ -78,6 +80,18 @@ class ToleratedFaults:
             return False
         return not any(fault.quorum for fault in outages) and self.must_serve(call, outages)
 
+    def has_adjusted(self, call: Operation, served: Operation, faults: Sequence[Impact]) -> bool:
+        """Return whether the service had adjusted to the faults: none has changed since the caller was `served`.
+
+        Independent servers do not adjust, because none of them learns of the grants that it has missed.
+        """
+        felt = [fault for fault in faults if not self.is_ignored_clock(fault)]
+        if self._may_be_independent or any(fault.kind in CLOCKS for fault in felt):
+            return False
+        active = [fault for fault in felt if fault.end >= served.invoke.time]
+        unchanged = all(fault.injected_at < served.index and call.last_time < fault.heals for fault in active)
+        return unchanged and self.must_serve(call, active)
+
     def failed_over_by(self, fault: Impact) -> int:
         """Return the time (ns) by which the other servers had a leader among them, or should have had one."""
         if self.independent or not fault.outage or (self.timeline.leaders and not fault.quorum):
@@ -97,6 +111,21 @@ class ToleratedFaults:
         if steady and not fault.other_services and "minority" in self.promises.survives and settled < fault.heals:
             return [(fault.start, settled), (fault.heals, end)]
         return [(fault.start, end)]
+
+    @cached_property
+    def _may_be_independent(self) -> bool:
+        """Whether no server is known to lead, and clients use other servers than their own, as those of Redlock do."""
+        if self.timeline.leaders:
+            return False
+        return self.independent or self.promises.connects_to == "any" or any(map(self._was_bypassed, self.impacts.all))
+
+    def _was_bypassed(self, fault: Impact) -> bool:
+        """Return whether a client was granted a lock while the fault kept its own server down."""
+        if traits(fault.kind).topology is not Topology.DOWN:
+            return False
+        calls = between(self.operations, fault.start, fault.heals, lambda call: call.invoke.time)
+        grants = (call for call in calls if call.node in fault.nodes and (call.f, call.outcome) == ("acquire", "ok"))
+        return any(fault.injected_at < grant.index and grant.last_time < fault.heals for grant in grants)
 
     def _spares_leaders(self, fault: Impact) -> bool:
         leaders = self.impacts.leaders(fault.start, fault.end)

@@ -246,6 +246,38 @@ def test_a_fault_explains_a_cautious_answer_until_the_grant_is_confirmed(node, c
     assert is_violated("answers", lines) is violated
 
 
+def other_grant(at, process=1):
+    return [(at, f"{process} acquire b lease_ms=99000 wait_ms=0"), (at + 0.01, f"{process} ok")]
+
+
+LEADER_DOWN = fault("kill", "n2", 5, 20)
+#: What precedes the answer "not-held" at 10 s, how long that takes, the promises, and whether it is a violation.
+DENIALS = {
+    "served during the outage": (LEADER_DOWN + other_grant(9), 0.01, {}, True),
+    "served just after it": (fault("kill", "n1", 5, 9) + other_grant(9.5), 0.01, {}, True),
+    "a relay": (fault("kill", "n3", 2, 6) + LEADER_DOWN + other_grant(9), 0.01, {}, True),
+    "a partition": (fault("partition", "n2", 5, 20, cuts=apart("n2", "n1 n3")) + other_grant(9), 0.01, {}, True),
+    "a client that finds the leader": ([LEADER, *LEADER_DOWN, *other_grant(9)], 0.01, {"connects_to": "any"}, True),
+    "served only before it": (LEADER_DOWN + other_grant(4), 0.01, {}, False),
+    "another client served": (LEADER_DOWN + other_grant(9, process=3), 0.01, {}, False),
+    "time for a retry": (LEADER_DOWN + other_grant(9), 0.2, {}, False),
+    "a node has returned since": (fault("kill", "n2", 5, 9.5) + other_grant(9), 0.01, {}, False),
+    "a one-way cut": (fault("partition", "n2", 5, 20, cuts=[["n2", "n1"]]) + other_grant(9), 0.01, {}, False),
+    "a clock jump": (LEADER_DOWN + jump("n1", 200, 6, 7) + other_grant(9), 0.01, {"clock": "wall"}, False),
+    "servers that may be independent": (LEADER_DOWN + other_grant(9), 0.01, {"connects_to": "any"}, False),
+    "clients that need no one server": (LEADER_DOWN + other_grant(8, process=2) + other_grant(9), 0.01, {}, False),
+    "no promise of a failover": (LEADER_DOWN + other_grant(9), 0.01, {"survives": ("minority",)}, False),
+    "a session": (LEADER_DOWN + other_grant(9), 0.01, {"lease": "session"}, False),
+}
+
+
+@pytest.mark.parametrize("call", ["release a", "renew a lease_ms=99000"])
+@pytest.mark.parametrize(("lines", "took", "promises", "violated"), DENIALS.values(), ids=DENIALS)
+def test_an_outage_explains_a_denial_until_its_client_is_served_again(call, lines, took, promises, violated):
+    denied = [*acquire(1, 1, lease_s=99), (10, f"1 {call}"), (10 + took, "1 fail not-held")]
+    assert is_violated("answers", lines + denied, **promises) is violated
+
+
 @pytest.mark.parametrize(
     ("kind", "target", "overtaken_at", "violated"),
     [
