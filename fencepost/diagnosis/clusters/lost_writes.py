@@ -191,9 +191,13 @@ def _may_have_diverged(incident: Incident) -> bool:
     assert wrong is not None
     if cluster.was_damaged(wrong.end):
         return True
-    if write.token is None or (cluster.promises is not None and cluster.promises.tokens == "per-key"):
+    if write.token is None:
         return False
-    if any((fault.healing or OPEN) < write.index for fault in cluster.story_faults):
+    had_faults = any((fault.healing or OPEN) < write.index for fault in cluster.story_faults)
+    if cluster.promises is not None and cluster.promises.tokens == "per-key":
+        # A counter that an earlier restart or snapshot has reset repeats tokens, but frees no lock.
+        return had_faults and is_grant(write) and not incident.was_held
+    if had_faults:
         return True
     if incident.was_held and is_grant(wrong):
         return False  # a wrong count admits no second holder

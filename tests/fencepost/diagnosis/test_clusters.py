@@ -93,6 +93,14 @@ def test_no_fix_is_given_without_evidence(name):
     assert found is None or not found.fix
 
 
+@pytest.mark.parametrize("earlier", [[], fault("kill", "n3", 1, 2), fault("partition", "n3", 1, 2)])
+def test_a_repeated_token_of_a_released_lock_has_no_cause_if_an_earlier_fault_may_have_reset_the_counter(earlier):
+    turn = grant(5, 1, 7), call(5.02, 1, "release 7", "ok")
+    failover = fault("kill", "n1", 5.04), leader(8, "n3"), grant(9, 3, 7)
+    found = diagnosed(leader(0, "n1"), earlier, *turn, *failover, claim="fencing")
+    assert bool(found.cause) is not bool(earlier)
+
+
 def test_a_lock_that_a_restart_of_all_nodes_loses_needs_a_disk():
     found = diagnosed(leader(0, "n1"), grant(2, 1), fault("kill", "n1 n2 n3", 5, 6), grant(9, 3))
     assert (found.name, "on disk" in found.fix, "majority" in found.fix) == ("lost grant", True, False)
