@@ -45,7 +45,8 @@ def of_failure(failure: Found, all_found: Sequence[Found]) -> list[Named]:
         unaimed = cause._replace(circumstance="after the fault began")
         for earlier in dict.fromkeys((unaimed, unaimed._replace(panic=""))):
             named.append((cause.claim, triggers.with_details(failure.plain_trigger, *triggers.details(earlier))))
-    if (cause.claim, cause.origin) == (release_answers.CLAIM, CLOCK_JUMP):
+    follows_jump = cause.origin == CLOCK_JUMP or cause.fault in ("clock-forward", "clock-back")
+    if cause.claim == release_answers.CLAIM and follows_jump:
         named += _of_second_holders(failure, all_found)
     return named
 
