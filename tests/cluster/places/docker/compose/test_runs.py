@@ -11,8 +11,9 @@ import time
 import psutil
 import pytest
 
+import checker
 from checker.faults.known_limits import SERVER_CLOCK
-from fencepost import scenario as scenarios
+from checker.timeline import Timeline
 from tests.docker_engine import compose_engine
 from tests.fencepost.clusters import team
 from tests.fencepost.places.killed_runs import MOMENT_S_MAX, STAGES, left
@@ -147,8 +148,8 @@ def test_requests_to_a_side_service_are_recorded_and_a_command_finds_the_leader(
     records = [json.loads(line) for line in (run / "wire.jsonl").read_text().splitlines()]
     assert {one["node"] for one in records} == {"front:81"}
     assert "dropped" in {one["kind"] for one in records}
-    (pause,) = (one for one in scenarios.read(run / "repro.yaml").nemesis if one.fault == "pause")
-    assert pause.target == ("lock-1",)
+    (pause,) = (one for one in Timeline.of(checker.read(run / "history.jsonl").events).faults if one.kind == "pause")
+    assert pause.targets == ("lock-1",)
     assert (run / "nodes" / "n2" / "node.log").samefile(run / "nodes" / "lock-2" / "node.log")
 
 
