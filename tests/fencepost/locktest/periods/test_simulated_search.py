@@ -6,6 +6,9 @@ from bench.search import mutants
 from bench.search.nodes import SPEEDS
 from bench.search.simulation import Search, simulate
 from tests.fencepost import typed
+from tests.needed import needs_program
+
+needs_compose = needs_program("docker")
 
 WALK = """
 name: walk
@@ -29,6 +32,7 @@ def test_the_halves_stay_as_they_were_before_any_tuning():
 
 
 @pytest.mark.slow
+@needs_compose
 @pytest.mark.parametrize("speed", SPEEDS)
 def test_the_correct_lockd_passes(speed):
     result = simulate(Search(mutants.CORRECT, speed, seed=1, limit_s=400))
@@ -37,6 +41,7 @@ def test_the_correct_lockd_passes(speed):
 
 
 @pytest.mark.slow
+@needs_compose
 @pytest.mark.parametrize("mutant", ["keeps-conflicts", "no-consistency-check", "release-ignores-token"])
 def test_clients_notice_the_damage(mutant):
     result = simulate(Search(mutant, "fast", seed=1))
@@ -45,6 +50,7 @@ def test_clients_notice_the_damage(mutant):
 
 
 @pytest.mark.slow
+@needs_compose
 @pytest.mark.parametrize("on_timer", [False, True])
 def test_a_seed_repeats_its_search(on_timer):
     first, again, other = (simulate(Search(mutants.CORRECT, "fast", seed, 60, on_timer)) for seed in (1, 1, 2))
