@@ -28,6 +28,7 @@ def test_patroni_loses_a_grant_of_its_isolated_primary_and_follows_its_wall_cloc
     assert [(one.claim, one.trigger.fault, one.trigger.situation) for one in result.parts] == [
         ("mutual-exclusion", "split", "a lock is being granted, fault at the leader"),
         ("mutual-exclusion", "clock-forward", "server clock jumps, fault at the leader"),
+        ("answers", "clock-forward", "server clock jumps, fault at the leader"),
     ]
     kills = [run.state for run in (*result.reruns, *result.cases) if run.name == "cluster.kill.leader"]
     assert kills == ["not exercised", "held"], "the first failover outlasted the leases, and only measured it"
