@@ -20,8 +20,9 @@ REPLICATION_LAG_S = 1.0
 #: The manual's section on confirming too early.
 UNREPLICATED = "mistakes#an-unreplicated-grant"
 
-_NOT_INHERITED = "the new leader did not have a write that the old one had confirmed"
-_NOT_KEPT = "the nodes that served after the fault did not have a write that had been confirmed just before it"
+# A history shows only what nodes answer. They may have stored a write, and not yet have applied it.
+_NOT_INHERITED = "the new leader answered without a write that the old one had confirmed"
+_NOT_KEPT = "the nodes that served after the fault answered without a write that had been confirmed just before it"
 
 
 def confirmed_by_minority(incident: Incident) -> Diagnosis | None:
@@ -58,7 +59,7 @@ def confirmed_before_failure(incident: Incident) -> Diagnosis | None:
     was_being_cut = bool(fault.cuts) and fault.start < write.index
     if node and successor and was_being_cut:
         confirmed = f"{cluster.named(node)} confirmed the {_noun(write)}"
-        cause = f"{confirmed} while it was being cut off, and the new leader did not have it"
+        cause = f"{confirmed} while it was being cut off, and the new leader answered without it"
     elif not _is_only_explanation(incident, fault):
         when = wording.when(incident.faults, cluster) + _took_over(successor, cluster)
         return replace(lost(incident, write), when=when)
@@ -207,11 +208,13 @@ def _may_have_diverged(incident: Incident) -> bool:
 
 def _fix_after_failure(incident: Incident, write: Operation, wrong: Operation) -> str:
     cluster = incident.cluster
-    fix = _majority_first(write) + " on disk" * bool(cluster.restarted(incident.faults, wrong.end))
+    restarted = bool(cluster.restarted(incident.faults, wrong.end))
+    fix = _majority_first(write) + " on disk" * restarted
+    checks = ["that a node applies its whole log before it answers"] if restarted else []
     if incident.faults[1:] or cluster.elections(write.index, wrong.end)[1:]:
         # A majority may have had the write, and then followed a node that had missed it.
-        fix += "; if that is so already, check how leaders are elected and logs are repaired"
-    return fix
+        checks.append("how leaders are elected and logs are repaired")
+    return f"{fix}; if that is so already, check {', and '.join(checks)}" if checks else fix
 
 
 def _successor(incident: Incident, node: str | None) -> str | None:

@@ -48,6 +48,7 @@ def test_the_fault_after_the_grant_is_blamed_and_not_an_earlier_one(leaders, ear
     found = diagnosed(leaders, *faults, grant(5, 3), denied(26, 3), claim="answers", promises=ROAMING)
     assert (found.name, "n2" in found.when, "40 ms" in found.when) == ("lost grant", False, True)
     assert "majority has stored it on disk" in found.fix
+    assert "applies" in found.fix  # a restarted node may have the grant in its log
     assert "n3" not in found.summary  # the driver chose its own node
 
 
