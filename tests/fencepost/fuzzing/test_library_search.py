@@ -35,7 +35,9 @@ def test_each_seed_gives_another_scenario_that_can_run(name: str) -> None:
     drawn = [seeded_runs.draw(scenario, seed) for seed in range(6)]
     assert drawn == [seeded_runs.draw(scenario, seed) for seed in range(6)]
     assert not [complaint for one in drawn for complaint in rule_violations(one)]
-    assert len({(one.workload, one.nemesis) for one in drawn}) == len(drawn)
+    # A walk draws its faults from the seed as it runs.
+    faults = [tuple((spec, one.seed) if spec.is_walk else spec for spec in one.nemesis) for one in drawn]
+    assert len({(one.workload, its) for one, its in zip(drawn, faults, strict=True)}) == len(drawn)
     assert len({one.workload for one in drawn}) > len(drawn) / 2
 
 
