@@ -68,7 +68,9 @@ class Throttle:
         if len(lines) <= self._allowance:
             self._allowance -= len(lines)
             return notice + lines
-        return notice + b"".join(line for line in lines.splitlines(keepends=True) if self._admits(line))
+        fitting = lines.rfind(b"\n", 0, max(0, int(self._allowance))) + 1
+        self._allowance -= fitting
+        return notice + lines[:fitting] + self._rare(lines[fitting:])
 
     def notice(self) -> bytes:
         """Return a line that counts the lines dropped since the last such line; nothing if there were none."""
@@ -76,6 +78,14 @@ class Throttle:
         if not dropped:
             return b""
         return f"{NOTICE}{dropped:,} lines not stored; the limit is {BYTES_PER_S // 1000} kB/s]\n".encode()
+
+    def _rare(self, lines: bytes) -> bytes:
+        """Return the lines that may use the reserves. Judging each line of a flood would stall the run."""
+        messages = message_of(lines).splitlines(keepends=True)
+        if all(self._messages[message] >= RARE_MAX for message in set(messages)):
+            self._dropped += len(messages)
+            return b""
+        return b"".join(filter(self._admits, lines.splitlines(keepends=True)))
 
     def _admits(self, line: bytes) -> bool:
         if len(line) > self._allowance + self._reserve_for(line):
