@@ -10,7 +10,8 @@ nemesis:
   - {fault: partition, shape: bridge, at: 5s, for: 3s}
   - {fault: partition, shape: majorities-ring, at: 9s, for: 3s}
   - {fault: flapping, shape: isolated-leader, at: 13s, for: 4s}
-  - {fault: delay, delay: 50ms..150ms, target: one, at: 14s, for: 3s}
+  # Two nodes, because a delay of only the isolated one could not be verified.
+  - {fault: delay, delay: 50ms..150ms, target: minority, at: 14s, for: 3s}
   - {fault: reset, target: all, at: 18s, for: 2s}
   - {fault: stall, target: leader, at: 21s, for: 2500ms}
 checks: [linearizable, mutual-exclusion, fencing, recovery, beliefs]
