@@ -147,7 +147,8 @@ def test_the_shell_steps_run_in_a_fresh_container(tmp_path, provider, user):
         assert "\nNEW " in shell(suite, 1)
         assert 'type="violation"' in shell("cat results.xml")
         shell(f"tar cf /tmp/cache.tar {cached}; git clean -qfdx; tar xf /tmp/cache.tar")
-        assert "\nKnown: " in shell(suite)
+        # This night replays the finding before it runs the scenario.
+        assert "\nKnown: " in shell(suite.replace(" --for 20s ", " --for 1m "))
     finally:
         container.remove(force=True)
 
