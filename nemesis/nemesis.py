@@ -14,15 +14,15 @@ Rules.
 6. The restart of a killed client is not a step: it runs the user's code, which may be waiting for another fault to
    heal. Only a fault that names that client waits for it. In the final healing, clients restart last.
 7. A timed fault ends as planned, but stays for at least half its duration once it has taken effect. On a busy machine
-   its injection, or the wait for its turn, can use up all of it. A simulation keeps to its plan, so that stored seeds
-   give the same histories.
+   its injection, or the wait for its turn, can use up all of it. Timed faults that were planned after its end wait for
+   it. A simulation keeps to its plan, so that stored seeds give the same histories.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Coroutine, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Literal, Protocol
@@ -125,6 +125,8 @@ class Nemesis:
         #: The unfinished restarts, each with its clients.
         self._restarts: dict[asyncio.Task[None], tuple[str, ...]] = {}
         self._healing: asyncio.Task[None] | None = None
+        #: The timed faults that are due and not yet over: an event for that, and the planned end (ns).
+        self._due: dict[asyncio.Event, int] = {}
         self._moments: dict[str, str] = {}
         self.replacement = LeaderReplacement(place.nodes)
         #: Called with each fault that `for` ends before any of its `until` events.
@@ -258,22 +260,41 @@ class Nemesis:
             return
         late_ns = self._clock() - self._started_ns - planned.start_ns if planned.spec.when is not None else 0
         await self._await_named_clients(planned.spec)
-        async with self._turn(injector):
-            leader = self.replacement.leader
-            fault = await self._inject(planned)
-        self._signal(planned)
-        if fault is not None and (planned.spec.uses_signals or fault.kind in MESSAGE_FAULTS):
-            with self.replacement.awaited(fault, leader, partial(self._signal, planned, REPLACED)):
-                await self._last(planned, fault)
-        elif fault is not None:
-            # A fault that waited for its trigger keeps its full duration.
-            await self._sleep_until(max(planned.end_ns + late_ns, self._earliest_end_ns(planned)))
-        elif planned.id in self._active:
-            fault = self._active[planned.id].fault  # skipped, and not undone
-        else:
-            return
+        async with self._in_order(planned):
+            async with self._turn(injector):
+                leader = self.replacement.leader
+                fault = await self._inject(planned)
+            self._signal(planned)
+            if fault is not None and (planned.spec.uses_signals or fault.kind in MESSAGE_FAULTS):
+                with self.replacement.awaited(fault, leader, partial(self._signal, planned, REPLACED)):
+                    await self._last(planned, fault)
+            elif fault is not None:
+                # A fault that waited for its trigger keeps its full duration.
+                await self._sleep_until(max(planned.end_ns + late_ns, self._earliest_end_ns(planned)))
+            elif planned.id in self._active:
+                fault = self._active[planned.id].fault  # skipped, and not undone
+            else:
+                return
         on_over()
         await self.heal(fault)
+
+    @contextlib.asynccontextmanager
+    async def _in_order(self, planned: PlannedFault) -> AsyncIterator[None]:
+        """Keep timed faults apart that the plan keeps apart. Two kills at once could cost a cluster its majority."""
+        spec = planned.spec
+        if self._simulated or spec.when is not None or spec.uses_signals or spec.fault in MESSAGE_FAULTS:
+            yield
+            return
+        earlier = [over for over, end_ns in self._due.items() if end_ns <= planned.start_ns]
+        own = asyncio.Event()
+        self._due[own] = planned.end_ns
+        try:
+            for over in earlier:
+                await over.wait()
+            yield
+        finally:
+            del self._due[own]
+            own.set()
 
     def _earliest_end_ns(self, planned: PlannedFault) -> int:
         """Return the time of the plan until which a fault that has just taken effect must stay, by rule 7."""

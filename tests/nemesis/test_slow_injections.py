@@ -29,23 +29,12 @@ class SlowInjector:
     async def confirm(self, _): ...
 
 
-@pytest.mark.parametrize(
-    ("takes_ms", "simulated", "ends_ms"),
-    [
-        (100, False, [2000, 1500]),
-        (1990, False, [2990, 2490]),
-        (5000, False, [6000, 5500]),
-        (9800, False, [LIMIT_MS, LIMIT_MS]),
-        (1990, True, [2000, 1990]),
-    ],
-)
-def test_a_slow_fault_and_the_one_that_waits_for_it_keep_half_their_time(takes_ms, simulated, ends_ms):
+def times_of(specs, takes_ms, simulated=False):
     loop, times_ms = VirtualLoop(), {}
 
     def record(_process, _type, kind, *, value):
         times_ms[kind, value["action"]] = round(loop.now / MS)
 
-    specs = fault("clock", ("n1",), lasts=2000), fault("pause", ("n1",), at=500, lasts=1000)
     nemesis = Nemesis(
         mock.MagicMock(nodes=("n1",)),
         plan(specs, 1, LIMIT_MS * MS),
@@ -57,4 +46,28 @@ def test_a_slow_fault_and_the_one_that_waits_for_it_keep_half_their_time(takes_m
         simulated=simulated,
     )
     loop.run_until_complete(nemesis.run())
+    return times_ms
+
+
+@pytest.mark.parametrize(
+    ("takes_ms", "simulated", "ends_ms"),
+    [
+        (100, False, [2000, 1500]),
+        (1990, False, [2990, 2490]),
+        (5000, False, [6000, 5500]),
+        (9800, False, [LIMIT_MS, LIMIT_MS]),
+        (1990, True, [2000, 1990]),
+    ],
+)
+def test_a_slow_fault_and_the_one_that_waits_for_it_keep_half_their_time(takes_ms, simulated, ends_ms):
+    specs = fault("clock", ("n1",), lasts=2000), fault("pause", ("n1",), at=500, lasts=1000)
+    times_ms = times_of(specs, takes_ms, simulated)
     assert [times_ms[spec.fault, "heal"] for spec in specs] == ends_ms
+
+
+@pytest.mark.parametrize(("takes_ms", "begins_ms"), [(100, 2600), (1990, 2990), (5000, 6000)])
+def test_a_slow_fault_does_not_overlap_one_that_was_planned_after_it(takes_ms, begins_ms):
+    times_ms = times_of([fault("clock", ("n1",), lasts=2000), fault("pause", ("n1",), at=2600, lasts=1000)], takes_ms)
+    actions = list(times_ms)
+    assert actions.index(("clock", "healed")) < actions.index(("pause", "inject"))
+    assert times_ms["pause", "inject"] == begins_ms
