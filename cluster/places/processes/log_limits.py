@@ -85,7 +85,7 @@ class Throttle:
         if all(self._messages[message] >= RARE_MAX for message in set(messages)):
             self._dropped += len(messages)
             return b""
-        return b"".join(filter(self._admits, lines.splitlines(keepends=True)))
+        return b"".join(line for line in lines.splitlines(keepends=True) if self._admits(line))
 
     def _admits(self, line: bytes) -> bool:
         if len(line) > self._allowance + self._reserve_for(line):
