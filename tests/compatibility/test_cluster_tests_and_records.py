@@ -52,6 +52,7 @@ def test_a_stored_cluster_test_is_explained_without_its_adapter(project):
     assert "33.7 s of its lease" in done.stdout, done.stderr
 
 
+@pytest.mark.slow
 def test_stored_findings_are_listed_when_a_suite_resumes(project):
     [path] = project.glob("store/suites/*/*/journal.jsonl")
     path.write_text("".join(path.read_text().splitlines(keepends=True)[:-1]))

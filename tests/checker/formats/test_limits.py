@@ -107,6 +107,7 @@ VALUES = st.recursive(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=300, deadline=None)
 @given(joined(maps(VALUES), "_") | joined(maps(VALUES), "[#op_]"))
 def test_plain_maps_are_read_as_token_by_token(text):

@@ -140,6 +140,7 @@ def test_a_slow_download_is_not_given_up(mirror, monkeypatch):
 
 
 @pytest.mark.usefixtures("without_redis")
+@pytest.mark.slow
 def test_a_mirror_that_always_stalls_is_given_up_and_is_not_the_users_mistake(mirror, monkeypatch):
     monkeypatch.setattr(conda, "STALL_S", 0.5)
     mirror.faults[".bz2"] = itertools.repeat("stall")

@@ -287,6 +287,7 @@ def test_lock(fencepost_test, lock):
     assert "1. Two holders" in output
 
 
+@pytest.mark.slow
 def test_a_refused_test_leaves_no_earlier_report(tmp_path):
     for kind in (kinds := ("junit", "html", "markdown")):
         (tmp_path / kind).write_text("passed")

@@ -25,7 +25,7 @@ from tests.fencepost.typed import fencepost
 from tests.needed import needs_program
 from tests.wheels import offline
 
-pytestmark = needs_program("redis-server")
+pytestmark = [needs_program("redis-server"), pytest.mark.slow]
 
 
 def run(code, *arguments, cwd):
@@ -50,7 +50,6 @@ def finding(broken, tmp_path):
     return copy
 
 
-@pytest.mark.slow
 def test_another_locks_bug_is_new_and_junit_names_the_known_one(broken, finding, tmp_path):
     (broken / "chaos/other.yaml").write_text(SCENARIO.replace("adapter", "adapter:Other"))
     options = ["--store", tmp_path, "--fail-on", "new", "--junit", tmp_path / "j.xml", "-j1"]
@@ -60,7 +59,6 @@ def test_another_locks_bug_is_new_and_junit_names_the_known_one(broken, finding,
     assert f"known violation {finding.name}" in ElementTree.parse(tmp_path / "j.xml").find(".//skipped").get("message")
 
 
-@pytest.mark.slow
 def test_a_finding_from_before_subjects_keeps_its_id(broken, finding):
     [new] = storage.load(finding.parent)
     old = replace(new, signature=replace(new.signature, library=""))
@@ -75,7 +73,6 @@ def test_a_finding_from_before_subjects_keeps_its_id(broken, finding):
         assert (kept.id, kept.state, kept.signature) == (old.id, State.ONGOING, new.signature)
 
 
-@pytest.mark.slow
 def test_a_clone_tests_its_own_code_and_says_that_it_differs(broken, finding, tmp_path):
     git(tmp_path, "clone", "-q", broken, "clone")
     git(tmp_path / "clone", "checkout", "-q", "v1.2")
@@ -113,7 +110,6 @@ def test_an_excerpt_keeps_the_holder_whose_expiry_started_a_waiters_lease(broken
     assert [one.process for one in kept.operations][:3] == [0, 1, 2]
 
 
-@pytest.mark.slow
 def test_committed_findings_run_as_a_suite(broken, finding, tmp_path):
     assert "1 violation" in run(1, "suite", finding.parent, "--store", tmp_path / "store", cwd=broken)
 
@@ -125,7 +121,6 @@ def test_the_index_and_the_report_name_the_library(broken):
     assert label in (broken / "store/latest/report.html").read_text()
 
 
-@pytest.mark.slow
 def test_an_open_bug_in_a_folder_is_not_a_plain_pass(broken, tmp_path):
     expecting = SCENARIO.replace("checks: [mutual-exclusion]", "expect: {invalid: [mutual-exclusion]}")
     (broken / "chaos/open.yaml").write_text(expecting)
@@ -146,7 +141,6 @@ def test_an_open_bug_in_a_folder_is_not_a_plain_pass(broken, tmp_path):
     assert "open bug    open" in fencepost("audit", "verify", tmp_path).stdout
 
 
-@pytest.mark.slow
 def test_an_audit_runs_the_server_program_that_it_names(broken, tmp_path):
     program = tmp_path / "redis-server"
     program.write_text(f'#!/bin/sh\necho "$@" >> {tmp_path}/calls\nexec {shutil.which("redis-server")} "$@"\n')
@@ -157,7 +151,6 @@ def test_an_audit_runs_the_server_program_that_it_names(broken, tmp_path):
     assert "--port" in (tmp_path / "calls").read_text()
 
 
-@pytest.mark.slow
 @needs_program("micromamba")
 def test_a_scenario_chooses_the_clients_python(broken, tmp_path, monkeypatch):
     prefix = tmp_path / "versions/3.9"
@@ -170,7 +163,6 @@ def test_a_scenario_chooses_the_clients_python(broken, tmp_path, monkeypatch):
     assert scenarios.read(latest.repro).python == "3.9"
 
 
-@pytest.mark.slow
 def test_an_audit_of_a_lock_test_verifies_and_the_next_one_replays_its_bug(broken, tmp_path):
     (broken / "chaos/test.yaml").write_text("library: adapter\ntest: {only: [drop-reply]}\n")
     baseline = ()

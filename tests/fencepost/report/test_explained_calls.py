@@ -115,7 +115,7 @@ def renewing(rng):
             (generate.timed, Options(), {"mutual-exclusion", "linearizable", "fencing", "leases"}),
             (generate.damaged, Options(), {"linearizable", "fencing"}),
         ],
-        2,
+        1,
     ),
 )
 def test_the_steps_alone_still_violate_the_claim(make, options, claims):

@@ -228,7 +228,8 @@ def test_doctor_finds_secrets_in_stores_findings_and_audits(tmp_path, monkeypatc
 
 
 @needs_program("redis-server")
-@pytest.mark.parametrize("adapter", ["client", pytest.param("imports", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("adapter", ["client", "imports"])
+@pytest.mark.slow
 def test_the_password_enters_neither_a_run_nor_a_finding(tmp_path, tmp_path_factory, adapter):
     everyones_lock.write(tmp_path, server="redis")
     password = "pw-4711-example"

@@ -36,7 +36,7 @@ from workloads import kinds
 from workloads.spec import Step, WorkloadSpec
 
 WORKLOADS = Path(kinds.__file__).parent
-SHIPPED = sorted(path for folder in ("scenarios", "field") for path in (WORKLOADS / folder).glob("*.yaml"))
+SHIPPED = sorted((WORKLOADS / "scenarios").glob("*.yaml"))  # test_libraries.py reads those in `field`
 MS, S = 1_000_000, 1_000_000_000
 TIME_LIMIT_NS = 3600 * S
 

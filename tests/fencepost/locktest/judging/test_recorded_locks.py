@@ -123,6 +123,7 @@ def test_a_late_renewal_is_seen_to_cut_and_to_stretch_a_lease(result_of):
     assert broken == {"longer-lease", "shorter-lease"}
 
 
+@pytest.mark.slow
 def test_only_a_leftover_from_another_host_blocks_filelock(result_of):
     states = {one.name: one.state for one in result_of("soft-state-file").cases}
     assert [states[f"acquire.write-KEY-state.{fault}"] for fault in ("kill", "kill-elsewhere")] == ["held", "broken"]

@@ -30,7 +30,6 @@ from fencepost.run_folder import RunFolder
 from fencepost.scenario.lock_test import LockTestSpec, SearchSpec
 from fencepost.scenario.reader import for_test, read
 from tests.fencepost.locktest.scripted_lock import FINE, SLOW, TWO_HOLDERS, FixedLoad, attempt, schedule
-from tests.sampling import first_quick
 
 PROJECT = Path(__file__).parents[1] / "deployments" / "pysyncobj"
 BOOT_S, FAILOVER_S, CLUSTER_CASE_S, REQUEST_CASE_S = 28, 12, 40, 8
@@ -198,6 +197,7 @@ def test_the_replay_of_a_fault_at_the_leader_hits_whichever_node_leads(tested, l
     assert (code, sorted(one.target for one in kills)) == (Exit.VIOLATED, [(node,) for node in lock.base.node_names()])
 
 
+@pytest.mark.slow
 async def test_a_run_that_stopped_itself_in_a_worker_is_known_to_have_ended_early(lock, tmp_path):
     case = Plan(lock, cluster_of(lock)).shared(Planned(faults.NONE, None), {}).case
     server = mock.Mock(**{"system.tokens_span_keys": False})
@@ -221,8 +221,9 @@ def test_a_time_limit_gives_a_verdict_if_the_failovers_fit(tested, limit_s, code
     assert (exit_code, bool(world.state.agenda.open)) == (code, True)
 
 
-@pytest.mark.parametrize("limit_s", first_quick([math.inf, 300], 1))
-@pytest.mark.parametrize("case", first_quick(["cluster.no-fault", "acquire.SET.kill"], 1))
+@pytest.mark.parametrize("limit_s", [math.inf, 300])
+@pytest.mark.parametrize("case", ["cluster.no-fault", "acquire.SET.kill"])
+@pytest.mark.slow
 def test_a_case_that_lacked_cpu_runs_again_alone_and_in_time(tested, case, limit_s):
     world, code = tested(limit_s, fragile=(case,))
     first, *_, last = (span for span in world.runs if span.name == case)
