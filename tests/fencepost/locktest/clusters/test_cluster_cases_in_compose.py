@@ -83,6 +83,7 @@ def test_with_fixed_addresses_the_shared_server_makes_way_for_a_required_fault_a
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(1500)  # up to six runs of two minutes for a long split, and five minutes of reduction
 @pytest.mark.parametrize(
     ("service", "bug", "case"), [("backup", "b1", "cluster.deposed-election"), ("quorum", "b3", "cluster.long-split")]
 )
