@@ -26,7 +26,8 @@ from tests.docs.markdown import DOCS, ROOT, Block, all_blocks, is_generated
 from tests.fencepost.typed import fencepost
 
 MANUAL = sorted(DOCS.rglob("*.md"))
-PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *MANUAL]
+OUTSIDE_THE_MANUAL = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", ROOT / "CHANGELOG.md"]
+PAGES = [*OUTSIDE_THE_MANUAL, *MANUAL]
 COMMANDS = [block for page in PAGES for block in all_blocks(page) if block.info.split()[:1] == ["sh"]]
 #: These also run in `make test`; the others take minutes.
 QUICK = {"check.md", "logs.md"}
@@ -193,7 +194,7 @@ def test_the_index_links_every_page() -> None:
 
 def test_links_outside_the_manual_lead_somewhere() -> None:
     """MkDocs checks those inside it."""
-    assert not [target for page in PAGES[:2] for target in links(page) if not target.exists()]
+    assert not [target for page in OUTSIDE_THE_MANUAL for target in links(page) if not target.exists()]
 
 
 def test_the_manual_assumes_no_clone() -> None:
@@ -232,11 +233,11 @@ def test_released_and_printed_page_names_exist() -> None:
     assert names <= {page.stem for page in MANUAL}
 
 
-def test_the_manual_stays_short() -> None:
-    words = {page: len(page.read_text(encoding="utf-8").split()) for page in MANUAL if not is_generated(page)}
-    for_contributors = {DOCS / "figures.md", *DOCS.glob("internals/*")}
-    assert sum(count for page, count in words.items() if page not in for_contributors) <= 27_000
-    assert sum(words.values()) <= 35_000
+@pytest.mark.parametrize(("pages", "words_max"), [("start/tutorial-*.md", 1200), ("guides/*.md", 1500)])
+def test_each_tutorial_and_guide_can_be_read_in_one_sitting(pages: str, words_max: int) -> None:
+    """Shorten a page by leaving out a topic, or by moving it to the reference, which has no limit."""
+    words = {page.name: len(page.read_text(encoding="utf-8").split()) for page in DOCS.glob(pages)}
+    assert max(words.values()) <= words_max, words
 
 
 def test_copying_the_examples_keeps_the_readers_changes() -> None:
