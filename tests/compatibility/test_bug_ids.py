@@ -68,7 +68,9 @@ def test_a_stored_finding_with_an_earlier_id_is_not_new(earlier, tmp_path):
     assert (filing.assign([(sighting, violation)]), filing.news) == ({0: earlier}, {})
 
 
-@pytest.mark.parametrize(("release", "tests"), [("0093b24f", 3), ("a129c8e4", 4), ("6f05697c", 3), ("b43d02c2", 3)])
+@pytest.mark.parametrize(
+    ("release", "tests"), [("0093b24f", 3), ("a129c8e4", 4), ("6f05697c", 3), ("b43d02c2", 3), ("91edf6a2", 3)]
+)
 def test_every_stored_test_is_read_whole_and_decided_alike(release, tests, tmp_path):
     paths = list(unpack(release, tmp_path).glob("**/2026-*/test.json"))
     assert len(paths) == tests

@@ -19,6 +19,7 @@ from tests.needed import needs, needs_program
 SEARCHES = {
     "6f05697c": ("store/search/2026-12-30T03-52-48Z", "f028bbe4"),
     "b43d02c2": ("store/search/2026-12-31T01-46-38Z", "fac7bafc"),
+    "91edf6a2": ("store/search/2026-12-31T17-22-04Z", "fac7bafc"),
 }
 
 
@@ -59,8 +60,8 @@ def test_every_stored_finding_is_read_whole(project):
 def test_a_stored_search_is_explained_without_its_adapter(release, project):
     (project / "forgetful.py").unlink()
     done = fencepost("explain", SEARCHES[release][0], cwd=project)
-    evidence = {"6f05697c": "51.5 s of its lease", "b43d02c2": "4.7 s of its lease"}[release]
-    assert (done.returncode, evidence in " ".join(done.stdout.split())) == (1, True), done.stderr
+    evidence = {"6f05697c": "51.5 s of its lease", "b43d02c2": "4.7 s of its lease", "91edf6a2": "4.3 s of its lease"}
+    assert (done.returncode, evidence[release] in " ".join(done.stdout.split())) == (1, True), done.stderr
 
 
 def test_the_bug_of_a_stored_search_can_be_replayed(release, project):

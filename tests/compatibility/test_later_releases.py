@@ -28,6 +28,7 @@ FINDINGS = {
     "a129c8e4": "fe9da992",
     "6f05697c": "fe9da992",
     "b43d02c2": "fe9da992",
+    "91edf6a2": "fe9da992",
 }
 THEN = {name: json.loads((STORED / name / "interface.json").read_text()) for name in FINDINGS}
 NEWEST = list(THEN.values())[-1]
