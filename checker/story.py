@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from typing import Any
 
 from checker.events import NEMESIS, Event
 
@@ -11,6 +12,10 @@ from checker.events import NEMESIS, Event
 ROUND, ROLE, STEP, CAVEAT = "round", "role", "step", "caveat"
 #: The `demand` of the coverage finding for a story that did not happen.
 DEMAND = "story"
+#: Marks a caveat because of which the story did not happen, although some of its rounds did.
+SHORTFALL = "shortfall"
+#: In a step's event: since when (ns) its calls had failed to get the service that it `needs`.
+UNSERVED_SINCE = "unserved_since"
 
 
 @dataclass(slots=True)
@@ -41,18 +46,21 @@ def rounds(events: Iterable[Event]) -> list[Round]:
 
 
 def not_happened(events: Iterable[Event]) -> str | None:
-    """Return why the story did not happen; None if some round did, or was stopped on course, or if there is none."""
+    """Return why the story did not happen; None if it did, or was stopped on course, or if there is none."""
     played = rounds(events)
     if any(round.happened is not False for round in played):
-        return None
+        return next((str(note.get("says")) for note in _notes(played) if note.get(SHORTFALL)), None)
     return next((round.why for round in played if round.why), None)
 
 
 def caveats(events: Iterable[Event]) -> Iterator[str]:
     """Yield what went otherwise than written, and may be intended."""
     played = rounds(events)
-    notes = (event.value or {} for round in played for event in round.events if event.f == CAVEAT)
-    yield from dict.fromkeys(str(note.get("says")) for note in notes)
+    yield from dict.fromkeys(str(note.get("says")) for note in _notes(played) if not note.get(SHORTFALL))
     missed = [round for round in played if round.why]
     if missed and any(round.happened for round in played):
         yield f"the story did not happen in {len(missed)} of {len(played)} rounds: {missed[0].why}"
+
+
+def _notes(played: Iterable[Round]) -> Iterator[dict[str, Any]]:
+    return (event.value or {} for round in played for event in round.events if event.f == CAVEAT)

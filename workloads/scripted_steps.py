@@ -180,6 +180,8 @@ def _next_attempt(step: Step, outcome: Event, now: int) -> Step | None:
 
 
 def _repeats(step: Step, outcome: Event) -> bool:
+    if _is_wrong_answer(step, step_results.of(outcome)):
+        return False
     wanted = step.expect or step.needs
     # With `retry`, an acquire that is expected to be refused must be so for all that time.
     insists = step.do == "acquire" and step.expect and not step.within_ns
@@ -191,6 +193,16 @@ def _repeats(step: Step, outcome: Event) -> bool:
         return outcome.type != "ok" and not (refused and ANSWER in step.until)
     still_held = (step.do, outcome.type, outcome.error) in (("renew", "ok", None), ("lost", "fail", "held"))
     return outcome.type == "info" or (bool(step.until) and (still_held or outcome.error == "not-connected"))
+
+
+def _is_wrong_answer(step: Step, result: str) -> bool:
+    """Return whether the result fails the step's `expect`, whatever a later call would return."""
+    if not step.expect or step.within_ns or result == step_results.ERROR:
+        return False
+    if step.needs and not step_results.meets(result, step.needs):
+        return False
+    # `retry` is how an acquire waits for a lock, which its own unanswered attempt may hold.
+    return step_results.GRANTED not in step.expect and not step_results.meets(result, step.expect)
 
 
 def _rest_of_turns(step: Step, outcome: Event, now: int) -> list[Step]:

@@ -11,6 +11,8 @@
 4. CPU starvation makes an outage a doubt. A server that keeps serving is no reason for another's silence, and without
    load none is, since a node in a busy loop starves itself.
 5. An outage *persists* if a wait ran out under load, and again without it.
+6. A story may cut off its own client, so a step that `needs` service has waited only under faults that the lock
+   promises to survive. If it gave up before the bound, its round may hide an outage: other rounds give no pass.
 
 The findings belong to `recovery` or, if that is not checked, to `available`.
 """
@@ -24,6 +26,7 @@ from functools import cached_property
 from itertools import groupby, pairwise
 from typing import Any, NamedTuple
 
+from checker import story
 from checker.bounds import FAILURES_MIN, LONG_NS, SETTLE_NS
 from checker.claims import node_exits, recovery, waits
 from checker.claims.possible_holds import spans_of_key
@@ -108,7 +111,10 @@ class Outages:
         explained = {finding.key for finding in result.findings if not _is_doubt(finding)}
         for attempts in waits.failed_steps(self._history, self._options.must_serve):
             if attempts[0].key not in explained:
-                findings += self._of_step(attempts)
+                findings += self._of_step(attempts[0].value["step"], attempts, self._free_since(attempts))
+        for step, attempts in waits.unmet_needs(self._history, self._impacts.client):
+            if attempts[0].key not in explained and step not in self._options.must_serve:
+                findings += self._of_need(step, attempts)
         if not findings:
             findings = sorted(self._of_errors(), key=_is_doubt)[:1]
         verdict = Verdict.worst([result.verdict, *(finding.verdict for finding in findings)])
@@ -190,21 +196,59 @@ class Outages:
             headline = f"{nodes} granted no lock {within}, although healed"
         yield self._judged(self._finding(headline, failures, **data), [(node, since, event.time) for node in silent])
 
-    def _of_step(self, attempts: Sequence[Operation]) -> Iterator[Finding]:
+    def _of_need(self, step: str, attempts: Sequence[Operation]) -> Iterator[Finding]:
         last = attempts[-1]
-        start, end = attempts[0].invoke.time, last.last_time
+        start = self._tolerable_since(last, self._free_since(attempts))
+        waited_ns = last.last_time - start
+        if waited_ns + SETTLE_NS >= self._bound_ns:
+            yield from self._of_step(step, attempts, start)
+        elif waited_ns > SETTLE_NS and self._story_happened and self._owes_service(last.node, last.last_time):
+            headline = (
+                f"in one round, {step} was not served for {waited_ns / NANOSECONDS:.1f} s and gave up; "
+                f"`retry: {self._options.recovery_s_max:g}s` would tell a slow recovery from an outage"
+            )
+            yield replace(self._finding(headline, attempts, last.key), verdict=Verdict.UNKNOWN)
+
+    @cached_property
+    def _story_happened(self) -> bool:
+        return story.not_happened(self._history.events) is None
+
+    def _tolerable_since(self, call: Operation, start: int) -> int:
+        """Return the time (ns), from `start` on, after which no fault explains that the call's client is not served."""
+        # The author demands service under these cuts, so one direction counts like both.
+        faults = [
+            fault._replace(cuts=(*fault.cuts, *((sink, source) for source, sink in fault.cuts)))
+            for fault in self._impacts.affecting(call, start, call.last_time)
+        ]
+        faults.sort(key=lambda fault: fault.delivered)
+        while not self._time.exemptions.tolerated.must_serve(call, faults):
+            start = faults.pop(0).delivered
+        return max([start, *(fault.start for fault in faults)])
+
+    def _free_since(self, attempts: Sequence[Operation]) -> int:
+        """Return the time (ns) from which no holder explains the refusals among the attempts."""
+        last = attempts[-1]
+        start = attempts[0].invoke.time
         for refusal in list(filter(refused, attempts))[-1:]:
             holds = spans_of_key(self._history.by_key[last.key], self._time, self._options.late_s_max)
             start = max(
                 [start, *(min(hold.end, refusal.last_time) for hold in holds if hold.start < refusal.last_time)]
             )
+        return start
+
+    def _of_step(self, step: str, attempts: Sequence[Operation], start: int) -> Iterator[Finding]:
+        last = attempts[-1]
+        end = last.last_time
         if end - start + SETTLE_NS < self._bound_ns or not self._owes_service(last.node, end):
             return
         # One caller may hang on a connection that the fault has cut, while another finds the new leader.
         if self._time.faults.ends_during_fault(last) and last.node in self._serving(start + SETTLE_NS, end):
             return
         seconds = (end - start) / NANOSECONDS
-        headline = f"in the step {last.value['step']}, a client of {last.node} got no lock for {seconds:.1f} s"
+        lacked = "lock" if last.f == "acquire" else "answer"
+        headline = (
+            f"in the step {step.removeprefix('step ')}, a client of {last.node} got no {lacked} for {seconds:.1f} s"
+        )
         finding = self._finding(headline, attempts, last.key, seconds=seconds)
         yield self._judged(finding, [(last.node, start, end)])
 

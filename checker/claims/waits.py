@@ -1,16 +1,17 @@
 """The one record of a wait for service that ran out. `checker.claims.outages` judges it, and no waiter does.
 
 A walk of faults, its roll call and the final phase write it as an event. The calls of a step with `must_serve` are
-their own record.
+their own record, and so are those of a story's step that ran out of time for what it `needs`.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 
 import msgspec
 
+from checker import story
 from checker.history import NEMESIS, Event, History, Operation
 
 #: The event's name says what was owed: service by any node outside a fault; by each healed node or client; nothing,
@@ -55,3 +56,20 @@ def failed_steps(history: History, steps: Collection[str]) -> list[list[Operatio
         if call.f == "acquire" and call.value.get("step") in steps:
             attempts[call.value["step"], call.key].append(call)
     return [calls for calls in attempts.values() if all(call.outcome != "ok" for call in calls)]
+
+
+def is_unmet_need(event: Event) -> bool:
+    """Return whether the event ends a step that did not get the service that it needs."""
+    if event.f != story.STEP or event.process != NEMESIS:
+        return False
+    return isinstance((event.value or {}).get(story.UNSERVED_SINCE), int)
+
+
+def unmet_needs(history: History, client_of: Callable[[Operation], int]) -> Iterator[tuple[str, list[Operation]]]:
+    """Yield the name and the failed attempts of each such step."""
+    for event in filter(is_unmet_need, history.events):
+        step = event.value or {}
+        calls = history.by_key.get(str(step.get("key")), ())
+        own = (call for call in calls if (call.f, client_of(call)) == (step.get("do"), step.get("client")))
+        if attempts := [call for call in own if step[story.UNSERVED_SINCE] <= call.invoke.time < event.time]:
+            yield str(step.get("name")), attempts

@@ -77,6 +77,8 @@ def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int =
         raise UnsupportedHistoryError("a clock jump is a known limit of the lock")
     if recovery.CLAIM in wanted and (options.across_keys or options.must_serve or any(waits.recorded(columns.others))):
         raise UnsupportedHistoryError("the run waited for service")
+    if recovery.CLAIM in wanted and any(map(waits.is_unmet_need, columns.others)):
+        raise UnsupportedHistoryError("a step waited for service")
     if recovery.CLAIM in wanted and timeline.final is not None:
         unserved = (columns.index > timeline.final) & (columns.f == ACQUIRE) & (columns.outcome != OK)
         if unserved.any():

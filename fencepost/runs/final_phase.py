@@ -15,6 +15,8 @@ abandoned are demanded too, for twice the time in which they must expire. So are
 its clients may block only until they exit: those that were last refused although no client held them, and those whose
 renewals should have stopped with a release that raised.
 
+A key that a story still holds under a long lease is tried once, which shows a lost grant. A fresh key takes its turns.
+
 After faults, a `ServiceCheck` tries every call that the lock offers: on all clients of `steady`, and otherwise on one
 client of each node of a cluster, and on those whose last renewal or question got no answer.
 """
@@ -39,6 +41,7 @@ from checker.operations import Operation, operation_of, refused
 from cluster.libraries.clients import LibraryClients
 from cluster.quantities import NS_PER_MS
 from fencepost.runs.service_check import ServiceCheck, has_worked
+from fencepost.runs.stories.running_leases import RunningLeases
 from fencepost.scenario import Scenario, adapters
 from nemesis.faults.clients import client_name
 from workloads import kinds, script_thread_mapping
@@ -104,6 +107,8 @@ class FinalPhase:
         record: Callable[..., Event],
         processes: LibraryClients | None,
         earlier: Sequence[Event] = (),
+        *,
+        awaits_expiry: bool = True,
     ) -> None:
         self._spec = scenario.workload
         self._nodes = scenario.nodes
@@ -113,6 +118,9 @@ class FinalPhase:
         self._processes = processes
         fixed = processes is not None and self._promises.lease == "ends"
         self._lease_ms = max(self._spec.lease_ms, LEASE_MS_MIN if fixed else 0)
+        self._leases: RunningLeases | None = None
+        if not awaits_expiry and self._promises.lease == "ends":
+            self._leases = RunningLeases(refuses=processes is None or "timely" in scenario.checks)
         self._pairs_max = PAIRS_MAX if self._spec.steps is None or processes is None else SCRIPTED_PAIRS_MAX
         self._may_repeat = processes is not None and bool(scenario.nemesis)
         #: Whether a key that had just been released was not granted in any of the immediate attempts.
@@ -155,6 +163,8 @@ class FinalPhase:
 
     def record(self, *fields: Any, **named: Any) -> Event:
         event = self._record(*fields, **named)
+        if self._leases is not None:
+            self._leases.see(event)
         if isinstance(event.process, int) and event.f in ("acquire", "release"):
             if event.type == "invoke":
                 self._invokes[event.process] = event
@@ -234,7 +244,12 @@ class FinalPhase:
     ) -> bool:
         """Pass the keys from client to client, and return whether that worked."""
         keys = self._keys()
-        if self._processes is None:
+        if held := await self._challenge_holders(clients, keys, threads):
+            keys = [key for key in keys if key not in held]
+            for key in keys if self._processes is None else ():  # `first` would have waited for their leases
+                self._orphan(self._last_acquire[key])
+            keys.append(f"{self._fresh_prefix}spare")
+        if self._processes is None and not held:
             await clients.run(first)
             keys = [key for key in keys if self._last_acquire[key].outcome == "ok"]
         else:
@@ -254,6 +269,14 @@ class FinalPhase:
             await self._processes.discard(client_name(threads[0]))
         served = await self._round(clients, dict.fromkeys(keys, threads[0]))
         return served and await self._repeat_if_slow(clients, sample, threads, 0)
+
+    async def _challenge_holders(self, clients: Interpreter, keys: Sequence[str], threads: Sequence[int]) -> set[str]:
+        """Try once to acquire each key that a story holds under a long lease, and return those keys."""
+        held = [] if self._leases is None else list(filter(self._leases.is_held, keys))
+        if takers := _assign_keys(held, threads, 0):
+            steps = [(thread, self._acquire(key, 0, released=True)) for key, thread in takers.items()]
+            await clients.run(per_thread_steps(steps))
+        return set(held)
 
     def _keys(self) -> list[str]:
         """Return the keys that go from client to client."""

@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
+from checker.claims import asserted
 from checker.claims.node_exits import EXIT
 from checker.history import NEMESIS, Event
 from checker.timeline import BUSY
@@ -17,7 +18,7 @@ from cluster.errors import PlaceError
 from cluster.places.base import Capability, EmitsNotices
 from cluster.quantities import NS_PER_MS
 from cluster.systems.base import client_nodes
-from fencepost.runs import final_phase, place_health, quorum_recovery, step_triggers
+from fencepost.runs import early_end, final_phase, place_health, quorum_recovery, step_triggers
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.stories.director import Director
@@ -105,7 +106,13 @@ class RecordedPhases:
         )
         # Simulated clients are lockd's own and keep no state, so one acquire of each key shows recovery.
         rounds = real and final_phase.is_judged(scenario)
-        self._rounds = final_phase.FinalPhase(scenario, record, service.clients.processes, earlier) if rounds else None
+        self._awaits_expiry = not real or story.tests_expiry(scenario)
+        self._stops_at_failure = real and story.sought_checks(scenario) <= {asserted.CLAIM}
+        self._rounds: final_phase.FinalPhase | None = None
+        if rounds:
+            self._rounds = final_phase.FinalPhase(
+                scenario, record, service.clients.processes, earlier, awaits_expiry=self._awaits_expiry
+            )
         self._clients = Interpreter(
             connect=service.connect,
             nodes=client_nodes(place.system, place.nodes),
@@ -177,7 +184,7 @@ class RecordedPhases:
             await self._main()
             if self._continuing:
                 await self._recovery()
-            if self._continuing:
+            if self._continuing and not self._story_failed:
                 await self._final()
             if self._continuing and self._replicas is not None:
                 await self._replicas.read_settled(self._serving)
@@ -185,6 +192,8 @@ class RecordedPhases:
                 await self._exits.look()
             if self._continuing and (lost := await place_health.check(self._place)) is not None:
                 self._problems.append(lost)
+            if self._continuing and self._story_failed:
+                self._interrupts.stop_early(early_end.REASON)
         finally:
             loss.remove_done_callback(self._on_place_lost)
             loss.cancel()
@@ -229,6 +238,11 @@ class RecordedPhases:
     def _continuing(self) -> bool:
         """Whether the run should continue: nothing has failed and no stop was requested."""
         return not self._problems and not self._interrupts.stop.is_set()
+
+    @property
+    def _story_failed(self) -> bool:
+        """Whether a story has shown its bug, so that a final phase would only wait for the broken lock."""
+        return self._stops_at_failure and self._director is not None and self._director.failed
 
     async def _until_stopped(self) -> None:
         """Wait until a stop is requested or the infrastructure, such as the Docker engine, fails."""
@@ -358,7 +372,10 @@ class RecordedPhases:
         threads = [thread for thread in self._clients.threads if self._clients.node(thread) in self._serving]
         if not threads:
             return  # no node is serving
-        first = (self._director or self._workload).final(threads)
+        if self._director is None:
+            first = self._workload.final(threads)
+        else:  # a `FinalPhase` itself leaves out the keys that are held
+            first = self._director.final(threads, awaits_expiry=self._awaits_expiry or self._rounds is not None)
         late = self._unconnected - self._wiretap.unconnected() if self._undisturbed else ()
         rounds = self._rounds
         work = self._clients.run(first) if rounds is None else rounds.run(self._clients, threads, first, late)

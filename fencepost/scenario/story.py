@@ -5,6 +5,9 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 
+from checker.claims import ghost_locks, leases
+from checker.claims.catalog import of_family
+from checker.claims.claim import Family
 from fencepost.scenario.model import Scenario
 from fencepost.scenario.syntax.value_parsers import TIME_LIMIT_NS_MAX
 from fencepost.scenario.workload import script_time_limit_ns
@@ -16,6 +19,8 @@ from workloads.spec import LEAD, Step
 
 #: With three nodes, the wrong one wins every other election. That leaves one run in 32 without its story.
 SPARE_ROUNDS = 4
+#: Three nodes can take their roles in six ways, of which a story may need one.
+ATTEMPTS_PER_ROUND = 6
 
 
 def parts(scenario: Scenario) -> dict[str, Step | FaultSpec]:
@@ -88,9 +93,11 @@ def assignments(scenario: Scenario) -> int:
 
 
 def rounds_max(scenario: Scenario) -> int:
-    """Return `repeat`, plus the rounds that replace those in which another role's node won a leader's election."""
+    """Return `repeat`, plus the rounds that may replace those that did not happen."""
+    if scenario.repeat > 1:
+        return ATTEMPTS_PER_ROUND * scenario.repeat
     leaders = sum(kind == roles.LEADER for kind in scenario.roles.values())
-    return scenario.repeat + (SPARE_ROUNDS if 1 < leaders < len(scenario.roles) else 0)
+    return 1 + (SPARE_ROUNDS if 0 < leaders < len(scenario.roles) else 0)
 
 
 def round_limit_ns(scenario: Scenario) -> int:
@@ -108,6 +115,18 @@ def time_limit_ns(scenario: Scenario) -> int:
     if not is_story(scenario):
         return script_time_limit_ns(scenario.workload, scenario.nemesis)
     return min(rounds_max(scenario) * (round_limit_ns(scenario) + scenario.recovery_ns), TIME_LIMIT_NS_MAX)
+
+
+def sought_checks(scenario: Scenario) -> set[str]:
+    """Return the checks that the scenario is known to violate."""
+    return {*scenario.expect.invalid, *(scenario.reproduces.checks if scenario.reproduces else ())}
+
+
+def tests_expiry(scenario: Scenario) -> bool:
+    """Return whether the final phase must wait for the leases that the steps leave running."""
+    if not is_story(scenario) or not scenario.workload.steps or ghost_locks.CLAIM in scenario.checks:
+        return True
+    return not sought_checks(scenario).isdisjoint((*of_family(Family.LIVENESS), leases.CLAIM))
 
 
 def has_load(scenario: Scenario) -> bool:

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from cluster.faulty.control import FORGETFUL, DiskMode
-from cluster.node.core import Applied, Core
+from cluster.node.core import Core
 from cluster.node.follower_progress import DEFAULT_SIZES, Sizes
 from cluster.node.leader_requests import Proposed
 from cluster.node.members import Members
@@ -24,6 +24,7 @@ from cluster.node.protocol import LockRequest, Ping, Pong, StatusReply, StatusRe
 from cluster.node.raft import Role, Timing
 from cluster.node.storage import LOG_NAME, DamageError, Storage, StorageError
 from cluster.places.base import Clock, ClockSetting, DiskReport, Limits, ProcessState, Usage
+from cluster.places.sim.applied_entries import AppliedEntries
 from cluster.places.sim.clocks import START_MAX_NS, SimClock
 from cluster.places.sim.coverage import Coverage, idle, state
 from cluster.places.sim.disk import SimDisk
@@ -70,8 +71,7 @@ class SimNode:
         self.id, self.life = id, 0
         self.links: dict[str, SimLink] = {}
         self.core: Core | None = None
-        #: The applied entries, as (incarnation, time, entry).
-        self.applied: list[tuple[int, int, Applied]] = []
+        self.applied = AppliedEntries()
         self.proposed: list[Proposed] = []
         self.failures: list[str] = []
         #: Coverage, collected only on request.
@@ -379,8 +379,7 @@ class SimNode:
             for peer, message in out.after_persist:
                 links[peer].send(message)
         if out.applied:
-            life, now = self.life, self._loop.now
-            self.applied += [(life, now, one) for one in out.applied]
+            self.applied.add(self.life, self._loop.now, out.applied)
             if self.reached is not None and len(out.applied) > 1:
                 self.reached.applied(out.applied)
         if out.proposed:

@@ -296,7 +296,7 @@ class SimPlace:
 
     def applied(self) -> Mapping[str, Sequence[tuple[int, int, Applied]]]:
         """Return each node's applied entries in order, as (incarnation, time in ns, entry)."""
-        return {name: node.applied for name, node in self._nodes.items()}
+        return {name: node.applied.entries for name, node in self._nodes.items()}
 
     def proposed(self) -> Mapping[str, Sequence[Proposed]]:
         """Return the log entries that each node proposed for requests that clients tagged with an identifier."""

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from checker import story
+from checker.claims import waits
 from checker.history import Event
 from fencepost.scenario import story_order
 from workloads.step_results import ERROR, GRANTED
@@ -21,6 +22,8 @@ def lines(events: Sequence[Event]) -> list[str]:
     if not rounds:
         return []
     round = next((round for round in reversed(rounds) if round.happened is not False), rounds[-1])
+    if any(map(waits.is_unmet_need, rounds[-1].events)):  # an outage has ended the story
+        round = rounds[-1]
     rows = list(_rows(round, {event.index: event for event in events}))
     heading = [f"round {round.number} of {len(rounds)}:"] if len(rounds) > 1 else []
     if len(rows) > ROWS_MAX:

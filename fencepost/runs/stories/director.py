@@ -10,12 +10,13 @@ from checker.bounds import CALL_S
 from checker.claims.waits import NO_RECOVERY, Wait
 from checker.faults.traits import Effect, traits
 from checker.history import NEMESIS, Event
-from checker.story import CAVEAT
+from checker.story import CAVEAT, SHORTFALL
 from cluster.concurrency import all_of
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.stories.narrator import Narrator, Record
 from fencepost.runs.stories.round import Means, Round
 from fencepost.runs.stories.seats import RETRY_S, Seats
+from fencepost.runs.stories.tally import Tally
 from fencepost.scenario import Scenario, fault_plan, story
 from nemesis import elections
 from nemesis.nemesis import Nemesis
@@ -62,7 +63,11 @@ class Director:
         self.stage = Stage(load, self._loaded, scenario.time_limit_ns)
         self._narrator: Narrator | None = None
         self._rounds = 0
-        self._unlucky = 0
+        self._tally = Tally(scenario.repeat, story.rounds_max(scenario))
+        #: Whether a step has failed its `expect`.
+        self.failed = False
+        self._showed_bug = False
+        self._cut_short_by = "the run reached its time limit"
 
     def see(self, event: Event) -> None:
         """Follow an event of a fault."""
@@ -78,20 +83,26 @@ class Director:
                 while await self._round():
                     pass
         except TimeoutError:
-            self._note_missing_rounds("the run reached its time limit")
             return  # `end` records what was left
         if scenario.workload.steps is not None:
             self.stage.close(load_winds_down=scenario.workload.kind == steady.KIND)
             self._means.signals.announce(steady.FAULTS_OVER)
 
     def end(self, *, stopped: bool) -> None:
-        """Record the end of a round that the time limit, or a request to stop, has cut off."""
-        if (narrator := self._narrator) is None:
+        """Record the end of a round that was cut off, and whether too few rounds happened."""
+        if self._narrator is not None:
+            self._end_round(self._narrator, stopped=stopped)
+        if stopped or self._showed_bug or self._scenario.repeat == 1:
             return
+        if says := self._tally.shortfall(None if self._tally.is_over else self._cut_short_by):
+            self._record(NEMESIS, "info", CAVEAT, value={"says": says, SHORTFALL: True})
+
+    def _end_round(self, narrator: Narrator, *, stopped: bool) -> None:
         is_open = any(fault.is_open_ended for fault in self._scenario.nemesis)
         if not stopped and (is_open or narrator.unfinished()):
             narrator.miss(f"the run reached its time limit before {narrator.unfinished() or 'the story'} had finished")
         narrator.end(stopped=stopped)
+        self._tally.add(narrator.why, unlucky=False, stalled=False)
 
     async def _round(self) -> bool:
         """Perform the next round, and return whether another follows."""
@@ -111,23 +122,23 @@ class Director:
         self.stage.script = Nothing()
         narrator.end()
         self._narrator = None
+        self._tally.add(narrator.why, unlucky=round.unlucky, stalled=round.stalled)
+        self.failed = narrator.wrong
         await means.nemesis.heal_all()
-        self._unlucky += round.unlucky
-        is_last = self._rounds == min(scenario.repeat + self._unlucky, story.rounds_max(scenario))
+        is_last = self._tally.is_over
+        self._showed_bug = self.failed or (not is_last and self._is_violated())
         # A load goes on until the nodes are back, because its last calls show what they have lost.
-        if narrator.wrong or (is_last and not scenario.workload.load):
-            return False
-        if not is_last and self._is_violated():
+        if self._showed_bug or (is_last and not scenario.workload.load):
             return False
         return await self._recovered(time() - began_s) and not is_last
 
-    def final(self, threads: Sequence[int]) -> Generator:
+    def final(self, threads: Sequence[int], *, awaits_expiry: bool) -> Generator:
         """Return the final phase's operations, on the keys of every round and of the load."""
         spec = self._scenario.workload
         keys = [step.key for number in range(2, self._rounds + 1) for step in self._steps_of(number) if step.is_call]
         if spec.load and spec.kind != steady.KIND:
             keys += spec.background().key_names()[: spec.keys]
-        return recovery(spec, threads, kinds.longest_lease_ms(spec), list(dict.fromkeys(keys)))
+        return recovery(spec, threads, kinds.longest_lease_ms(spec) if awaits_expiry else 0, list(dict.fromkeys(keys)))
 
     def _steps_of(self, number: int) -> Sequence[Step]:
         suffix = f"-round{number}" if number > 1 else ""
@@ -153,16 +164,11 @@ class Director:
                 await all_of(map(serves, self._means.place.nodes))
         except TimeoutError:
             self._record(NEMESIS, "info", NO_RECOVERY, value=Wait(round(1000 * budget_s), tuple(silent)).to_value())
-            self._note_missing_rounds(f"{', '.join(silent)} did not serve again")
+            self._cut_short_by = f"{', '.join(silent)} did not serve again"
             return False
         while any(thread not in self._loaded for thread in self._clients.calling()):  # those of an abandoned round
             await asyncio.sleep(RETRY_S)
         return True
-
-    def _note_missing_rounds(self, why: str) -> None:
-        if self._rounds < self._scenario.repeat:
-            says = f"only {self._rounds} of {self._scenario.repeat} rounds ran: {why}"
-            self._record(NEMESIS, "info", CAVEAT, value={"says": says})
 
 
 def plan_of_round(scenario: Scenario, number: int) -> Sequence[PlannedFault]:

@@ -4,6 +4,7 @@
 2. An `expect` is judged only while the round is on course, because it speaks about the story's situation.
 3. An error is no wrong answer. It fails an `expect` only if that demands service: a success, or a time limit.
 4. A retry that ran out, a skipped step and a fault that `for` ended before its event may be intended: they are caveats.
+5. A step that ends its round for lack of service records since when it waited. The checker judges that wait.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from fencepost.scenario import Scenario, story
 from nemesis.schedule import PlannedFault
 from workloads import step_results
 from workloads.spec import Step
-from workloads.step_results import ANSWERED, ERROR, GRANTED, OK, SKIPPED
+from workloads.step_results import ANSWERED, ERROR, GRANTED, OK, REFUSED, SKIPPED
 
 Record = Callable[..., Event]
 
@@ -51,6 +52,8 @@ class Narrator:
         }
         self._uninjected = dict(self.names)
         self._began_ns: dict[int, int] = {}
+        #: When each step's current series of unserved calls began.
+        self._unserved_ns: dict[int, int] = {}
         self._latest: dict[int, Event] = {}
         self._ended: set[int] = set()
         #: The node that served each step, by the step's ID.
@@ -119,6 +122,10 @@ class Narrator:
         is_turns_release = self._steps[position].turns and event.f == "release"
         if event.type != "invoke" and not is_turns_release:
             self._latest[position] = event
+        if event.type == "invoke":
+            self._unserved_ns.setdefault(position, event.time)
+        elif not _lacks_service(self._steps[position], step_results.of(event)):
+            self._unserved_ns.pop(position, None)
 
     def reached(self, position: int, node: str | None) -> None:
         """Record the end of a step that makes no call."""
@@ -138,6 +145,8 @@ class Narrator:
                 self.caveat(f"{self.phrase(position)} went through {node}, not {call.node}: the client chose its node")
         if not self.over.is_set():
             fields |= self._judge(position, result, call)
+            if self.why is not None and position in self._unserved_ns:
+                fields[recorded.UNSERVED_SINCE] = self._unserved_ns[position]
         self._end_step(position, node, **fields)
 
     def _judge(self, position: int, result: str, call: Event | None) -> dict[str, Any]:
@@ -185,6 +194,12 @@ class Narrator:
 
 def _the_fault(name: str) -> str:
     return name if name.startswith("fault ") else f"the fault {name}"
+
+
+def _lacks_service(step: Step, result: str) -> bool:
+    """Return whether a step that waits for service has not got it. A single call may fail in any failover."""
+    waits = step.retry_ns or dict(step.value).get("wait_ms")
+    return bool(waits) and (result == ERROR or (result == REFUSED and GRANTED in step.needs))
 
 
 def _ran_out(step: Step, result: str) -> bool:

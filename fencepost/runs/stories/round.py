@@ -30,7 +30,7 @@ from nemesis.elections import ELECTIONS, Elections
 from nemesis.injector import Skipped
 from nemesis.kinds import TRANSFER
 from nemesis.nemesis import Nemesis
-from nemesis.node_references import LEADS, OF_STEP, node_of, signals_among, targets_of, with_targets
+from nemesis.node_references import LEADS, OF_STEP, SERVES, node_of, signals_among, targets_of, with_targets
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
 from nemesis.step_signals import REPLACED, STARTED, Signals
@@ -73,6 +73,8 @@ class Round:
         self._early_moves: list[asyncio.Task[None]] = []
         #: Whether the round did not happen only because of who won an election.
         self.unlucky = False
+        #: Whether it did not happen because no node took over, or one did not serve, within the recovery bound.
+        self.stalled = False
         self._time = asyncio.get_running_loop().time
 
     def script(self) -> list[Step]:
@@ -110,13 +112,19 @@ class Round:
         self._narrator.miss(why)
         return _OffCourseError()
 
-    async def _bounded(self, work: Awaitable[T], otherwise: Callable[[], str], limit_ns: int = 0) -> T:
-        """Await `work` for `limit_ns`, by default the recovery bound. `otherwise` words what then did not happen."""
+    async def _bounded(
+        self, work: Awaitable[T], otherwise: Callable[[], str], limit_ns: int = 0, *, owed: bool = False
+    ) -> T:
+        """Await `work` for `limit_ns`, by default the recovery bound. `otherwise` words what then did not happen.
+
+        It is `owed` if a cluster that works does it in every round.
+        """
         limit_ns = limit_ns or self._scenario.recovery_ns
         try:
             async with asyncio.timeout(limit_ns / 1e9):
                 return await work
         except TimeoutError:
+            self.stalled |= owed and not self._narrator.over.is_set()
             raise self._off_course(f"{otherwise()} within {format_duration(limit_ns)}") from None
 
     # ---- steps
@@ -208,8 +216,9 @@ class Round:
         limit_ns = self._scenario.recovery_ns if awaits_cluster else story.round_limit_ns(self._scenario)
         await self._signals.wait([name])
         events = " or ".join(spec.until)
+        owed = any(map(self._is_owed, spec.until))
         await self._bounded(
-            asyncio.Event().wait(), lambda: f"{name} lasts until {events}, which did not come", limit_ns
+            asyncio.Event().wait(), lambda: f"{name} lasts until {events}, which did not come", limit_ns, owed=owed
         )
 
     # ---- cues
@@ -231,12 +240,21 @@ class Round:
     async def _signal(self, name: str) -> None:
         fault = name.removesuffix(REPLACED)
         await self._signals.wait([fault])
-        await self._bounded(self._signals.wait([name]), lambda: f"no other node took over after {fault}")
+        await self._bounded(self._signals.wait([name]), lambda: f"no other node took over after {fault}", owed=True)
 
     async def _bounded_state(self, event: str) -> None:
         reference, _, verb = event.rpartition(".")
         await self._node(reference)
-        await self._bounded(self._state(event), lambda: f"{reference} did not {verb.removesuffix('s')}")
+        await self._bounded(
+            self._state(event), lambda: f"{reference} did not {verb.removesuffix('s')}", owed=self._is_owed(event)
+        )
+
+    def _is_owed(self, event: str) -> bool:
+        """Return whether an event comes whichever node wins an election."""
+        if event.endswith(LEADS):
+            reference = str(node_of(event))
+            return self._scenario.roles.get(reference, reference) in (roles.LEADER, roles.PRIMARY)
+        return event.endswith((SERVES, REPLACED))
 
     async def _state(self, event: str) -> None:
         """Return once a node's event holds."""
@@ -277,9 +295,11 @@ class Round:
         """Return the node that a reference stands for, within the recovery bound."""
         if reference in self._scenario.roles:
             seen = self._means.nemesis.replacement
-            return await self._bounded(self._find(reference), lambda: self._cast.why_unbound(reference, seen.leader))
+            return await self._bounded(
+                self._find(reference), lambda: self._cast.why_unbound(reference, seen.leader), owed=True
+            )
         if story.is_kind(self._scenario, reference):
-            return await self._bounded(self._find(reference), lambda: f"no {reference} was found")
+            return await self._bounded(self._find(reference), lambda: f"no {reference} was found", owed=True)
         return await self._find(reference)
 
     async def _find(self, reference: str) -> str:

@@ -1,5 +1,8 @@
 """Judges the history between the rounds of a story, so that `repeat` ends at the first violation.
 
+Rounds have their own keys, so each is judged alone, which keeps the cost linear. The whole history is judged only to
+confirm a violation, and each time that it has doubled, for the rules that span keys.
+
 Under a load that would stall the clients for seconds, so the runner starts the live checker instead.
 """
 
@@ -7,12 +10,17 @@ from __future__ import annotations
 
 from typing import Any
 
+from msgspec.structs import replace
+
 import checker
 from checker.history import Event
 from cluster.systems.base import System
 from fencepost.runs.results import judging
 from fencepost.runs.stories.narrator import Record
 from fencepost.scenario import Scenario, adapters, story
+
+#: The events that give the numbers of clients and nodes, and the leader.
+_SETTING = ("phase", "leader")
 
 
 class RoundCheck:
@@ -23,6 +31,10 @@ class RoundCheck:
         self._system = system
         self._write = record
         self._events: list[Event] = []
+        #: The number of events at the previous call of `is_violated`, and when all were last judged.
+        self._seen = self._judged = 0
+        #: The latest event of each kind in `_SETTING` before the current round.
+        self._setting: dict[str, Event] = {}
         self.record: Record = self._keep if story.rounds_max(scenario) > 1 and not story.has_load(scenario) else record
 
     def _keep(self, *fields: Any, **named: Any) -> Event:
@@ -30,8 +42,30 @@ class RoundCheck:
         return self._events[-1]
 
     def is_violated(self) -> bool:
+        latest = self._events[self._seen :]
+        self._seen = len(self._events)
+        alone = _as_history([*sorted(self._setting.values(), key=lambda event: event.index), *latest])
+        self._setting |= {event.f: event for event in latest if event.f in _SETTING}
+        if self._seen < 2 * self._judged and not self._violates(alone):
+            return False
+        self._judged = self._seen
+        return self._violates(self._events)
+
+    def _violates(self, events: list[Event]) -> bool:
         rules = judging.rules_of(self._scenario, self._system.tokens_span_keys, adapters.promises(self._scenario))
         # Another bug must not cost a replay the rounds that its own bug needs.
         wanted = self._scenario.reproduces.checks if self._scenario.reproduces else ()
         claims = [claim for claim in rules.claims if claim in wanted] or rules.claims
-        return bool(self._events and checker.check(self._events, claims, rules.options).violated)
+        return bool(events and checker.check(events, claims, rules.options).violated)
+
+
+def _as_history(events: list[Event]) -> list[Event]:
+    """Return the events numbered from 0, without the completions of earlier calls."""
+    callers = set()
+    history: list[Event] = []
+    for event in events:
+        if event.type == "invoke":
+            callers.add(event.process)
+        if event.process in callers or not isinstance(event.process, int):
+            history.append(replace(event, index=len(history)))
+    return history

@@ -10,6 +10,7 @@ import pytest
 from checker import story
 from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.runs.results import step_table
+from fencepost.runs.stories.round_check import RoundCheck
 from fencepost.runs.stories.seats import Seats
 from fencepost.scenario import load
 from nemesis import elections
@@ -215,3 +216,80 @@ def test_a_story_starts_again_if_its_follower_wins_the_election(perform):
 
 def test_an_intended_death_is_not_shown_as_an_error(perform):
     assert "error" not in step_table.lines(perform([FIRST, "client: 0, do: die"]).events)[-1]
+
+
+@pytest.mark.parametrize(
+    ("look", "code"),
+    [
+        ("client: 1, do: inspect, expect: free, retry: 4s", 1),
+        ("client: 1, do: inspect, expect: free, within: 4s", 0),
+        ("client: 1, do: inspect, needs: free, retry: 4s", 0),
+        ("client: 1, do: inspect, expect: held, retry: 4s, lose: reply", 0),
+        ("client: 1, do: acquire, expect: granted, retry: 4s", 0),
+    ],
+)
+def test_a_retry_repeats_no_wrong_answer(perform, look, code):
+    assert perform([FIRST, f"after: first, {look}"]).results.exit_code == code
+
+
+ANY_THREE = "roles: {old: one, peer: one, other: one}"
+DEAF = "id: cut, fault: partition, cuts: [[peer, old], [other, old]], until: served"
+SERVED = "id: served, after: cut, client: 0, node: peer"
+
+
+@pytest.mark.parametrize(
+    ("call", "code"),
+    [
+        ("do: acquire, retry: 10s, needs: granted", 1),
+        ("do: inspect, retry: 10s, needs: answered", 1),
+        ("do: acquire, retry: 2s, needs: granted", 2),
+    ],
+)
+def test_an_outage_in_some_rounds_is_no_pass(perform, call, code):
+    written = [f"{SERVED}, {call}"], [DEAF], ANY_THREE, "repeat: 3"
+    assert perform(*written, "mutant: deaf-leader-stays", workload="timeout: 1s,").results.exit_code == code
+    assert perform(*written, workload="timeout: 1s,").results.exit_code == 0
+
+
+@pytest.mark.parametrize("fault", ["partition, target: peer", "kill, target: [old, other]"])
+def test_a_need_that_the_story_itself_denies_is_no_outage(perform, fault):
+    steps = [f"{SERVED}, do: acquire, retry: 8s, needs: granted"]
+    assert perform(steps, [f"id: cut, fault: {fault}, until: served"], ANY_THREE).results.exit_code == 3
+
+
+@pytest.mark.parametrize(("top", "code"), [("", 0), ("mutant: deaf-leader-stays", 3)])
+def test_no_round_replaces_one_without_a_failover(perform, top, code):
+    run = perform([FIRST], [DEAF.replace("served", "cut.replaced, after: first")], ANY_THREE, "repeat: 4", top)
+    assert run.results.exit_code == code
+    assert any(round.happened for round in story.rounds(run.events))
+
+
+@pytest.mark.parametrize(("top", "code"), [("", 0), ("time_limit: 3s", 3)])
+def test_only_rounds_that_happened_count_towards_repeat(perform, top, code):
+    steps = [f"{SERVED}, do: acquire, lease: 1s, at: 1s, needs: granted"]
+    run = perform(steps, ["id: cut, fault: kill, target: n3, until: served"], "roles: {peer: one}", "repeat: 4", top)
+    outcomes = [round.happened for round in story.rounds(run.events)]
+    assert run.results.exit_code == code
+    assert set(outcomes) == {True, False}
+    assert (outcomes.count(True) == 4) == (code == 0)
+
+
+def test_a_story_that_never_happens_gets_no_further_rounds(perform):
+    run = perform([FIRST, f"{RIVAL}, needs: granted"], (), "repeat: 2")
+    assert (run.results.exit_code, len(story.rounds(run.events))) == (3, 2)
+
+
+def test_a_story_with_one_leader_role_starts_again_too(perform):
+    steps = f"{FIRST}, node: f", "id: second, after: cut.replaced, client: 1, node: new, do: acquire"
+    kill = "id: cut, fault: kill, target: leader, after: first, until: second"
+    runs = [perform(steps, [kill], "roles: {f: follower, new: leader}", seed=seed) for seed in range(3)]
+    assert {run.results.exit_code for run in runs} == {0}
+    assert max(len(story.rounds(run.events)) for run in runs) > 1
+
+
+def test_the_events_judged_between_rounds_grow_linearly(perform, monkeypatch):
+    sizes = []
+    monkeypatch.setattr(RoundCheck, "_violates", lambda _, events: sizes.append(len(events)))
+    run = perform([FIRST], (), "repeat: 40")
+    assert len(sizes) >= 39
+    assert sum(sizes) < 4 * len(run.events)
