@@ -6,6 +6,8 @@ of its checks in the runs with that fault. If a run has faults of several rows:
 1. A violation counts for the faults that a reduction showed it to need, or else for all that began before it.
 2. A known limit counts for the faults that were active while it applied.
 3. If that leaves several rows, their cells are `shared`: nothing shows which fault is to blame.
+
+A pass counts only for the faults that put its guarantee to the test; see `exposure`.
 """
 
 from __future__ import annotations
@@ -13,7 +15,7 @@ from __future__ import annotations
 import contextlib
 import math
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -26,6 +28,7 @@ from checker.history import HistoryError
 from checker.verdict import ClaimResult, Fault, Verdict
 from cluster import systems
 from fencepost.atomic_files import document
+from fencepost.audit.exposure import Exposure, Tested
 from fencepost.diagnosis.clusters.cluster import Cluster
 from fencepost.exits import UserError
 from fencepost.locktest.cases.server_cases import is_clustered
@@ -67,6 +70,15 @@ COLUMNS: Mapping[str, Sequence[str]] = {
     SERVES: of_family(Family.LIVENESS),
     OTHER_CHECKS: (),
 }
+#: What a fault must have tested for a pass in each column.
+_NEEDS = {
+    "one holder": Tested.EXCLUSION,
+    "tokens grow": Tested.TOKENS,
+    "true answers": Tested.ANSWERS,
+    SERVES: Tested.SERVICE,
+}
+#: The version of these rules. A statement is verified by its own; in version 1, every fault of a run shared its passes.
+RULES = 2
 _STATES = {
     Verdict.VALID: State.HELD,
     Verdict.INVALID: State.BROKEN,
@@ -98,11 +110,15 @@ class Row:
         if on_leader is not None and kind not in FAULT_KINDS["clients"]:
             self.on_leader = (self.on_leader or 0) + on_leader
 
-    def mark(self, claim: str, state: State, *, shared: bool = False) -> None:
+    def mark(
+        self, claim: str, state: State, *, shared: bool = False, tested: Collection[Tested] = tuple(Tested)
+    ) -> None:
         if state is State.NOT_EXERCISED or claim in of_family(Family.INFORMATION):
             return
         column = next((name for name, claims in COLUMNS.items() if claim in claims), OTHER_CHECKS)
         cell = Cell(state, shared and state is not State.HELD)
+        if state is State.HELD and _NEEDS.get(column, Tested.ANYTHING) not in tested:
+            cell = Cell()
         self.cells[column] = max(cell, self.cells.get(column, Cell()), key=lambda cell: cell.rank)
 
     @property
@@ -113,7 +129,8 @@ class Row:
 class FaultTable:
     """The table of these run directories. Raises ScenarioError, UserError."""
 
-    def __init__(self, runs: Iterable[RunFolder] = ()) -> None:
+    def __init__(self, runs: Iterable[RunFolder] = (), rules: int = RULES) -> None:
+        self._rules = rules
         self.rows: defaultdict[str, Row] = defaultdict(Row)
         self.has_cluster = False
         self.has_library = False
@@ -134,9 +151,9 @@ class FaultTable:
         return (CLIENT_KILLS, CLIENT_PAUSES) if self.has_library else (KILLS,)
 
     def missing(self) -> Iterator[str]:
-        """Yield each basic fault under which nothing was checked, or which always spared the leader."""
+        """Yield each basic fault under which nothing was exercised, or which always spared the leader."""
         for name in self.basic:
-            if not self.rows[name].cells:
+            if self.rows[name].state is State.NOT_EXERCISED:
                 yield name
             elif self.has_cluster and self.rows[name].on_leader == 0:
                 yield f"leader {name.removeprefix('node ')}"
@@ -202,15 +219,27 @@ class FaultTable:
             has_leader = cluster.size > 1 and cluster.leader_at(fault.start) is not None
             on_leader = hits_leader(fault, cluster) if has_leader else None
             self.rows[row_of(fault.kind)].count(fault.kind, 1, on_leader)
+        tested = self._tested(run, cluster, faults)
         for claim, checked in results_of(document(run.results)).claims.items():
             state = _state_of(checked) if states is None else states.get(claim, State.NOT_EXERCISED)
             stories = self._stories.get(run.path, [run])
             blamed = {name for story in stories for name in _blamed(story, state, checked, faults)}
             for name in blamed:
-                self.rows[name].mark(claim, state, shared=len(blamed) > 1)
+                self.rows[name].mark(claim, state, shared=len(blamed) > 1, tested=tested[name])
             if state is State.NOT_PROMISED and checked.verdict is Verdict.VALID:
                 for name in _rows_of(faults) - blamed:
-                    self.rows[name].mark(claim, State.HELD)
+                    self.rows[name].mark(claim, State.HELD, tested=tested[name])
+
+    def _tested(self, run: RunFolder, cluster: Cluster, faults: Sequence[Fault]) -> Mapping[str, set[Tested]]:
+        """Return what a run's faults have put to the test, by row."""
+        if self._rules < RULES or not faults:
+            return defaultdict(lambda: set(Tested))
+        promises = StoredRun(run).drawing_options.promises
+        exposure = Exposure(cluster.history, cluster.timeline, leases_end=promises is None or promises.lease == "ends")
+        tested: defaultdict[str, set[Tested]] = defaultdict(set)
+        for fault in faults:
+            tested[row_of(fault.kind)] |= exposure.tested_by(fault)
+        return tested
 
 
 def row_of(kind: str) -> str:

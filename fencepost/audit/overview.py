@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from fencepost import vocabulary
-from fencepost.audit.fault_table import CLOCKS, COLUMNS, NO_FAULT, POWER, ROWS, SERVES, FaultTable, Row
+from fencepost.audit.fault_table import CLOCKS, COLUMNS, NO_FAULT, POWER, ROWS, SERVES, Cell, FaultTable, Row
 from fencepost.locktest.results.result import State
 
 #: Random runs differ in their numbers of faults. A smaller share of the baseline's number is less testing.
@@ -18,6 +18,7 @@ _NOTES = {
     "*": "* beside other kinds of fault, any of which may be the cause",
     "(": "in parentheses: how many hit the leader",
     ", ": "seconds: the longest time without a successful call",
+    "not exercised": "not exercised: the fault met no lock or call that could have violated this",
     "known limit": "known limit: the lock does not promise this",
 }
 
@@ -66,7 +67,8 @@ class Overview:
 
     @property
     def _columns(self) -> list[str]:
-        return _checked(self.table) or list(COLUMNS)[:1]
+        rows = self.table.rows.values()
+        return [column for column in COLUMNS if any(column in row.cells for row in rows)] or list(COLUMNS)[:1]
 
     def _is_shown(self, name: str) -> bool:
         if name in self.table.basic or (self.table.has_cluster and name in (CLOCKS, POWER)):
@@ -88,12 +90,14 @@ class Overview:
 
 
 def _checked(table: FaultTable) -> list[str]:
-    return [column for column in COLUMNS if any(column in row.cells for row in table.rows.values())]
+    return [column for column in COLUMNS if any(row.cells.get(column, Cell()) != Cell() for row in table.rows.values())]
 
 
 def _result(row: Row, column: str) -> Word:
     if (cell := row.cells.get(column)) is None:
         return Word("not checked")
+    if cell.state is State.NOT_EXERCISED:
+        return Word(str(cell.state), "unknown")
     text = vocabulary.state(cell.state) + "*" * cell.shared
     if column == SERVES and cell.state is State.HELD and row.outage_s:
         text += f", {row.outage_s:.1f} s"

@@ -15,7 +15,7 @@ from checker.severity import harm_of
 from cluster.code_identity import Subject
 from fencepost import version, vocabulary
 from fencepost.audit import gaps
-from fencepost.audit.fault_table import FaultTable
+from fencepost.audit.fault_table import RULES, FaultTable
 from fencepost.audit.overview import Overview
 from fencepost.audit.result import AuditedRun, Result
 from fencepost.audit_folder import SUMS
@@ -137,6 +137,7 @@ class Audit:
                 **self.result.predicate(),
                 "configuration": [{"name": SUMS, "digest": {"sha256": sums_digest}}],
                 "headline": self.headline,
+                "faultRules": RULES,
                 "failOn": "safety" if self.only_safety else "any",
                 "ran": list(self.ran),
                 "gotWorse": self.worse,

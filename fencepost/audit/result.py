@@ -11,7 +11,7 @@ from checker.severity import worst_first
 from cluster.plurals import counted
 from fencepost import vocabulary
 from fencepost.audit.earlier_bugs import EarlierBug, Fate
-from fencepost.audit.fault_table import FaultTable
+from fencepost.audit.fault_table import RULES, FaultTable
 from fencepost.audit.scope import Scope
 from fencepost.locktest.results.result import LockTestResult
 from fencepost.run_folder import RunFolder
@@ -178,7 +178,7 @@ class Result:
     def _omissions(self) -> Iterator[str]:
         """Yield each reason why runs that all pass would not answer whether the subject may ship."""
         if missing := self.basics_not_run:
-            yield f"basic faults were not run ({', '.join(missing)})"
+            yield f"basic faults were not exercised ({', '.join(missing)})"
         if self.shortfalls:
             yield "less ran than in the baseline"
         if unseen := sum(bug.fate is Fate.NOT_SEEN for bug in self.earlier):
@@ -215,9 +215,9 @@ class Result:
         return [run for run in self.runs if not run.planted]
 
 
-def table_of(runs: Sequence[AuditedRun]) -> FaultTable:
+def table_of(runs: Sequence[AuditedRun], rules: int = RULES) -> FaultTable:
     """Return the table of the runs without planted bugs. Raises ScenarioError, UserError."""
-    return FaultTable(RunFolder(run.entry.folder) for run in runs if run.entry.folder and not run.planted)
+    return FaultTable((RunFolder(run.entry.folder) for run in runs if run.entry.folder and not run.planted), rules)
 
 
 def _worst(runs: Sequence[AuditedRun]) -> str:

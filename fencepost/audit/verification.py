@@ -74,6 +74,7 @@ class _Predicate(msgspec.Struct, rename="camel"):
     tests: list[_ListedTest] | None = None
     #: None in the formats without a table of faults.
     faults: dict[str, Any] | None = None
+    fault_rules: int = 1
     less_than_baseline: list[str] = []
     earlier_bugs: list[EarlierBug] = []
 
@@ -158,7 +159,7 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
         _check_earlier_bugs(stated, entries, found)
         audited = _listed_runs(stated, subject, entries, found)
         try:
-            table = None if stated.faults is None else table_of(audited)
+            table = None if stated.faults is None else table_of(audited, stated.fault_rules)
         except (ScenarioError, UserError, msgspec.ValidationError) as problem:
             found.problems.append(f"the table of faults cannot be verified: {problem}")
             return

@@ -8,9 +8,11 @@ import pytest
 import checker
 from fencepost.audit.fault_table import Cell, FaultTable
 from fencepost.audit.overview import Overview
+from fencepost.fuzzing.simulated.simulated_run import simulate
 from fencepost.locktest.results.result import CaseResult, Failure, LockTestResult, State
 from fencepost.locktest.results.search_figures import SearchFigures
 from fencepost.run_folder import RunFolder
+from fencepost.scenario import load
 from tests.fencepost.audit.calm_scenario import CALM
 from tests.fencepost.report.renewing import two_holders
 
@@ -79,3 +81,37 @@ def test_a_search_counts_the_faults_of_the_periods_that_it_deleted(tmp_path, kep
     table = table_of(test, tmp_path)
     assert [word.text for word in Overview(table).rows[0]] == ["node kills", "41", shown]
     assert list(table.missing()) == ["partitions", "node pauses"]
+
+
+OWN = "{id: own, client: 0, do: acquire, lease: 9s}"
+RIVAL = "{after: hit.healed, client: 1, do: acquire, retry: 1s}"
+FREE = "{after: hit.healed, at: 2s, client: 0, do: release}"
+ALL = {"one holder", "tokens grow", "true answers", "serves again"}
+
+
+@pytest.mark.parametrize(
+    ("steps", "fault", "passed"),
+    [
+        ([OWN, RIVAL, FREE], "kill, target: n3", ALL),
+        ([OWN, RIVAL, FREE], "client-pause, target: client-0", ALL),
+        ([OWN, FREE], "kill, target: n3", ALL - {"one holder"}),
+        ([OWN, RIVAL, FREE], "client-pause, target: client-1", set()),
+        ([OWN, "{client: 0, do: release}", RIVAL], "kill, target: n3", set()),
+        ([OWN.replace("9s", "500ms"), RIVAL], "kill, target: n3", set()),
+        ([OWN, RIVAL.replace("}", ", needs: granted}")], "kill, target: n3", set()),
+    ],
+    ids=["contested", "holder", "no rival", "idle client", "released", "expired", "did not happen"],
+)
+def test_a_cell_passes_only_if_its_fault_met_what_could_violate_it(tmp_path, steps, fault, passed):
+    run = RunFolder(tmp_path)
+    nemesis = f"[{{id: hit, fault: {fault}, after: own, at: 1s, for: 1s}}]"
+    run.scenario.write_text(f"place: sim\nnodes: 3\nworkload: {{steps: [{', '.join(steps)}]}}\nnemesis: {nemesis}")
+    done = simulate(load(run.scenario))
+    run.history.write_bytes(msgspec.json.Encoder().encode_lines(done.events))
+    run.results.write_text(json.dumps(done.results.to_dict()))
+    table = FaultTable([run])
+    [row] = table.to_dict().values()
+    assert {column for column in ALL if row["guarantees"][column] != "not exercised"} == passed
+    assert ("node kills" in table.missing()) == (not passed or "client" in fault)
+    [released] = FaultTable([run], rules=1).to_dict().values()
+    assert set(released["guarantees"].values()) == {"held"}
