@@ -53,7 +53,7 @@ AcceptOption = Annotated[
     typer.Option("--accept-new-host-keys", help="Trust unknown SSH host keys and add them to known_hosts."),
 ]
 QuietOption = Annotated[bool, typer.Option("--quiet", "-q", help="Print the result only.")]
-VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="Also print the log, on stderr.")]
+VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="Print all details, and the log on stderr.")]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print one JSON document on stdout and nothing else.")]
 
 

@@ -16,7 +16,7 @@ import typer
 
 from checker import judged_summary, story
 from checker.claims import believed_overlaps
-from checker.severity import headline_of
+from checker.severity import headline_of, is_safety
 from checker.unknown_outcomes import SETTLED_NUMBERS
 from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Results, Verdict
 from fencepost.exits import Exit
@@ -28,6 +28,8 @@ FINDINGS_MAX = 3
 
 #: The output width for files and pipes.
 LOG_WIDTH = 120
+#: The columns of a run's summary, and of the label that starts each of its rows.
+SUMMARY_WIDTH, LABEL_WIDTH = 100, 12
 #: The space between table columns.
 GAP = "  "
 
@@ -47,40 +49,78 @@ def width() -> int:
 def results_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str]:
     """Yield each claim's verdict, counts and first findings, then the operation and coverage counts."""
     yield from _below_floor(results)
-    claims = {name: result for name, result in results.claims.items() if name != COVERAGE}
+    yield from _table(results, [name for name in results.claims if name != COVERAGE], with_limits=True)
+    yield ""
+    yield row("operations", ", ".join(f"{name} {count:,}" for name, count in results.operations.items()))
+    yield from _settled(results)
+    for rule, count in results.matched.items():
+        yield row("matched", indented(f"{count:,} line{'s' * (count != 1)}: {rule}"))
+    others = [name for name, found in results.coverage.items() if found and name not in minimums]
+    yield from _coverage(results, [*minimums, *others], minimums)
+    yield from warning_lines(results.warnings)
+
+
+def problem_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str]:
+    """Yield only those of the `results_lines` that say why a run has not passed."""
+    yield from _below_floor(results)
+    if names := [*_claims_with(results, Verdict.INVALID), *_claims_with(results, Verdict.UNKNOWN)]:
+        yield from _table(results, names, with_limits=False)
+        yield ""
+    if results.coverage_short:
+        yield from _coverage(results, list(minimums), minimums)
+
+
+def scope_lines(results: Results) -> Iterator[str]:
+    """Yield the checks that passed, those that judged nothing, and the safety checks that a known limit weakened."""
+    limited = [name for name, result in results.claims.items() if result.exempted and is_safety(name)]
+    rows = {
+        "passed": _claims_with(results, Verdict.VALID),
+        "skipped": [
+            *(f"{name} (nothing to check)" for name in _claims_with(results, Verdict.NOT_JUDGED)),
+            *(f"{name} (not promised)" for name in _claims_with(results, Verdict.NOT_PROMISED)),
+        ],
+        "known limit": [f"{name} ({'; '.join(results.claims[name].exempted)})" for name in limited],
+    }
+    for label, names in rows.items():
+        for number, line in enumerate(_wrapped(escape_controls(", ".join(names)), SUMMARY_WIDTH - LABEL_WIDTH)):
+            yield row("" if number else label, line)
+
+
+def brief_lines(results: Results, explained: Collection[str]) -> Iterator[str]:
+    """Yield one line for each failed or undecided claim that is not `explained`."""
+    for name, result in results.claims.items():
+        label = {Verdict.INVALID: "also failed", Verdict.UNKNOWN: "undecided"}.get(result.verdict)
+        if label is not None and name not in (COVERAGE, *explained):
+            found = (one.message.partition("\n")[0] for one in result.findings if one.verdict is result.verdict)
+            text = escape_controls(": ".join([name, *islice(found, 1)]))
+            yield row(label, textwrap.shorten(text, max(width() - LABEL_WIDTH, 40), placeholder=" ..."))
+
+
+def warning_lines(warnings: Iterable[str]) -> Iterator[str]:
+    return (typer.style("warning     ", fg="yellow") + indented(warning) for warning in warnings)
+
+
+def _claims_with(results: Results, verdict: Verdict) -> list[str]:
+    return [name for name, result in results.claims.items() if result.verdict is verdict and name != COVERAGE]
+
+
+def _table(results: Results, names: Sequence[str], *, with_limits: bool) -> Iterator[str]:
+    claims = {name: results.claims[name] for name in names}
     first = max(map(len, ("check", *claims)))
     second = max(map(len, ("verdict", *(VERDICTS[result.verdict].name for result in claims.values()))))
     yield dim(f"{'check':<{first}}{GAP}{'verdict':<{second}}{GAP}checked, or found")
     room = max(width() - first - second - 2 * len(GAP), 20)
     for name, result in claims.items():
         begin = f"{name:<{first}}{GAP}{_verdict(result.verdict, second)}{GAP}"
-        for line in [*_findings(results, name, room), *_exemptions(result, room)] or [""]:
+        limits = _exemptions(result, room) if with_limits else []
+        for line in [*_findings(results, name, room), *limits] or [""]:
             yield f"{begin}{line}".rstrip()
             begin = " " * (first + second + 2 * len(GAP))
-    yield ""
-    yield row("operations", ", ".join(f"{name} {count:,}" for name, count in results.operations.items()))
-    yield from _settled(results)
-    for rule, count in results.matched.items():
-        yield row("matched", indented(f"{count:,} line{'s' * (count != 1)}: {rule}"))
-    names = [*minimums, *(name for name, found in results.coverage.items() if found and name not in minimums)]
+
+
+def _coverage(results: Results, names: Sequence[str], minimums: Mapping[str, int]) -> Iterator[str]:
     if names:
         yield row("coverage", ", ".join(_covered(results, name, minimums.get(name)) for name in names))
-    yield from _warnings(results)
-
-
-def brief_lines(results: Results, explained: Collection[str]) -> Iterator[str]:
-    """Yield one line for each failed or undecided claim that is not `explained`, and then the warnings."""
-    for name, result in results.claims.items():
-        label = {Verdict.INVALID: "also failed", Verdict.UNKNOWN: "undecided"}.get(result.verdict)
-        if label is not None and name not in (COVERAGE, *explained):
-            found = (one.message.partition("\n")[0] for one in result.findings if one.verdict is result.verdict)
-            text = escape_controls(": ".join([name, *islice(found, 1)]))
-            yield row(label, textwrap.shorten(text, max(width() - 12, 40), placeholder=" ..."))
-    yield from _warnings(results)
-
-
-def _warnings(results: Results) -> Iterator[str]:
-    return (typer.style("warning     ", fg="yellow") + indented(warning) for warning in results.warnings)
 
 
 def _below_floor(results: Results) -> Iterator[str]:
@@ -154,16 +194,21 @@ def _shortfall(results: Results) -> str:
     return "the story did not happen" if is_story else "coverage is too low"
 
 
-def verdict_line(results: Results) -> str:
+def verdict_line(results: Results, extent: str = "") -> str:
+    """Return the verdict with its reason, followed by the `extent` of the run, or else the duration of the check."""
     labels = {
         0: "",
         1: f": violated {', '.join(results.violated)}",
         2: ": nothing was checked" if results.nothing_judged else ": there is no verdict",
-        3: ": ".join(["", _shortfall(results), *map(escape_controls, results.below_floor[:1])]),
+        # A run's summary has the cause in a row of its own.
+        3: ": ".join(["", _shortfall(results), *map(escape_controls, () if extent else results.below_floor[:1])]),
     }
-    checked = dim(f"  (checked in {results.seconds:.2f} s)")
+    reason = labels[results.exit_code]
+    note = f"  ({extent})" if extent else f"  (checked in {results.seconds:.2f} s)"
+    if extent and LABEL_WIDTH + len(results.verdict + reason + note) > SUMMARY_WIDTH:
+        note = ""
     verdict = typer.style(results.verdict.upper(), fg=_COLOURS.get(results.verdict), bold=True)
-    return f"{dim('verdict     ')}{verdict}{labels[results.exit_code]}{checked}"
+    return row("verdict", verdict + reason + dim(note))
 
 
 def no_verdict_line(results: Results, text: str, colour: str = _COLOURS[Verdict.UNKNOWN]) -> str:
@@ -173,7 +218,7 @@ def no_verdict_line(results: Results, text: str, colour: str = _COLOURS[Verdict.
 
 
 def row(name: str, text: str) -> str:
-    return dim(f"{name:<12}") + text
+    return dim(f"{name:<{LABEL_WIDTH}}") + text
 
 
 def dim(text: str) -> str:

@@ -12,7 +12,7 @@ from fencepost import vocabulary
 from fencepost.replays.decision import Replay, Result, clean_runs_needed, varies
 from fencepost.replays.trial import Shown, Trial
 from fencepost.report import bug_entry
-from fencepost.runs.results import tables
+from fencepost.runs.results import essentials, tables
 from fencepost.scenario import Scenario
 from fencepost.terminal_escaping import indented
 
@@ -111,8 +111,7 @@ def _evidence(replay: Replay) -> Iterator[str]:
         yield from ("Another bug:", *entry.lines(), "")
     if (subject := outcome.folder.subject()) is not None:
         yield indented(f"Tested: {subject.label}")
-    warnings = () if outcome.results is None else outcome.results.warnings
-    for warning in (*warnings, *map(vocabulary.plain, caveats(replay))):
+    for warning in (*essentials.warnings(outcome), *map(vocabulary.plain, caveats(replay))):
         yield indented(f"Warning: {warning}")
     if outcome.failure is not None:
         yield indented(f"Log: {outcome.folder.log}")

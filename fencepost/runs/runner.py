@@ -19,6 +19,7 @@ from rich.console import Console
 from rich.text import Text
 
 import checker
+from checker import run_warnings
 from checker.history import Event, HistoryError
 from checker.live.safety_monitor import Alarm, Monitor
 from cluster import places, registry, systems, venvs
@@ -51,6 +52,7 @@ from fencepost.runs.provenance.versions import versions
 from fencepost.runs.results import (
     analysis,
     bug_report,
+    essentials,
     judging,
     node_evidence,
     record,
@@ -127,7 +129,7 @@ def run(
 
     `stop_at_first` checks during the run and stops the workload at the first violation. `accept_new_host_keys` trusts
     and records the keys of unknown SSH hosts. Without `summary`, the caller prints the outcome. With
-    `verbose`, that has the table of all checks beside a diagnosed bug too. With `find_line`, a script that shows a
+    `verbose`, that has the table of all checks, and every warning. With `find_line`, a script that shows a
     violation may run a second time; see `source_line_rerun`. A violation of one of the checks `stop_at` ends a run on
     real nodes, and so does the time `until` on `time.monotonic`; the rest of a simulation costs little.
     """
@@ -253,7 +255,13 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, how: _How) -> 
             if end.interrupted is None:
                 raise
             return replace(outcome, failure=NOT_ANALYSED)
-        outcome = replace(outcome, results=results, steps=tuple(step_table.lines(history.events)))
+        outcome = replace(
+            outcome,
+            results=results,
+            steps=tuple(step_table.lines(history.events)),
+            extent=essentials.extent(history.events, results),
+            exceptions=run_warnings.exceptions(history.operations),
+        )
         timed_log.limit(folder, history, results)
         progress.enter("drawing")
         try:

@@ -45,6 +45,10 @@ class Outcome:
     late_signal: str | None = None
     #: What a script's steps and faults did, as the lines of a table.
     steps: tuple[str, ...] = ()
+    #: How much the run did, for its last line.
+    extent: str = ""
+    #: Those of the results' warnings that list the library's exceptions.
+    exceptions: tuple[str, ...] = ()
 
     @property
     def signal(self) -> str | None:

@@ -9,11 +9,13 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
+from checker import judged_summary
 from checker.verdict import Results, Verdict
 from fencepost.console import verdicts
+from fencepost.exits import Exit
 from fencepost.report import bug_entry
 from fencepost.runs.provenance import code_copy
-from fencepost.runs.results import analysis
+from fencepost.runs.results import analysis, essentials
 from fencepost.runs.results.outcome import Outcome
 from fencepost.store.index import Run
 from fencepost.terminal_escaping import indented
@@ -28,7 +30,7 @@ _STYLES = {
 
 
 def outcome_table(outcome: Outcome, *, verbose: bool = False) -> RenderableType:
-    """Render the summary that is printed after a run."""
+    """Render the summary that is printed after a run: its steps, what the user must know, and the verdict last."""
     parts: list[RenderableType] = [Text()]
     if outcome.scenario.library is not None and (subject := outcome.folder.subject()) is not None:
         python = subject.code_sha256 and outcome.folder.section("library").get("python")
@@ -37,15 +39,7 @@ def outcome_table(outcome: Outcome, *, verbose: bool = False) -> RenderableType:
         parts += [*(Text(indented(line)) for line in outcome.steps), Text()]
     results = outcome.results
     if results is not None:
-        if outcome.failure is not None:
-            line = verdicts.no_verdict_line(results, "FENCEPOST FAILED", "magenta")
-        elif outcome.cut_short:
-            line = verdicts.no_verdict_line(results, "UNKNOWN: interrupted")
-        else:
-            line = verdicts.verdict_line(results)
-            if verbose or not _shows_planted_bug(outcome):
-                parts.append(Text.from_ansi(verdicts.summary_line(results)))
-        parts.append(Text.from_ansi("\n".join([*_details(outcome, results, verbose=verbose), "", line])))
+        parts += map(Text.from_ansi, _details(outcome, results, verbose=verbose))
     if outcome.scenario.expect.invalid:
         expected = ", ".join(outcome.scenario.expect.invalid)
         parts.append(row("expected", f"a violation of {expected}: {'met' if outcome.expected else 'NOT met'}"))
@@ -59,14 +53,35 @@ def outcome_table(outcome: Outcome, *, verbose: bool = False) -> RenderableType:
         parts.append(row("interrupted", f"by {outcome.interrupted}{partial}"))
     if outcome.folder.report.exists():
         parts.append(row("report", str(outcome.folder.report)))
-    if outcome.folder.repro.exists():
+    if outcome.folder.repro.exists() and (verbose or outcome.exit is not Exit.VALID):
         parts.append(row("again", analysis.repro_command(outcome.scenario, outcome.folder.repro)))
     if (files := code_copy.left_out(outcome.folder, "others")) is not None:
         parts.append(row("not stored", files))
     if outcome.failure is not None:
         parts.append(Text(indented(f"Fencepost failed: {outcome.failure}"), style="bold magenta"))
         parts.append(row("log", str(outcome.folder.log)))
+    if results is not None:
+        parts.append(Text.from_ansi(_verdict_line(outcome, results)))
     return Group(*parts)
+
+
+def _verdict_line(outcome: Outcome, results: Results) -> str:
+    if outcome.failure is not None:
+        return verdicts.no_verdict_line(results, "FENCEPOST FAILED", "magenta")
+    if outcome.cut_short:
+        return verdicts.no_verdict_line(results, "UNKNOWN: interrupted")
+    return verdicts.verdict_line(results, outcome.extent)
+
+
+def _has_headline(outcome: Outcome, results: Results, *, verbose: bool) -> bool:
+    """Return whether the line on the harm done says more than the verdict and the entries do."""
+    if outcome.failure is not None or outcome.cut_short:
+        return False
+    if verbose:
+        return True
+    if outcome.exit is Exit.VALID:
+        return bool(judged_summary.exempted_overlaps(results.claims))
+    return outcome.exit is not Exit.COVERAGE and not _shows_planted_bug(outcome)
 
 
 def _shows_planted_bug(outcome: Outcome) -> bool:
@@ -75,15 +90,23 @@ def _shows_planted_bug(outcome: Outcome) -> bool:
 
 
 def _details(outcome: Outcome, results: Results, *, verbose: bool) -> Iterator[str]:
-    """Yield the diagnosed bugs and what else failed; without such a bug, the table of all checks."""
+    """Yield the diagnosed bugs and what else failed. Only with `verbose` do the checks that passed get a table."""
     entries = [entry for entry in bug_entry.read(outcome.folder.path) if entry.is_diagnosed]
-    if verbose or not entries:
-        yield from verdicts.results_lines(results, outcome.scenario.coverage)
+    if _has_headline(outcome, results, verbose=verbose):
+        yield from (verdicts.summary_line(results), "")
     for entry in entries:
-        yield from ("", *entry.lines(verbose=verbose))
-    explained = results.violated if _shows_planted_bug(outcome) else {entry.claim for entry in entries}
-    if entries and not verbose and (others := list(verdicts.brief_lines(results, explained))):
-        yield from ("", *others)
+        yield from (*entry.lines(verbose=verbose), "")
+    if verbose:
+        yield from verdicts.results_lines(results, outcome.scenario.coverage)
+        return
+    if entries:
+        explained = results.violated if _shows_planted_bug(outcome) else {entry.claim for entry in entries}
+        yield from verdicts.brief_lines(results, explained)
+    else:
+        yield from verdicts.problem_lines(results, outcome.scenario.coverage)
+    if outcome.exit is Exit.VALID or results.nothing_judged:
+        yield from verdicts.scope_lines(results)
+    yield from verdicts.warning_lines(essentials.warnings(outcome))
 
 
 def runs_table(runs: Sequence[Run], states: Mapping[str, str], store: Path) -> RenderableType:

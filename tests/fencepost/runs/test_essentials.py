@@ -1,0 +1,78 @@
+"""A run's output ends with what its user must know. The rest needs `-v`."""
+
+import io
+from dataclasses import replace
+
+import pytest
+from rich.console import Console
+
+from checker.verdict import ClaimResult, Finding, Results, Verdict
+from fencepost.runs.results import essentials, tables
+from tests.fencepost.outcomes import outcome
+
+EXCEPTIONS = ("acquire raised ConnectionError (900 times)", "release raised TimeoutError (70 times)")
+PASSED = ClaimResult(Verdict.VALID, judged=50)
+
+
+def ended(claims, *warnings, **fields):
+    checked = Results({"fencing": PASSED, **claims}, {"ok": 9000}, {"kills": 0}, 0.1, (*warnings, *EXCEPTIONS))
+    return replace(outcome(checked), exceptions=EXCEPTIONS, extent=essentials.extent([], checked), **fields)
+
+
+def shown(end, *, verbose=False):
+    console = Console(file=io.StringIO())
+    console.print(tables.outcome_table(end, verbose=verbose), soft_wrap=True)
+    return console.file.getvalue().strip()
+
+
+def test_a_pass_under_load_leaves_what_its_faults_explain_to_verbose():
+    end = ended({"errors": PASSED, "available": replace(PASSED, exempted={"fault during the call": 4321})})
+    checks, verdict = shown(end).splitlines()
+    assert all(name in checks for name in end.results.claims)
+    assert ("VALID" in verdict, "9,000" in verdict) == (True, True)
+    assert all(detail in shown(end, verbose=True) for detail in ("4,321", *EXCEPTIONS))
+    assert end.to_dict()["warnings"] == list(EXCEPTIONS)
+
+
+@pytest.mark.parametrize(
+    "claims",
+    [{}, {"errors": ClaimResult(Verdict.NOT_PROMISED)}, {"errors": PASSED, "coverage": ClaimResult(Verdict.INVALID)}],
+    ids=["not checked", "not promised", "no verdict"],
+)
+def test_the_most_frequent_exception_shows_unless_it_is_known_to_be_harmless(claims):
+    (warning,) = essentials.warnings(ended(claims))
+    assert warning.startswith(EXCEPTIONS[0])
+
+
+def test_each_kind_of_warning_shows_once():
+    exits = [f"n{node} exited after a full disk" for node in (1, 2, 3)]
+    first, second = essentials.warnings(ended({"errors": PASSED}, *exits, "the step own was skipped"))
+    assert (first.startswith(exits[0]), second) == (True, "the step own was skipped")
+
+
+def test_a_pass_names_what_weakens_it():
+    limited = replace(PASSED, exempted={"failover": 2})
+    text = shown(ended({"mutual-exclusion": limited, "told": ClaimResult(Verdict.NOT_JUDGED)}))
+    rows = {line[:12].strip(): line for line in text.splitlines()}
+    assert ("failover" in rows["summary"], "failover" in rows["known limit"]) == (True, True)
+    assert ("told" in rows["skipped"], "told" in rows["passed"]) == (True, False)
+
+
+@pytest.mark.parametrize("verdict", [Verdict.INVALID, Verdict.UNKNOWN])
+def test_only_the_checks_that_did_not_pass_show_their_evidence(verdict):
+    text = shown(ended({"answers": ClaimResult(verdict, (Finding("answers", verdict, "the evidence"),))}))
+    assert ("the evidence" in text, "fencing" in text) == (True, False)
+
+
+def test_a_missed_minimum_is_named():
+    end = ended({"coverage": ClaimResult(Verdict.INVALID)})
+    assert "kills 0 (needs 3)" in shown(replace(end, scenario=replace(end.scenario, coverage={"kills": 3})))
+
+
+@pytest.mark.parametrize("fields", [{}, {"interrupted": "SIGINT"}, {"enough": "fencing"}])
+def test_the_verdict_comes_last_and_fits_one_line(fields):
+    violated = dict.fromkeys(
+        ("linearizable", "mutual-exclusion", "recovery", "agreement"), ClaimResult(Verdict.INVALID)
+    )
+    last = shown(ended(violated, **fields)).splitlines()[-1]
+    assert (last.split()[:2], len(last) <= 100) == (["verdict", "INVALID:"], True)
