@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import textwrap
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -19,12 +21,12 @@ from cluster.pip_requirements import INSTALLED
 from cluster.registry import UnknownNameError, extend_import_path
 from cluster.venvs import InstallError
 from fencepost import vocabulary
-from fencepost.ci import workflow
+from fencepost.ci import own_adapters, workflow
 from fencepost.commands.adapter_options import adapter_scenario
 from fencepost.commands.app import ComposeOption, StoreOption, make_console
 from fencepost.console.progress import Status, shown
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.libraries import setup_checks, starter_files, try_session
+from fencepost.libraries import setup_checks, starter_files, starter_stories, try_session
 from fencepost.libraries.adapter_checks import AdapterChecks, CheckResult, CheckStatus
 from fencepost.locktest.lock_under_test import smallest
 from fencepost.run_folder import RunFolder
@@ -35,13 +37,13 @@ from fencepost.terminal_escaping import indented
 
 app = typer.Typer()
 
-KINDS = ("library", "service", "system", "scenario", "ci")
+KINDS = ("library", "service", "system", "scenario", "story", "ci")
 _COLOURS = {CheckStatus.FINE: "green", CheckStatus.WRONG: "bold red"}
 
 
 @app.command()
 def new(
-    kind: Annotated[str, typer.Argument(metavar="library|service|system|scenario|ci", help="What to create.")],
+    kind: Annotated[str, typer.Argument(metavar="|".join(KINDS), help="What to create.")],
     name: Annotated[
         str | None, typer.Argument(metavar="NAME", help="The name of what is created. For ci: github or gitlab.")
     ] = None,
@@ -51,16 +53,36 @@ def new(
     language: Annotated[
         str, typer.Option(metavar="NAME", help=f"The language of a library: {', '.join(starter_files.LANGUAGES)}.")
     ] = "python",
+    adapter: Annotated[
+        str | None,
+        typer.Option(
+            "--adapter",
+            metavar="ADAPTER",
+            help="The lock that a story is about. Default: the adapter under the current directory, or else lockd.",
+        ),
+    ] = None,
+    compose: ComposeOption = None,
 ) -> None:
-    """Create starter files for a library, a service in Compose, a system, a scenario or CI.
+    """Create starter files for a library, a service in Compose, a system, a scenario, a story or CI.
 
     The files run unchanged, against an example lock.
+
+    `new story` writes those of the commented stories kill-leader, deposed-leader, restart-all, crash-under-load and
+    kill-holder that fit your adapter. A NAME selects one of them. Any other NAME gets the first that fits, to edit.
     """
+    if kind not in KINDS:
+        raise UserError(f"new: found {kind!r}; expected one of {', '.join(KINDS)}")
+    if adapter is not None and kind != "story":
+        raise UserError("new: --adapter applies only to a story")
     if kind == "ci":
         print("\n".join(workflow.write(name, folder)))
         return
-    if kind not in KINDS:
-        raise UserError(f"new: found {kind!r}; expected one of {', '.join(KINDS)}")
+    language = language.lower()
+    if language != "python" and kind != "library":
+        raise UserError("new: --language applies only to a library")
+    if kind == "story":
+        _new_story(name, folder, adapter, compose or [])
+        return
     if name is None:
         raise UserError(f"new {kind}: a NAME is required")
     write = {
@@ -69,17 +91,37 @@ def new(
         "system": starter_files.system,
         "scenario": starter_files.scenario,
     }[kind]
-    language = language.lower()
-    if language != "python" and kind != "library":
-        raise UserError("new: --language applies only to a library")
     written = write(name, folder) if language == "python" else starter_files.program(name, folder, language)
+    if written.runs:
+        _print_next(written, "the files work as they are; replace the example with your lock")
+    else:
+        _print_next(written, "put your client in the adapter")
+
+
+def _new_story(name: str | None, folder: Path, adapter: str | None, compose: list[Path]) -> None:
+    if adapter is None and (own := _only_adapter()) is not None:
+        adapter = os.path.relpath(own.path)
+        compose = compose or [Path(file) for file in own.compose]
+    if adapter is None and compose:
+        raise UserError("new story: --compose needs an adapter, and none was found here; name it with --adapter")
+    lock = None if adapter is None else adapter_scenario(adapter, LockTestSpec(), None, compose)
+    written = starter_stories.write(name, folder, lock, compose)
+    about = adapter or "lockd, because no adapter was found here (--adapter names one)"
+    _print_next(written, f"the lock is {about}; edit the steps")
+
+
+def _only_adapter() -> own_adapters.OwnAdapter | None:
+    """Return the adapter under the current directory, if there is one. Raises UserError if there are several."""
+    found = list(own_adapters.without_scenario(Path.cwd(), ()))
+    if len(found) > 1:
+        names = textwrap.shorten(", ".join(os.path.relpath(own.path) for own in found), 200, placeholder=" ...")
+        raise UserError(f"new story: found {len(found)} adapters ({names}); choose one with --adapter")
+    return found[0] if found else None
+
+
+def _print_next(written: starter_files.Skeleton, advice: str) -> None:
     print(f"wrote {', '.join(map(str, written.files))}")
-    first = (
-        "the files work as they are; replace the example with your lock"
-        if written.runs
-        else "put your client in the adapter"
-    )
-    print(f"{first}, and check your changes with:")
+    print(f"{advice}, and check your changes with:")
     for command in written.next:
         print(f"  {command}")
 

@@ -136,15 +136,21 @@ def _named(text: str, module: str) -> str:
     return text.replace("CLASS", _class(module)).replace("MODULE", module)
 
 
-def _write(folder: Path, adapter: str, texts: Mapping[str, str]) -> Skeleton:
+def write_new(folder: Path, texts: Mapping[str, str]) -> tuple[Path, ...]:
+    """Write each text to the file of its name, unless any of them exists, and return the files. Raises UserError."""
     files = tuple(folder / name for name in texts)
     if there := [str(file) for file in files if file.exists()]:
         raise UserError(f"new: {' and '.join(there)} {'exist' if there[1:] else 'exists'} already; nothing was written")
     try:
         for file, text in zip(files, texts.values(), strict=True):
             file.parent.mkdir(parents=True, exist_ok=True)
-            file.write_text(text)
+            file.write_text(text, encoding="utf-8")
     except OSError as problem:
         raise UserError(f"new: {problem.filename}: {problem.strerror}") from problem
+    return files
+
+
+def _write(folder: Path, adapter: str, texts: Mapping[str, str]) -> Skeleton:
+    files = write_new(folder, texts)
     first = [command_hints.command([command, str(folder / adapter)]) for command in ("try", "test")]
     return Skeleton(files, (*first, command_hints.command(["run", str(files[-1])])))
