@@ -14,6 +14,7 @@ nav:
       - start/install.md
       - start/tutorial-scenario.md
       - start/tutorial-service.md
+      - start/tutorial-story.md
       - start/tutorial-library.md
   - How-to guides:
       - guides/test.md

@@ -154,7 +154,7 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
             Capability.CUT_LINKS,
             TargetType.LINKS,
             {"port": Parameter(Form.PORT, about="cut only this named port")},
-            about="Nothing gets through, and no error is reported. Needs `shape` or `cuts`.",
+            about="Nothing gets through, and no error is reported. Needs a `target` to isolate, `shape` or `cuts`.",
         ),
         FLAPPING: Kind(
             Capability.CUT_LINKS,

@@ -23,6 +23,7 @@ from cluster.node import cli as lockd
 from fencepost.commands import app
 from tests.compatibility.interface import command_line
 from tests.docs.markdown import DOCS, ROOT, Block, all_blocks, is_generated
+from tests.fencepost.commands.test_installed import wheel
 from tests.fencepost.typed import fencepost
 
 MANUAL = sorted(DOCS.rglob("*.md"))
@@ -31,6 +32,8 @@ PAGES = [*OUTSIDE_THE_MANUAL, *MANUAL]
 COMMANDS = [block for page in PAGES for block in all_blocks(page) if block.info.split()[:1] == ["sh"]]
 #: These also run in `make test`; the others take minutes.
 QUICK = {"check.md", "logs.md"}
+#: These run from an installed wheel of the last commit, which shows that it has all the files that they need.
+FROM_A_WHEEL = {"tutorial-story.md"}
 
 OTHER_PROGRAMS = {
     "cp",
@@ -158,8 +161,13 @@ def marks(page: Path) -> list[pytest.MarkDecorator]:
     [pytest.param(page, id=page.stem, marks=marks(page)) for page in PAGES if any(runnable(page))],
 )
 @pytest.mark.timeout(1800)
-def test_every_command_runs(page: Path) -> None:
+def test_every_command_runs(
+    page: Path, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Many examples show a violation, but none may end without a verdict or with too little coverage."""
+    if page.name in FROM_A_WHEEL:
+        monkeypatch.setenv("PATH", str(wheel(tmp_path_factory.mktemp("installed"))), prepend=":")
+        monkeypatch.delenv("PYTHONPATH", raising=False)
     prepare(page)
     for block in all_blocks(page):
         if re.fullmatch(r"python \w+\.py", block.info):
