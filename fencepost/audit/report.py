@@ -110,8 +110,8 @@ class Audit:
         return [line for line in (test.caveats if test else ()) if not line.startswith(("known limit", "not tested"))]
 
     def not_tested(self) -> list[str]:
-        in_no_run = ", ".join(map(gaps.in_words, self.untested))
-        return [line for line in (in_no_run, *self.result.gaps) if line]
+        listed = gaps.as_one_list(self.untested, self.result.scopes)
+        return [", ".join(listed)] if listed else []
 
     @property
     def facts(self) -> Mapping[str, str | None]:

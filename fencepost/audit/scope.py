@@ -45,6 +45,8 @@ class Scope:
     unsupported: tuple[str, ...] = ()
     #: For a search, how many faults and calls it made. Its cases are only the few periods that it kept.
     searched: str = ""
+    #: The kinds of case that were left out, although other cases of their fault ran.
+    partly_tested: tuple[str, ...] = ()
 
     @staticmethod
     def of(entry: Entry) -> Scope | None:
@@ -67,6 +69,7 @@ class Scope:
             any(case.starved for case in cases),
             exercised,
             test.unsupported,
+            partly_tested=tuple(test.partly_tested),
         )
         if test.search is None:
             return scope

@@ -22,7 +22,7 @@ from checker.history import HistoryError
 from cluster.code_identity import Subject
 from fencepost import audit_folder
 from fencepost.atomic_files import document
-from fencepost.audit import checksums, signing, subject_check
+from fencepost.audit import checksums, gaps, signing, subject_check
 from fencepost.audit.earlier_bugs import EarlierBug, Fate
 from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result, table_of
 from fencepost.exits import Exit, UserError
@@ -248,8 +248,9 @@ def _add_scope(result: Result, stated: _Predicate, found: Verification) -> None:
     _add_caveats(result, found)
     found.facts += [("scope", line) for line in result.extent]
     of_tests = tuple(f"{scope.name}: " for scope in result.scopes)
-    in_no_run = ", ".join(one for one in stated.untested if not one.startswith(of_tests))
-    found.facts += [("not tested", line) for line in (in_no_run, *result.gaps) if line]
+    in_no_run = [one for one in stated.untested if not one.startswith(of_tests)]
+    if listed := gaps.as_one_list(in_no_run, result.scopes):
+        found.facts.append(("not tested", ", ".join(listed)))
     if stated.tests not in (None, [_ListedTest(one.name, one.only, one.cases) for one in result.scopes]):
         found.problems.append("the runs contradict the statement: their tests have other filters or numbers of cases")
 

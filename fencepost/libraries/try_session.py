@@ -6,16 +6,17 @@ import contextlib
 from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
 
-from cluster import systems
+from cluster import registry, systems
 from cluster.errors import PlaceError
 from cluster.libraries.clients import LibraryClients
 from cluster.places.base import Place
 from cluster.systems.server import missing
+from fencepost.exits import UserError
 from fencepost.libraries.adapter_checks import CLIENTS, first_lease_s
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results import record
 from fencepost.runs.service_under_test import Service
-from fencepost.runs.time_budgets import PhaseError
+from fencepost.runs.time_budgets import NotReadyError, PhaseError
 from fencepost.scenario import Scenario, adapters, container_fields
 
 
@@ -25,7 +26,7 @@ async def open_session(
 ) -> AsyncIterator[tuple[Place, LibraryClients]]:
     """Start the scenario's servers, yield them with connected clients, and stop them afterwards.
 
-    Raises PlaceError, InstallError.
+    Raises PlaceError, InstallError, and UserError if the user's own servers do not come up.
     """
     record.write(folder, scenario)  # it tells `gc` that the directory is in use
     adapters.environment(scenario, say)
@@ -46,6 +47,9 @@ async def open_session(
             say(notice)
         yield service.place, service.clients.processes
     except PhaseError as problem:
+        is_users = scenario.deployment is not None or registry.is_own(scenario.system)
+        if is_users and isinstance(problem, NotReadyError):
+            raise UserError(str(problem)) from problem
         raise PlaceError(str(problem)) from problem
     finally:
         for message in await service.close():

@@ -36,6 +36,7 @@ from fencepost.runs.log_stamps import LogFollower
 from fencepost.runs.log_watch import LogWatch
 from fencepost.runs.node_starvation import NodeStarvation
 from fencepost.runs.time_budgets import (
+    NotReadyError,
     PhaseError,
     bounded,
     first_grant_budget_s,
@@ -115,7 +116,7 @@ class Service:
             problems = [f"the cluster did not become ready: {ready.describe()}", *self.contract.breaches()]
             slow = ready.seconds >= ready_budget_s(self._scenario)
             remedy = await self._remedy(ready.missing) if slow else ""
-            raise PhaseError("; ".join(problems) + remedy + _which_nodes(self._scenario, ready.missing))
+            raise NotReadyError("; ".join(problems) + remedy + _which_nodes(self._scenario, ready.missing))
         if self.owns_nodes and isinstance(self.place, SupportsSetupJobs):
             for job in await self.place.await_jobs(ready_budget_s(self._scenario) - ready.seconds):
                 remedy = "raise `ready_timeout`, or give it `restart: unless-stopped` if it never ends"

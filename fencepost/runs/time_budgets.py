@@ -40,6 +40,10 @@ class PhaseError(Exception):
     """The harness could not complete a phase. The message is meant for the user."""
 
 
+class NotReadyError(PhaseError):
+    """The nodes were started, but exited or did not begin to serve."""
+
+
 def start_budget_s(scenario: Scenario) -> float:
     """Return the seconds that the nodes may take to start: the place's own budget, or the default."""
     return float(getattr(places.load(scenario.place), "start_budget_s", START_BUDGET_S))

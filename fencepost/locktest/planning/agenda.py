@@ -31,6 +31,8 @@ class Agenda:
     required_s: float = 0
     #: The seconds of the unfinished runs that a verdict may depend on, in series. It needs no measurement.
     owed_s: float = 0
+    #: The latest estimate of the whole test's seconds, from a time when cases did not fit; else 0.
+    whole_s: float = 0
     #: The open cases that are not expected to fit into the time limit.
     beyond_limit: list[Case] = field(default_factory=list)
     _listed: set[str] = field(default_factory=set)

@@ -22,7 +22,7 @@ class CaseProgress(Status):
         self._done = 0
         self._advanced_s = 0.0
         self._explores = explores
-        self._announced = (0, 0.0, False)
+        self._announced = (0, False)
         #: The latest estimate of the required faults, and whether they would not fit when it was made.
         self._required_s, self._lacks_time = 0.0, False
         self._warned = False
@@ -74,9 +74,13 @@ class CaseProgress(Status):
         return "long cases" if stalled else ""
 
     def forecast(self) -> str | None:
-        """Return how long the whole test takes and what its limit leaves out; None if the user knows that already."""
+        """Return how long the whole test takes and what its limit leaves out; None if the user knows that already.
+
+        The duration is stated once, since the progress line follows its changes. If the limit leaves cases out, the
+        result states it instead, when the most is known.
+        """
         agenda = self._state.agenda
-        (total, earlier_s, limited) = self._announced
+        total, limited = self._announced
         if agenda.required_s != self._required_s:  # it is renewed only when a case ends
             self._required_s, self._lacks_time = agenda.required_s, agenda.required_s > max(0, agenda.spare_s)
         owes_warning = self._lacks_time and not self._warned
@@ -84,18 +88,22 @@ class CaseProgress(Status):
             return self._required_faults().strip() if owes_warning else None
         whole_s = self.elapsed_s + agenda.needed_s
         cut = {case.name: case.row for case in agenda.beyond_limit}
-        alike = math.isclose(total, agenda.total, rel_tol=0.1) and math.isclose(earlier_s, whole_s, rel_tol=0.3)
+        if cut:
+            agenda.whole_s = whole_s
+        alike = math.isclose(total, agenda.total, rel_tol=0.1)
         if alike and (limited or not cut) and not owes_warning:
             return None
-        self._announced = agenda.total, whole_s, bool(cut)
-        text = self._required_faults() + f"The whole test {'now takes' if total else 'takes'} {about(whole_s)}."
+        self._announced = agenda.total, limited or bool(cut)
+        text = self._required_faults() if owes_warning or not total else ""
+        if not (total or cut):
+            text += f"The whole test takes {about(whole_s)}. "
         if total and total != agenda.total:
-            text += f" The number of cases changed by {agenda.total - total:+}."
+            text += f"The number of cases changed by {agenda.total - total:+}. "
         if cut:
-            text += f" --for will leave out about {counted(len(cut), 'case')}."
+            text += f"--for will leave out about {counted(len(cut), 'case')}. "
         if lost := self._rows_left_out(cut):
-            text += f" No time for: {', '.join(lost)}."
-        return text
+            text += f"No time for: {', '.join(lost)}."
+        return text.strip()
 
     def _required_faults(self) -> str:
         """Return a sentence on the node faults that come first, with a space after it; empty if they have run."""

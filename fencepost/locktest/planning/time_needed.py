@@ -43,10 +43,12 @@ def report(estimate_s: float, *, measured: bool) -> str:
 
 
 def noted(result: LockTestResult, agenda: Agenda) -> LockTestResult:
-    """Return the result with the time that the test needs, if its limit has left it without a verdict."""
+    """Return the result with the time that the test needs, if its limit has cost it a verdict or cases."""
     is_cut_short = math.isfinite(agenda.deadline_s) and (agenda.owed_s > 0 or not agenda.complete)
     if result.exit_code not in (Exit.UNKNOWN, Exit.COVERAGE) or result.unusable or not is_cut_short:
-        return result
+        if not result.left_out or agenda.whole_s <= result.seconds:
+            return result
+        return replace(result, notes=[*result.notes, f"all cases would take about {minutes(agenda.whole_s)} min"])
     return _needing(result, agenda.owed_s + (0 if agenda.complete else FAULTS_S))
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
 from pathlib import Path
@@ -390,6 +391,15 @@ class LockTestResult(msgspec.Struct, frozen=True):
         return list(dict.fromkeys([*self.unexercised, *left_out, *self.not_tested]))
 
     @property
+    def partly_tested(self) -> list[str]:
+        """The kinds of case that did not all run, each with how many are missing, unless `untested` has them."""
+        ran = Counter(_kind_of_case(case.name, case.fault) for case in self.cases)
+        untested = self.untested
+        rows = {fault: names for fault, names in self.left_out.items() if fault not in untested}
+        missing = Counter(_kind_of_case(name, fault) for fault, names in rows.items() for name in names)
+        return [f"{kind} ({count} of {count + ran[kind]})" for kind, count in missing.items()]
+
+    @property
     def passed(self) -> bool:
         return self.exit_code == 0
 
@@ -403,6 +413,11 @@ class LockTestResult(msgspec.Struct, frozen=True):
             return self.search.tally
         tally = vocabulary.tally((case.state for case in self.cases), sum(map(len, self.left_out.values())))
         return f"{tally}, {self.explored} random sequences with nothing new" if self.explored else tally
+
+
+def _kind_of_case(name: str, fault: str) -> str:
+    """Return the start of a cluster case's name, which `-k` takes; or else the case's fault."""
+    return ".".join(name.split(".")[:2]) if name.startswith("cluster.") else fault
 
 
 def read(folder: Path) -> LockTestResult | None:

@@ -132,12 +132,13 @@ def _total(result: LockTestResult) -> str:
 def remarks(result: LockTestResult, *, brief: bool = False) -> dict[str, list[str]]:
     """Return what a reader must know besides the bugs, by heading. `brief` omits the notes that ask for nothing."""
     unexplained = ", ".join(fault for fault in result.untested if fault not in result.not_tested)
+    partly = ", ".join(result.partly_tested)
     explained = [note for note in result.notes if note.endswith(tuple(result.not_tested.values()))]
     found = {
         "Known limits": list(map(_limit, result.limits)),
         "Undecided": _undecided(result),
         "Skipped": _skipped(result),
-        "Not tested": [unexplained, *explained] if unexplained else explained,
+        "Not tested": list(filter(None, [unexplained, partly and f"cases not run: {partly}", *explained])),
         "Notes": [note for note in (result.advice if brief else result.notes) if note not in explained],
         "Incomplete": result.problems,
     }

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 
+from checker.claims.catalog import CATALOG
 from checker.run_warnings import message_kind
 from checker.verdict import BELOW_FLOOR, COVERAGE, Verdict
 from cluster.plurals import counted
@@ -28,7 +29,8 @@ def caveats(results: AnyResults) -> tuple[str, ...]:
         for reason, count in claim.exempted.items()
         if not (named and reason.startswith("not promised: "))
     ]
-    if idle := [name for name, claim in claims.items() if claim.verdict is Verdict.NOT_JUDGED]:
+    # A test also lists its basic use, which `-k` and searches leave out. That is no check of a history.
+    if idle := [name for name, claim in claims.items() if claim.verdict is Verdict.NOT_JUDGED and name in CATALOG]:
         lines.append(f"checks skipped, with nothing to judge: {', '.join(map(_named, idle))}")
     return tuple(lines)
 

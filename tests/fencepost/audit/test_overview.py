@@ -20,6 +20,7 @@ from fencepost.runs.results.outcome import Status
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import load
 from fencepost.suites.summary import Summary
+from nemesis.kinds import KINDS
 
 EXCLUSION = "mutual-exclusion"
 
@@ -67,3 +68,15 @@ def test_a_fault_is_untested_only_if_it_applies_and_nothing_alike_took_effect(
     assert not {"the fault lose-reply", "the fault client-partition", "server kills"} & set(untested)
     assert {"the fault client-pause", "server pauses"} <= set(untested)
     assert any("partitions" in gap for gap in untested) is clustered
+
+
+def test_what_was_not_tested_is_one_list_without_repeats(tmp_path):
+    [scope] = audit_of(tmp_path).result.scopes
+    scope = replace(scope, untried=("node paused", "client killed", "failover", "contention"))
+    in_no_run = ["server pauses", "the fault client-kill"]
+    assert gaps.as_one_list(in_no_run, [scope]) == [*in_no_run, "failover", "contention"]
+    assert set(gaps._KIND_OF_ROW.values()) <= set(KINDS)
+
+
+def test_basic_use_that_was_not_selected_is_no_skipped_check(tmp_path):
+    assert "basic use" not in str(audit_of(tmp_path).statement("")["predicate"]["caveats"])

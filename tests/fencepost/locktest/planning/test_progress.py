@@ -2,7 +2,11 @@
 
 from types import SimpleNamespace
 
+from fencepost.locktest.planning import time_needed
+from fencepost.locktest.planning.agenda import Agenda
 from fencepost.locktest.planning.state import LockTestState
+from fencepost.locktest.results import terminal
+from fencepost.locktest.results.result import CaseResult, LockTestResult, State
 from tests.fencepost.locktest.planning.started_progress import started
 
 
@@ -14,12 +18,15 @@ def test_there_is_only_elapsed_time_until_an_estimate_is_sound():
     assert "9 min left" in progress.line()
 
 
-def test_the_first_estimate_names_the_whole_duration_and_the_faults_that_will_not_fit():
+def test_the_first_estimate_names_the_faults_that_will_not_fit_and_leaves_the_duration_to_the_result():
     progress, agenda, now = started()
     now[0], agenda.needed_s, agenda.spare_s = 300, 3300, 780
     agenda.beyond_limit = [agenda.open[name] for name in "bcd"]
     forecast = progress.forecast()
-    assert [word in forecast for word in ("60 min", "partition", "failover", "reply lost")] == [True, True, True, False]
+    assert [word in forecast for word in (" min", "partition", "failover", "reply lost")] == [False, True, True, False]
+    result = LockTestResult("lock", "", "", 0, 1080, "", {}, [], [], [], {}, [], left_out={"partition": ["b"]})
+    [note] = time_needed.noted(result, Agenda(whole_s=agenda.whole_s)).notes
+    assert "60 min" in note
     assert "left" not in progress.line()  # the limit is no estimate
     assert progress.forecast() is None
 
@@ -40,11 +47,22 @@ def test_a_lack_of_time_is_reported_once_before_any_measurement_but_not_for_an_a
     assert warned == [False, False, True, False]
 
 
-def test_a_changed_total_duration_or_cut_is_announced():
+def test_a_changed_total_or_cut_is_announced_without_a_second_duration():
     progress, agenda, _ = started()
-    for name, value in (("needed_s", 540), ("total", 247), ("needed_s", 960), ("beyond_limit", [agenda.open["d"]])):
+    for name, value in (("needed_s", 540), ("total", 247), ("beyond_limit", [agenda.open["d"]])):
         setattr(agenda, name, value)
-        assert (bool(progress.forecast()), progress.forecast()) == (True, None), name
+        assert (" min" in progress.forecast()) == (name == "needed_s")
+        agenda.needed_s *= 2
+        assert progress.forecast() is None
+
+
+def test_each_kind_of_case_that_was_left_out_is_named():
+    ran = [CaseResult("cluster.isolate.leader", "node isolated", "", State.HELD)]
+    isolated = ["cluster.isolate.follower", "cluster.deposed.leader", "cluster.deposed.n1"]
+    left_out = {"node isolated": isolated, "lock kept alive": ["kept"]}
+    result = LockTestResult("lock", "", "", 0, 1, "", {}, [], [], [], {}, ran, left_out=left_out)
+    named = " ".join(terminal.remarks(result, brief=True)["Not tested"])
+    assert [named.count(kind) for kind in ("kept alive", "isolate (1 of 2)", "deposed (2 of 2)")] == [1, 1, 1]
 
 
 def test_a_standstill_says_what_it_waits_for():
