@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass, field
+
+from cluster import log_patterns
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,8 +26,4 @@ class Trigger:
         """Return (found, expected) if the trigger is invalid, else None."""
         if (self.log is None) == (self.counter is None):
             return "neither or both of log and counter", "log: a regular expression, or counter: a name"
-        try:
-            re.compile(self.log or "")
-        except re.error as problem:
-            return f"{self.log!r} ({problem})", "a regular expression"
-        return None
+        return None if self.log is None else log_patterns.problem(self.log)

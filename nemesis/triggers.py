@@ -8,10 +8,10 @@ its trigger, including the time to select its target.
 from __future__ import annotations
 
 import asyncio
-import re
 from collections.abc import Sequence
 
-from cluster.places.base import Place, ReadsLogs
+from cluster.log_patterns import LogPattern, plain
+from cluster.places.base import Place, ReadsLogs, SupportsLogWatch
 from nemesis.injector import Skipped
 from nemesis.spec import Trigger
 from nemesis.targets import ask_all
@@ -34,7 +34,7 @@ async def await_trigger(place: Place, nodes: Sequence[str], wanted: Trigger) -> 
 async def fired(place: Place, nodes: Sequence[str], wanted: Trigger) -> tuple[str, str]:
     """Wait for the trigger without a limit. Return the node that fired it, and a description. Raises Skipped."""
     if wanted.log is not None:
-        return await _line(place, nodes, re.compile(wanted.log.encode()))
+        return await _line(place, nodes, LogPattern(wanted.log))
     return await _growth(place, nodes, wanted.counter or "", wanted.grows)
 
 
@@ -46,9 +46,12 @@ def absence(wanted: Trigger) -> str:
     return f"no log line{whose} matched {wanted.log!r}"
 
 
-async def _line(place: Place, nodes: Sequence[str], pattern: re.Pattern[bytes]) -> tuple[str, str]:
+async def _line(place: Place, nodes: Sequence[str], pattern: LogPattern) -> tuple[str, str]:
     if not isinstance(place, ReadsLogs):
         raise Skipped("a log trigger needs the logs of running nodes, which this place cannot read")
+    if isinstance(place, SupportsLogWatch):
+        for node in nodes:
+            place.watch_log(node, f"when: {pattern.text}", pattern.select)
     offsets = dict.fromkeys(nodes, -1)
     rests = dict.fromkeys(nodes, b"")
     while True:
@@ -56,8 +59,10 @@ async def _line(place: Place, nodes: Sequence[str], pattern: re.Pattern[bytes]) 
             data, offsets[node] = await place.read_log(node, offsets[node])
             *lines, rests[node] = (rests[node] + data).split(b"\n")
             for line in lines:
-                if pattern.search(line):
+                if pattern.search(plain(line)):
                     return node, f"{node} logged {line.decode(errors='replace')}"
+        if pattern.problem:
+            raise Skipped(pattern.problem)
         await asyncio.sleep(POLL_S)
 
 

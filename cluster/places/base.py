@@ -451,6 +451,12 @@ class ReadsLogs(Protocol):
 
 
 @runtime_checkable
+class SupportsLogWatch(Protocol):
+    def watch_log(self, node: str, pattern: str, select: Callable[[bytes], list[bytes]]) -> None:
+        """Exempt the lines that `select` finds for a pattern from the rate limit of the node's log."""
+
+
+@runtime_checkable
 class EmitsNotices(Protocol):
     def tell_to(self, tell: Callable[[str], object]) -> None:
         """Report non-fatal events, such as a reconnect, to `tell` in the event loop's thread."""

@@ -294,6 +294,9 @@ class LocalPlace(LinkDelegation):
         entry = self._node(node)
         self._nodes[node] = replace(entry, view=replace(entry.view, join=True))
 
+    def watch_log(self, node: str, pattern: str, select: Callable[[bytes], list[bytes]]) -> None:
+        self._node(node).process.log.watch(pattern, select)
+
     async def read_log(self, node: str, offset: int) -> tuple[bytes, int]:
         return self._node(node).process.log.read(offset)
 

@@ -2,21 +2,27 @@
 
 A *message* is the pattern's group `message`, or else the line from the match on, without numbers and node names. What
 precedes the match is usually a time. A watch outlives a run, so the next run on its nodes reads what came in between.
+
+A place that can do so keeps matching lines in spite of its log limits. If lines were lost unsearched, or a pattern took
+too long, the run records that, and the claim cannot pass.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import re
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 
 from checker import panics
 from checker.claims.log_messages import LOGGED, READ
 from checker.events import NEMESIS
 from cluster.concurrency import DeadlineError, all_of, within
 from cluster.errors import PlaceError
-from cluster.places.base import Place, ReadsLogs
+from cluster.log_patterns import LogPattern, plain
+from cluster.places.base import Place, ReadsLogs, SupportsLogWatch
+from cluster.places.processes import log_limits
 from cluster.redaction import redact
 from fencepost.runs.log_stamps import LINE_BYTES_MAX
 
@@ -28,7 +34,6 @@ LAST_READ_BUDGET_S = 10.0
 MESSAGES_PER_PATTERN_MAX = 10
 CHARACTERS_MAX = 300
 
-_COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 #: A part of one may lack digits.
 _UUID = r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
 
@@ -38,11 +43,13 @@ class LogWatch:
 
     def __init__(self, place: Place, patterns: Sequence[str], *, from_start: bool = True) -> None:
         self._place = place
-        self._messages: dict[re.Pattern[str], set[str]] = {re.compile(pattern): set() for pattern in patterns}
+        self._messages: dict[LogPattern, set[str]] = {LogPattern(text): set() for text in dict.fromkeys(patterns)}
         self._first_offset = 0 if from_start else -1
         self._offsets: dict[str, int] = {}
         self._unfinished: dict[str, bytes] = {}
         self._lines = 0
+        #: The nodes whose logs have lost lines that were not searched.
+        self._incomplete: set[str] = set()
 
     @contextlib.asynccontextmanager
     async def recording(self, record: Record) -> AsyncIterator[None]:
@@ -52,18 +59,30 @@ class LogWatch:
             return
         self._lines = 0
         self._messages = {pattern: set() for pattern in self._messages}
+        self._incomplete.clear()
+        if isinstance(self._place, SupportsLogWatch):
+            for node, pattern in itertools.product(self._place.nodes, self._messages):
+                self._place.watch_log(node, pattern.text, pattern.select)
         polls = [asyncio.create_task(self._poll(node, record)) for node in self._place.nodes]
         try:
             yield
         finally:
             for poll in polls:
                 poll.cancel()
-            problem = {}
+            problems = []
             try:
                 await within(all_of(self._finish(node, record) for node in self._place.nodes), LAST_READ_BUDGET_S)
             except (DeadlineError, PlaceError, OSError) as error:
-                problem = {"error": f"the nodes' logs could not be read to their end: {error}"}
-            record(NEMESIS, "info", READ, value={"lines": self._lines, **problem})
+                problems.append(f"the nodes' logs could not be read to their end: {error}")
+            problems += self._omissions()
+            doubt = {"error": "; ".join(problems)} if problems else {}
+            record(NEMESIS, "info", READ, value={"lines": self._lines, **doubt})
+
+    def _omissions(self) -> Iterator[str]:
+        yield from (pattern.problem for pattern in self._messages if pattern.problem)
+        if self._incomplete:
+            nodes = ", ".join(sorted(self._incomplete))
+            yield f"{nodes} logged so much that some lines were not searched; lower the log level"
 
     async def _poll(self, node: str, record: Record) -> None:
         while True:
@@ -81,7 +100,10 @@ class LogWatch:
         """Scan a node's new output, and return its size in bytes."""
         if not isinstance(self._place, ReadsLogs):
             return 0
-        output, self._offsets[node] = await self._place.read_log(node, self._offsets.get(node, self._first_offset))
+        offset = self._offsets.get(node, self._first_offset)
+        output, self._offsets[node] = await self._place.read_log(node, offset)
+        if offset >= 0 and self._offsets[node] > offset + len(output):  # the file was cut since the last read
+            self._incomplete.add(node)
         *lines, rest = (self._unfinished.pop(node, b"") + output).split(b"\n")
         if len(rest) > LINE_BYTES_MAX:
             lines.append(rest)
@@ -92,13 +114,16 @@ class LogWatch:
         return len(output)
 
     def _scan(self, node: str, raw: bytes, record: Record) -> None:
+        line = plain(raw).rstrip()
+        if line.startswith(log_limits.NOTICE):
+            if log_limits.SEARCHED not in line:
+                self._incomplete.add(node)
+            return
         self._lines += 1
-        line = _COLOUR.sub("", raw.decode(errors="replace")).rstrip()
-        if not any(pattern.search(line) for pattern in self._messages):
+        if (pattern := next((pattern for pattern in self._messages if pattern.search(line)), None)) is None:
             return
         # A match may begin inside a secret, and a part of one could no longer be masked.
         masked = redact(line)
-        pattern = next(pattern for pattern in self._messages if pattern.search(line))
         text = message = masked
         if match := pattern.search(masked):
             text = masked[match.start() :]

@@ -66,16 +66,20 @@ class Regex:
 
     def match(self, text: str) -> Mapping[str, str] | None:
         """Return the named groups of the first match, or None. Raises HistoryError if the search takes too long."""
-        if self.needles is not None and not self.needles.occur_in(text):
-            return None
-        self._searched += (length := len(text))
-        if (found := self._compiled.search(text) if length < self._cheap_length else self._timed_search(text)) is None:
+        if (found := self.search(text)) is None:
             return None
         groups = {}
         for name, number in self._groups:  # twice as fast as `groupdict`
             if (part := found[number]) is not None:
                 groups[name] = part
         return groups
+
+    def search(self, text: str) -> regex.Match[str] | None:
+        """Return the first match, or None. Raises HistoryError if the search takes too long."""
+        if self.needles is not None and not self.needles.occur_in(text):
+            return None
+        self._searched += (length := len(text))
+        return self._compiled.search(text) if length < self._cheap_length else self._timed_search(text)
 
     def _timed_search(self, text: str) -> regex.Match[str] | None:
         earned_s, self._searched = self._searched * REGEX_S_PER_CHARACTER, 0

@@ -156,6 +156,9 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
     async def account(self, node: str) -> str:
         return await self._node(node).account()
 
+    def watch_log(self, node: str, pattern: str, select: Callable[[bytes], list[bytes]]) -> None:
+        self._node(node).log.watch(pattern, select)
+
     async def read_log(self, node: str, offset: int) -> tuple[bytes, int]:
         return self._node(node).log.read(offset)
 

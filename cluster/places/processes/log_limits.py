@@ -4,6 +4,7 @@ Which lines explain a violation is known only after the run, and a loud node wou
 are two limits:
 
 1. `Throttle` limits the rate. It drops repetitive lines first, so that an election or a panic survives a flood.
+   It first searches them for the patterns that the run watches.
 2. No file stays larger than `FILE_BYTES_MAX`. `cut` keeps its start, its end, and the parts that the caller names.
 
 Each omission leaves a line that starts with `NOTICE`.
@@ -26,7 +27,14 @@ BYTES_PER_S, BURST_BYTES = 200_000, 3_000_000
 RESERVE_BYTES = 500_000
 #: A line is rare until this many like it have come in one second.
 RARE_MAX = 3
+#: A watched pattern may match the flood itself.
+MATCHES_PER_S_MAX = 100
 NOTICE = "[fencepost: "
+#: In a notice: the dropped lines were searched for the watched patterns.
+SEARCHED = " searched but"
+
+#: Returns those of some whole lines that match a pattern.
+Select = Callable[[bytes], list[bytes]]
 
 _NUMBERS = string.hexdigits.encode()
 _WORDS = (string.ascii_letters + string.digits + "+/_-").encode()
@@ -53,6 +61,15 @@ class Throttle:
         self._messages: Counter[bytes] = Counter()
         self._layouts: Counter[bytes] = Counter()
         self._dropped = 0
+        #: By pattern. It is replaced as a whole, since another thread may be reading it.
+        self._watched: dict[str, Select] = {}
+        self._matches: Counter[str] = Counter()
+        #: Whether some of the dropped lines were not searched, and whether a notice has said so before.
+        self._unsearched = self._warned = False
+
+    def watch(self, pattern: str, select: Select) -> None:
+        """Admit the lines that match a pattern from now on, also beyond the limit."""
+        self._watched = {**self._watched, pattern: select}
 
     def admit(self, lines: bytes) -> bytes:
         """Return the part of these whole lines that is stored."""
@@ -64,28 +81,44 @@ class Throttle:
             self._counted_s = now_s
             self._messages.clear()
             self._layouts.clear()
+            self._matches.clear()
             notice = self.notice()
         if len(lines) <= self._allowance:
             self._allowance -= len(lines)
             return notice + lines
         fitting = lines.rfind(b"\n", 0, max(0, int(self._allowance))) + 1
         self._allowance -= fitting
-        return notice + lines[:fitting] + self._rare(lines[fitting:])
+        admitted = notice + lines[:fitting] + self._rare(lines[fitting:])
+        self._unsearched |= self._dropped > 0 and not self._watched
+        # A reader must learn of the loss even if nothing more is logged.
+        return admitted + self.notice() if self._unsearched and not self._warned else admitted
 
     def notice(self) -> bytes:
         """Return a line that counts the lines dropped since the last such line; nothing if there were none."""
         dropped, self._dropped = self._dropped, 0
+        self._warned, self._unsearched = self._unsearched, False
         if not dropped:
             return b""
-        return f"{NOTICE}{dropped:,} lines not stored; the limit is {BYTES_PER_S // 1000} kB/s]\n".encode()
+        searched = "" if self._warned else SEARCHED
+        return f"{NOTICE}{dropped:,} lines{searched} not stored; the limit is {BYTES_PER_S // 1000} kB/s]\n".encode()
 
     def _rare(self, lines: bytes) -> bytes:
         """Return the lines that may use the reserves. Judging each line of a flood would stall the run."""
         messages = message_of(lines).splitlines(keepends=True)
-        if all(self._messages[message] >= RARE_MAX for message in set(messages)):
+        matches = self._matching(lines)
+        if not matches and all(self._messages[message] >= RARE_MAX for message in set(messages)):
             self._dropped += len(messages)
             return b""
-        return b"".join(line for line in lines.splitlines(keepends=True) if self._admits(line))
+        return b"".join(line for line in lines.splitlines(keepends=True) if line in matches or self._admits(line))
+
+    def _matching(self, lines: bytes) -> set[bytes]:
+        matches: set[bytes] = set()
+        for pattern, select in self._watched.items():
+            if (room := MATCHES_PER_S_MAX - self._matches[pattern]) > 0:
+                found = select(lines)[:room]
+                self._matches[pattern] += len(found)
+                matches.update(found)
+        return matches
 
     def _admits(self, line: bytes) -> bool:
         if len(line) > self._allowance + self._reserve_for(line):

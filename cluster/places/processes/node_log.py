@@ -102,6 +102,10 @@ class NodeLog:
         os.close(pipe)
         self.finish(self._pipes.pop(pipe).finish())
 
+    def watch(self, pattern: str, select: log_limits.Select) -> None:
+        """Store the lines that match a pattern, even in a flood."""
+        self._throttle.watch(pattern, select)
+
     def append(self, masked: bytes) -> None:
         """Store whole lines, unless they exceed the limits."""
         self._write(self._throttle.admit(masked))
